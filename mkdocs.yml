@@ -112,6 +112,7 @@ nav:
       - reference/accounts.md
       - reference/tariffs.md
       - reference/devices.md
+      - reference/device-profiles.md
       - reference/stored-formats.md
       - reference/python.md
       - Gateway API: reference/gateway.md

@@ -145,7 +145,10 @@ class Control:
         normal, pump, degrees = float(self.normal[entity.entity_id]), self.household.heat_pump, self.degrees
         normal_c = to_celsius(normal, degrees, entity.entity_id)
         if pump is None or not pump.low_c - 0.3 <= normal_c <= pump.high_c + 0.3:
-            raise DeviceError(f"`normal` of the heat pump, {normal:g} {degrees}, is outside the comfort band")
+            raise DeviceError(
+                f"{self._setting_of(entity)} of the heat pump, {normal:g} {degrees},"
+                " is outside the comfort band"
+            )
         step = number(entity, "target_temp_step") or 0.5
         if degrees == "°F":  # the step is in the device's own unit, and Home Assistant shows whole °F
             step = math.ceil(step)
@@ -155,6 +158,11 @@ class Control:
         first, last = math.ceil(low / step - 1e-6), math.floor(high / step + 1e-6)
         nearest = min(max(round(from_celsius(target_c, degrees) / step), first), last)
         return float(round(nearest * step, 2)) if first <= last else normal
+
+    def _setting_of(self, entity: EntityState) -> str:
+        """Return the name of the setting that holds an entity's normal value."""
+        name = self.wiring.restored.get(entity.entity_id)
+        return f"`first.{name}`" if self.wiring.named.profile else "`normal`"
 
     def _wants_boost(self, target_c: float) -> bool:
         """Return whether the plan stores heat, and the rooms have not reached its target."""
@@ -191,8 +199,8 @@ class Control:
         normal = float(self.normal.get(entity.entity_id, math.inf))
         if self.wiring.device == CAR and normal * watts < 0.9 * rated_w:
             raise DeviceError(
-                f"`normal` of the car is {normal:g} {entity.unit}, less than its power of"
-                f" {rated_w / 1_000:g} kW, so it would be late; correct one of them"
+                f"{self._setting_of(entity)} of the car is {normal:g} {entity.unit}, less than its power"
+                f" of {rated_w / 1_000:g} kW, so it would be late; correct one of them"
             )
 
 

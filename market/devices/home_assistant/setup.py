@@ -238,7 +238,9 @@ class _Dialogue:
             self._entity("battery.level", "State of charge")
         if profile is not None:
             self._roles("battery", profile)
-            self.answers.setdefault("battery.modes_only", "true" if profile.modes_only else "")
+            had_modes_only = self._known.battery is not None and self._known.battery.has_modes_only
+            if profile.modes_only or had_modes_only:
+                self.answers.setdefault("battery.modes_only", str(profile.modes_only))
         elif chosen == CUSTOM:
             mode = self._found.states[self._entity("battery.mode", "Mode of the battery")]
             options = [str(each) for each in mode.attributes.get("options") or ()]

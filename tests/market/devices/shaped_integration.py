@@ -1,4 +1,4 @@
-"""An integration that offers the entities of shapes.yaml, and the makers' actions; runs in Home Assistant.
+"""An integration with the entities of shaped_entities.yaml and the makers' actions; runs in Home Assistant.
 
 It models no power. `shaped.take` returns the writes so far; `shaped.set` is a person's hand, or a fault.
 """

@@ -1,5 +1,7 @@
 """Profiles and the settings that name them: each mistake is named before anything is written."""
 
+import re
+
 import msgspec
 import pytest
 
@@ -7,7 +9,7 @@ from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.controls import Control
 from market.devices.home_assistant.first_values import FirstValues
-from market.devices.home_assistant.profile import SHIPPED, load_profile
+from market.devices.home_assistant.profile import SHIPPED, load_profile, shipped_profiles
 from market.devices.home_assistant.wiring import wiring_of
 from market.devices.settings import CarEntities, DevicesSettings, HeatPumpEntities, as_toml
 from tests.market.devices.test_guard import HOUSEHOLD
@@ -73,6 +75,14 @@ def test_a_mistake_in_a_profile_is_named_with_its_file(tmp_path, name, old, new,
 def test_settings_that_do_not_fit_their_profile_are_named(tmp_path, change, sentence):
     with pytest.raises(DeviceError, match=sentence):
         wiring_of("car", msgspec.convert(GO_E | change, CarEntities), tmp_path)
+
+
+def test_the_manual_lists_each_profile_with_its_budget_and_its_example_loads(tmp_path):
+    page = (SHIPPED.parents[3] / "docs" / "reference" / "device-profiles.md").read_text()
+    for name, profile in shipped_profiles().items():
+        assert re.search(rf"\| `{name}` \|.*\| {profile.writes_per_day or 'no limit'} \|", page), name
+    (tmp_path / "mine.yaml").write_text(page.split("```yaml")[1].split("```")[0])
+    assert load_profile("mine.yaml", tmp_path).restored == ["watts", "mode"]
 
 
 def test_settings_with_a_profile_read_back_and_take_no_second_way():

@@ -28,7 +28,7 @@ from tests.market.devices.rig import Mosquitto, RealHomeAssistant, eventually
 pytestmark = pytest.mark.long
 
 HERE = Path(__file__).parent
-SHAPES = yaml.safe_load((HERE / "shapes.yaml").read_text())
+SHAPES = yaml.safe_load((HERE / "shaped_entities.yaml").read_text())
 FIRST = {name: shape[2] for each in SHAPES.values() for name, shape in each.items() if "button" not in name}
 KNOWN = HomeEquipment(
     battery=HomeBattery(capacity_kwh=10, power_kw=4.5), car=HomeCar(power_kw=11), heat_pump=HeatPump()
