@@ -1,4 +1,4 @@
-# Source: github.com/wills106/homeassistant-solax-modbus (27875b3b): plugin_solax.py, docs/solax-mode1-modbus-power-control.md
+# Source: github.com/wills106/homeassistant-solax-modbus (27875b3b): plugin_solax.py, and its page on mode 1
 title: SolaX Gen4 and later (SolaX Inverter Modbus)
 device: battery
 integrations: [solax_modbus]
