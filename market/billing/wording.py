@@ -34,6 +34,7 @@ NAMES: Final = frozenset(
         later("Reserve for the grid"),
         later("Promised to the grid and not delivered"),
         later("Energy fed in"),
+        later("Instalment for electricity"),
         later("spot price"),
         later("month"),
         later("months"),

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 from market.billing.bank.planning import read_invoices
+from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
 from market.office.customers import homes_customers
 from market.office.invoice_runs.report import Document
@@ -58,13 +59,14 @@ def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
 
 def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:
     """Read the summaries of some invoices; raise `BillingError` for a damaged one."""
-    listed = []
-    for each in found:
-        [issued] = read_invoices(town.invoices, [each.number])
-        short = Document.of(issued)
-        fields = {name: getattr(short, name) for name in short.__struct_fields__}
-        listed.append(Listed(**fields, name=issued.customer.name, file=f"{issued.month}/{each.pdf.name}"))
-    return listed
+    return [listed_of(read_invoices(town.invoices, [each.number])[0]) for each in found]
+
+
+def listed_of(issued: IssuedInvoice) -> Listed:
+    """Return a document's summary."""
+    short, file = Document.of(issued), f"{issued.month}/{issued.home}-{issued.number}.pdf"
+    fields = {name: getattr(short, name) for name in short.__struct_fields__}
+    return Listed(**fields, name=issued.customer.name, file=file)
 
 
 def pack(found: Iterable[Sent], to: IO[bytes]) -> None:

@@ -84,6 +84,8 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     bill_closed_days_from : days that the ledger never opened are invoiced by the tariff from this one on;
         None: from the market's first day
     correct_spot_prices : whether invoices bill a day with substitute spot prices by its own, once they come
+    invoice_period : of homes that have no terms of their own
+    invoices_from : a day of the first month that the market invoices; None: that of each home's first bill
     """
 
     session: ClockTime = "12:00"
@@ -91,6 +93,8 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
     bill_closed_days_from: date | None = None
     correct_spot_prices: bool = False
+    invoice_period: Literal["month", "quarter", "year"] = "month"
+    invoices_from: date | None = None
 
 
 class AccountsSettings(_Section, frozen=True, kw_only=True):
@@ -247,7 +251,7 @@ time_zone = "$time_zone"   # time zone of the market; choose it before the first
 tariff = "$tariff"   # a published tariff, or a file beside this one; see docs/reference/tariffs.md
 # sharing = "sharing.yaml"   # the sharing key; by use if left out; see docs/how-to/utility/billing.md
 slot_minutes = $slot_minutes             # 15, 30 or 60: as your meters count
-credit = 500                  # how much a home may owe before it pays its bill
+credit = 500                  # how much a home may owe, for each month of its invoice period
 # co2_g_per_kwh = 200         # what the grid's energy emits; the portal then tells homes what they avoid
 
 [ledger]
@@ -261,6 +265,7 @@ session = "12:00"             # homes plan tomorrow together
 bills = "08:00"               # yesterday is shared among neighbours and billed
 invoices_on = 5               # day of the month on which the last month's invoices are written
 correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
+invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoice-periods.md
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too, by the tariff
 
 [accounts]                    # see docs/reference/accounts.md

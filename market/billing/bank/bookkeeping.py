@@ -18,7 +18,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.journal import Decision, Journal, Movement, MovementSource
 from market.billing.bank.write_offs import changes_in
 from market.billing.invoicing.corrections import changes_of
-from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
 from market.tariffs.invoice_lines import to_cents
 
 DIFFERENCE: Final = "difference"
@@ -29,7 +29,8 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    kind : invoice, correction, or carried for a small correction that stands on a later invoice
+    kind : invoice, correction, or carried for a small correction that stands on a later invoice; instalment,
+        or deducted on the invoice that settles one; charge, credit, cancellation or reissue
     income_cents : what the home is paid for energy and services, without VAT
     credit_cents, due_cents : of the whole document, in its first row: earnings that stay in the home's
         account, or (negative) earlier ones that pay; and what is left for the bank to move
@@ -216,13 +217,14 @@ def _gaps(month: str, journal: Journal) -> Iterator[str]:
 
 
 def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Iterator[InvoiceRow]:
+    own = max(len(issued.months), 1)
     for at, each in enumerate(changes):
         yield InvoiceRow(
             number=issued.number,
             issued_on=issued.issued_on,
             due_on=issued.due_on,
-            kind="carried" if at else "invoice" if issued.corrects is None else "correction",
-            corrects=each.corrects if at else issued.corrects,
+            kind=_row_kind(issued, each, is_own=at < own),
+            corrects=issued.extras.cancels or (issued.corrects if at < own else each.corrects),
             month=f"{each.month:%Y-%m}",
             home=issued.home,
             name=issued.customer.name,
@@ -237,6 +239,14 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
             credit_cents=0 if at else -issued.payment.carried_cents,
             due_cents=0 if at else issued.payment.due_cents,
         )
+
+
+def _row_kind(issued: IssuedInvoice, change: Difference, *, is_own: bool) -> str:
+    if issued.kind is not DocumentKind.INVOICE:
+        return issued.kind.value
+    if is_own:
+        return "invoice" if issued.corrects is None else "correction"
+    return "deducted" if change in issued.extras.instalments else "carried"
 
 
 def _bank_rows(movement: Movement, books: Receivables) -> Iterator[BankRow]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from market.billing.invoicing.home_month import DayFigures, HomeMonth
-from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
 from market.tariffs.invoice_lines import NANO_PER_CENT
 
 TOTALS = ("net_cents", "vat_cents", "income_cents", "income_vat_cents")
@@ -58,26 +58,38 @@ class InvoicedMonth:
 
 def standing_of(sent: Sequence[IssuedInvoice], month: date) -> InvoicedMonth | None:
     """Return a month's latest invoice and carried differences from a home's ordered invoices, or None."""
-    latest = next((each for each in reversed(sent) if each.first.replace(day=1) == month), None)
+    latest = next((each for each in reversed(sent) if month in each.months), None)
     if latest is None:
         return None
+    carried = (one for each in sent if each.kind is DocumentKind.INVOICE for one in each.differences)
     return InvoicedMonth(
-        latest, [one for each in sent for one in each.differences if one.corrects == latest.number]
+        latest.of_month(month),
+        [one for one in carried if (one.corrects, one.month) == (latest.number, month)],
     )
 
 
 def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
-    """Return each invoice's effect on the books, by number: on its own month, then on earlier ones."""
+    """Return each document's effect on the books, by number.
+
+    That on its own months comes first, then the differences that it carries, then the instalments it deducts.
+    """
     sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
-    changes = {}
+    changes: dict[int, list[Difference]] = {}
     for each in sorted(issued, key=lambda each: each.number):
-        before = standing_of(sent[each.home], each.first.replace(day=1))
-        changes[each.number] = [before.difference_to(each) if before else _whole(each), *each.differences]
+        if each.kind is DocumentKind.REISSUE:
+            changes[each.number] = changes[each.claim_number]
+            continue
+        own = []
+        for month in each.months:
+            before = standing_of(sent[each.home], month)
+            own.append(before.difference_to(each) if before else whole_of(each.of_month(month)))
+        changes[each.number] = [*(own or [whole_of(each)]), *each.differences, *each.extras.instalments]
         sent[each.home].append(each)
     return changes
 
 
-def _whole(issued: IssuedInvoice) -> Difference:
+def whole_of(issued: IssuedInvoice) -> Difference:
+    """Return the totals of a document as a change of the books."""
     return Difference(
         month=issued.first.replace(day=1),
         corrects=issued.number,

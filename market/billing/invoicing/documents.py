@@ -6,17 +6,21 @@ writes what is missing, under the same numbers.
 
 import csv
 import io
+from collections import defaultdict
+from collections.abc import Sequence
 from datetime import date
 from pathlib import Path
 
+import msgspec
 import numpy as np
 
-from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.api.records import MalformedRecord, decode, encode, split_party
 from identity import files
 from identity.errors import KeyFileError
 from market.billing.bills.key import BillingError
 from market.billing.bills.services import by_slot
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.home_month import HomeMonth
+from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.issuer import NewInvoice
 from market.billing.invoicing.numbering import BANK as BANK
 from market.billing.invoicing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
@@ -58,22 +62,54 @@ TARIFF_COLUMN = "billed_by_tariff"
 def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
     """Return the invoices of the days from `since` on, and each home's latest, by number.
 
+    Older documents of other kinds come too, but for instalments that an invoice has deducted.
+
     Raises
     ------
     BillingError : an invoice is damaged, however old it is
     """
     INVOICES_FOLDER.require(folder)
-    found, latest = list[IssuedInvoice](), dict[str, IssuedInvoice]()
+    found, latest, deducted = list[IssuedInvoice](), dict[str, IssuedInvoice](), set[int]()
     for file in (folder / ISSUED).glob("*.json"):
         try:
             issued = decode(file.read_bytes(), IssuedInvoice)
         except MalformedRecord as error:
             raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
-        latest[issued.home] = max(issued, latest.get(issued.home, issued), key=lambda each: each.number)
-        if issued.first >= since:
+        if issued.months:
+            latest[issued.home] = max(issued, latest.get(issued.home, issued), key=lambda each: each.number)
+            deducted.update(each.corrects for each in issued.extras.instalments if each.month < since)
+        if issued.last >= since or not issued.months:
             found.append(issued)
-    found += [each for each in latest.values() if each.first < since]
-    return sorted(found, key=lambda each: each.number)
+    found += [each for each in latest.values() if each.last < since]
+    return sorted((each for each in found if each.number not in deducted), key=lambda each: each.number)
+
+
+class _PartHead(msgspec.Struct):
+    first: date
+
+
+class _SpecialHead(msgspec.Struct, frozen=True):
+    kind: DocumentKind = DocumentKind.INVOICE
+    months: tuple[_PartHead, ...] = ()
+
+
+class _MonthsHead(_PartHead):
+    party_id: str
+    special: _SpecialHead = _SpecialHead()
+
+
+def invoiced_months(folder: Path) -> dict[str, set[date]]:
+    """Return the first days of the months that have an invoice, by home; raise `BillingError`."""
+    found, decoder = defaultdict[str, set[date]](set), msgspec.json.Decoder(_MonthsHead)
+    for file in (folder / ISSUED).glob("*.json"):
+        try:
+            head = decoder.decode(file.read_bytes())
+        except msgspec.DecodeError as error:
+            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+        if head.special.kind is DocumentKind.INVOICE:
+            parts = head.special.months or (head,)
+            found[split_party(head.party_id)[1]].update(each.first.replace(day=1) for each in parts)
+    return dict(found)
 
 
 def invoices_of(folder: Path, home: str) -> list[IssuedInvoice]:
@@ -93,13 +129,22 @@ def write_invoice(folder: Path, new: NewInvoice, tariff: Tariff) -> Path:
     ------
     KeyFileError : another invoice has taken the number meanwhile; make the month again
     """
-    issued = new.issued
-    path = folder / issued.month / f"{issued.home}-{issued.number}.pdf"
+    return write_document(folder, new.issued, slots_table(new, tariff))
+
+
+def pdf_of(folder: Path, issued: IssuedInvoice) -> Path:
+    """Return the path of a document's PDF; its table of slots lies beside it."""
+    return folder / issued.month / f"{issued.home}-{issued.number}.pdf"
+
+
+def write_document(folder: Path, issued: IssuedInvoice, slots: bytes = b"") -> Path:
+    """Write any document as `write_invoice` does; without `slots` its table has only the columns' names."""
+    path = pdf_of(folder, issued)
     table, sent = path.with_suffix(".csv"), folder / ISSUED / f"{issued.number}.json"
     if sent.exists():
         raise KeyFileError(f"{sent}: exists already; make the month's invoices again")
     state_format(folder)
-    files.replace(table, slots_table(new, tariff), mode=files.PRIVATE)
+    files.replace(table, slots or _joined([]), mode=files.PRIVATE)
     files.replace(path, draw_invoice(issued, table.name), mode=files.PRIVATE)
     files.replace(sent, encode(issued), mode=files.PRIVATE)  # at once: readers hold no lock
     files.sync_folder(sent.parent)
@@ -114,8 +159,24 @@ def remove_unsent(folder: Path) -> None:
 
 
 def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
-    """Return a CSV table with a row for each slot of the month."""
-    figures, text = new.figures, io.StringIO()
+    """Return a CSV table with a row for each slot of an invoice; `tariff` is that of its month."""
+    tables = [_month_table(*each) for each in new.months(tariff)]
+    return tables[0].encode() if len(tables) == 1 else _joined(tables)
+
+
+def _joined(tables: Sequence[str]) -> bytes:
+    """Return the rows of some tables in one; cells are empty in a month that lacks their column."""
+    readers, text = [csv.DictReader(each.splitlines()) for each in tables], io.StringIO()
+    used = {*COLUMNS, *(name for each in readers for name in each.fieldnames or ())}
+    columns = [name for name in (*COLUMNS, *SPOT_COLUMNS, SERVICES_COLUMN, TARIFF_COLUMN) if name in used]
+    table = csv.DictWriter(text, columns, lineterminator="\n")
+    table.writeheader()
+    table.writerows(row for each in readers for row in each)
+    return text.getvalue().encode()
+
+
+def _month_table(figures: HomeMonth, tariff: Tariff) -> str:
+    text = io.StringIO()
     delivered = figures.delivered
     table = csv.writer(text, lineterminator="\n")
     spot_cells = _spot_cells(tariff, delivered.starts_s)
@@ -151,7 +212,7 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
                 *(f"{by_start.get(start_s, 0) / NANO:.9f}" for by_start in more.values()),
             )
         )
-    return text.getvalue().encode()
+    return text.getvalue()
 
 
 def _spot_cells(tariff: Tariff, starts_s: Ints) -> dict[int, list[str]]:

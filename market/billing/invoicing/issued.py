@@ -3,8 +3,11 @@
 from collections.abc import Iterator
 from datetime import date, timedelta
 from decimal import Decimal
+from enum import StrEnum
+from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from chaincode.api import Record
 from chaincode.api.records import PartyId, split_party
@@ -42,8 +45,75 @@ class Difference(Record, frozen=True, kw_only=True):
         return self.net_cents + self.vat_cents + self.income_cents + self.income_vat_cents
 
 
+class DocumentKind(StrEnum):
+    """The kinds of numbered documents; only an `INVOICE`, which may be a correction, bills readings."""
+
+    INVOICE = "invoice"
+    INSTALMENT = "instalment"
+    CHARGE = "charge"
+    CREDIT = "credit"
+    CANCELLATION = "cancellation"
+    REISSUE = "reissue"
+
+
+class MonthPart(Record, frozen=True, kw_only=True):
+    """One month of an invoice of several, with the fields that an invoice of its own would have."""
+
+    first: date
+    last: date
+    tariff: str
+    invoice: Invoice
+    alone_cents: int
+    rebate_nano: int | None
+    reconciliation: Reconciliation
+
+    @classmethod
+    def of(cls, issued: "IssuedInvoice") -> "MonthPart":
+        """Return the figures of an invoice of one month."""
+        return cls(**{name: getattr(issued, name) for name in cls.__struct_fields__})
+
+
+class Reissued(Record, frozen=True, kw_only=True):
+    """The first number of a document, and the one under which it was last issued again."""
+
+    number: int
+    reissued_as: int
+
+
+class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The fields that a plain invoice of one month lacks.
+
+    Fields
+    ------
+    kind : of a reissue, that of the document which it repeats
+    months : the parts of an invoice of several months
+    instalments : those that it deducts, with negative amounts; `corrects` is the instalment's number
+    reissued : those of the documents that it names which have another number by now
+    cancels, old_date : number and date of the document that a cancellation takes back, or a reissue replaces
+    is_reissued : of a cancellation, whether the next number is the reissue
+    copy_of : of a reissue, the first number, under which it is paid
+    first_corrects, first_payment : `corrects` and `payment` of that first document
+    by : the clerk who has entered it in the console
+    """
+
+    kind: DocumentKind = DocumentKind.INVOICE
+    months: tuple[MonthPart, ...] = ()
+    instalments: tuple[Difference, ...] = ()
+    reissued: tuple[Reissued, ...] = ()
+    cancels: int | None = None
+    old_date: date | None = None
+    is_reissued: bool = False
+    copy_of: int | None = None
+    first_corrects: int | None = None
+    first_payment: InvoicePayment | None = None
+    by: str = ""
+
+
+PLAIN: Final = Special()
+
+
 class IssuedInvoice(Record, frozen=True, kw_only=True):
-    """A home's invoice of a month as it was sent.
+    """A home's invoice as it was sent, or a document of another `kind`.
 
     Fields
     ------
@@ -55,6 +125,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     metered : its meters, and what they have counted; None in invoices of earlier releases
     differences : small corrections of earlier months; they are not in `invoice`, which is the month's own
     format : of the folder when it was written; up to 2, days that were never opened were billed by hand
+    special : left out of a plain invoice of one month; read it as `extras`
     """
 
     format: int = 2
@@ -79,13 +150,49 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     payment: InvoicePayment
     metered: Metered | None = None
     differences: tuple[Difference, ...] = ()
+    special: Special | UnsetType = UNSET
+
+    @property
+    def extras(self) -> Special:
+        """The fields of `special`, which are empty for a plain invoice."""
+        return PLAIN if self.special is UNSET else self.special
+
+    @property
+    def kind(self) -> DocumentKind:
+        """The kind of the document."""
+        return self.extras.kind if self.extras.copy_of is None else DocumentKind.REISSUE
+
+    @property
+    def claim_number(self) -> int:
+        """The number under which it is paid: its own, or for a reissue the first one."""
+        return self.extras.copy_of or self.number
+
+    @property
+    def months(self) -> list[date]:
+        """The first days of the months whose readings it bills."""
+        if self.kind is not DocumentKind.INVOICE:
+            return []
+        return [each.first.replace(day=1) for each in self.extras.months] or [self.first.replace(day=1)]
+
+    def as_first_issued(self) -> "IssuedInvoice":
+        """Return a reissue with the payment that it repeats, and the number that its first one corrects."""
+        if (payment := self.extras.first_payment) is None:
+            return self
+        return msgspec.structs.replace(self, payment=payment, corrects=self.extras.first_corrects)
+
+    def of_month(self, month: date) -> "IssuedInvoice":
+        """Return the invoice with the figures of only one of its `months`."""
+        for part in self.extras.months:
+            if part.first.replace(day=1) == month:
+                days = tuple(each for each in self.days if part.first <= each.day <= part.last)
+                return msgspec.structs.replace(self, days=days, **msgspec.structs.asdict(part))
+        return self
 
     @property
     def asked_cents(self) -> int:
         """The amount that this invoice adds to all earlier ones; negative for a credit note."""
-        return (
-            self.invoice.total_cents - self.before_cents + sum(each.total_cents for each in self.differences)
-        )
+        others = (*self.differences, *self.extras.instalments)
+        return self.invoice.total_cents - self.before_cents + sum(each.total_cents for each in others)
 
     @property
     def tariff_days(self) -> list[date]:
@@ -99,7 +206,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def month(self) -> str:
-        """The invoiced month, such as 2026-03."""
+        """The invoiced month, or the first of several, such as 2026-03."""
         return f"{self.first:%Y-%m}"
 
     @property

@@ -1,4 +1,4 @@
-"""Issue monthly invoices and corrections: give each its number, and compute its payment.
+"""Issue invoices, corrections and instalments: give each its number, and compute its payment.
 
 A number is used once, and none is left out. A correction is a new document with the whole month's figures: it
 asks for the difference to the version before. A small difference waits for the home's next invoice instead.
@@ -10,21 +10,34 @@ from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date
+from itertools import groupby
 from typing import NamedTuple
+
+from msgspec.structs import replace as change
 
 from chaincode.accounts.records import Account
 from market.billing.bank.rules import due_date
 from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
-from market.billing.invoicing.corrections import InvoicedMonth, standing_of
+from market.billing.invoicing.corrections import InvoicedMonth, standing_of, whole_of
 from market.billing.invoicing.home_month import DayFigures, HomeMonth
-from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
+from market.billing.invoicing.joining import join_months
 from market.billing.invoicing.meters import MetersOf, metered_of
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
 from market.billing.invoicing.numbering import INVOICES_FOLDER
+from market.billing.invoicing.other_documents import (
+    Heading,
+    make_cancellation,
+    make_instalment,
+    negated,
+    open_instalments,
+    with_reissues,
+)
 from market.billing.invoicing.payment import InvoicePayment, split_payment
 from market.billing.invoicing.self_billing import self_billed, vat_status
+from market.billing.invoicing.terms import InvoiceTerms
 from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
 
@@ -42,18 +55,41 @@ class _Packed:
         return figures
 
 
+class _MonthFigures(NamedTuple):
+    """A home's month that is to be invoiced, by its first day."""
+
+    first: date
+    tariff: Tariff
+    packed: _Packed
+    has_days: bool
+
+    @classmethod
+    def of(cls, month: Month, figures: HomeMonth) -> "_MonthFigures":
+        return cls(month.first, month.tariff, _Packed(figures), bool(figures.days))
+
+
 class NewInvoice:
     """An invoice to be stored, with the figures of each slot."""
 
-    __slots__ = ("_figures", "issued")
+    __slots__ = ("_months", "issued")
 
-    def __init__(self, issued: IssuedInvoice, figures: HomeMonth) -> None:
-        self.issued, self._figures = issued, _Packed(figures)
+    def __init__(self, issued: IssuedInvoice, figures: HomeMonth | Sequence[_MonthFigures]) -> None:
+        self.issued = issued
+        self._months: Sequence[tuple[_Packed, Tariff | None]] = (
+            [(_Packed(figures), None)]
+            if isinstance(figures, HomeMonth)
+            else [(each.packed, each.tariff) for each in figures]
+        )
 
     @property
     def figures(self) -> HomeMonth:
-        """The month's figures, unpacked anew on each access."""
-        return self._figures.unpack()
+        """The figures of an invoice's month, or of the last of several; unpacked anew on each access."""
+        return self._months[-1][0].unpack()
+
+    def months(self, tariff: Tariff) -> list[tuple[HomeMonth, Tariff]]:
+        """Return the figures and the tariff of each month; `tariff` is that of an invoice of one month."""
+        is_one = len(self._months) == 1
+        return [(each.unpack(), tariff if is_one else own or tariff) for each, own in self._months]
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,8 +113,7 @@ class _Small(NamedTuple):
     """A small difference to be carried forward, with the figures for a correction (None if too small)."""
 
     difference: Difference
-    tariff: Tariff
-    figures: _Packed | None
+    figures: _MonthFigures | None
 
 
 class Issuer:
@@ -86,13 +121,21 @@ class Issuer:
 
     Parameters
     ----------
-    issued : every invoice that was sent for these months and later ones, and the latest one of each home
+    issued : every invoice that was sent for these months and later ones, the latest one of each home, and
+        the documents of other kinds
     accounts : by party id, as they stand now; what homes have locked or spent is not paid out
     after_number : numbers up to it are taken, even if their invoices were lost
     carry_below_cents : a correction of less waits for the home's next invoice
     pays_rest : whether a home that has left gets a correction for earnings that have become free since
     unpaid_nano : the ledger's part of what is unpaid of an invoice, or with True of all its home's invoices;
         it is asked only for credit notes
+    terms, through : the homes' invoice periods, by default months; and the last month that is over
+
+    Attributes
+    ----------
+    sent : by home, its invoices and corrections
+    invoiced_later : the homes with a month whose invoice period is not over
+    waiting_months : complete months that wait for a held month of the same invoice
     """
 
     def __init__(
@@ -107,15 +150,23 @@ class Issuer:
         pays_rest: bool = True,
         meters_of: MetersOf | None = None,
         unpaid_nano: Callable[[int, bool], int] | None = None,
+        terms: InvoiceTerms | None = None,
+        through: date = date.max,
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
+        self.invoiced_later, self.waiting_months = set[str](), set[date]()
+        self._others: dict[str, list[IssuedInvoice]] = defaultdict(list)
+        self._number = after_number
         for each in sorted(issued, key=lambda each: each.number):
-            self.sent[each.home].append(each)
-        self._number = max([after_number, *(sent[-1].number for sent in self.sent.values())])
+            (self.sent if each.months else self._others)[each.home].append(each)
+            self._number = max(self._number, each.number)
         self._customers, self._accounts, self._today = customers, dict(accounts), today
         self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
-        self._pays_rest, self._unpaid_nano = pays_rest, unpaid_nano
+        self._pays_rest, self._terms, self._through = pays_rest, terms or InvoiceTerms(), through
+        self._unpaid_nano = unpaid_nano
+        self._gathered: dict[tuple[str, tuple[date, date]], list[_MonthFigures]] = defaultdict(list)
+        self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
 
     def add(self, month: Month, *, without: Container[str] = ()) -> MonthOfInvoices:
@@ -132,15 +183,25 @@ class Issuer:
             by_home.setdefault(each.statement.home, []).append(each)
         count, wrong, days = len(self.new), dict[str, list[str]](), list[Sequence[DayFigures]]()
         for home in sorted(home for home in by_home if home not in without):
-            before = standing_of(self.sent[home], month.first)
+            before, span = standing_of(self.sent[home], month.first), self._span(home, month.first)
+            if before is None and span[1] > self._through and home in self._customers.homes:
+                self._ask_instalment(home, month)
+                continue
             found = bill_home(month, home, self._customers.homes.get(home), by_home[home], before)
             if isinstance(found, HomeMonth):
                 found = self_billed(found, self._customer(home, month.first), self._customers.utility)
             if isinstance(found, HomeMonth):
                 days.append(found.days)
-                self._take(home, month, found, before)
+                if before is None:
+                    self._gathered[home, span].append(_MonthFigures.of(month, found))
+                else:
+                    self._correct(home, month, found, before)
             elif found:
                 wrong[home] = found
+                if before is None:
+                    self._incomplete.add((home, span))
+            if month.first == span[1]:
+                self._close(home, span)
         imbalances = find_imbalances(month.tariff, month.billed, self._customers.homes)
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
 
@@ -150,6 +211,9 @@ class Issuer:
         A difference cannot be carried if the home has had its last invoice, or if no later run covers its
         month, which holds up to the month that begins on `last_chance`.
         """
+        for home, span in sorted(self._gathered):  # their last month has an invoice already
+            self._close(home, span)
+        self._cancel_instalments()
         waiting = defaultdict(list)
         for home, small in sorted(self._small.items()):
             until = self._customers.homes[home].until
@@ -158,16 +222,13 @@ class Issuer:
                 if each.figures is None:
                     continue
                 if has_had_last or each.difference.month <= last_chance:
-                    self._issue(home, each.difference.month, each.tariff, each.figures.unpack())
+                    self._issue(home, [each.figures])
                 else:
                     waiting[home].append(each.difference)
         self._small.clear()
         return dict(waiting)
 
-    def _take(self, home: str, month: Month, figures: HomeMonth, before: InvoicedMonth | None) -> None:
-        if before is None:
-            self._issue(home, month.first, month.tariff, figures, self._small.pop(home, []))
-            return
+    def _correct(self, home: str, month: Month, figures: HomeMonth, before: InvoicedMonth) -> None:
         difference = before.difference_to(figures)
         is_change = before.is_changed_by(difference)
         has_other_days = [each.day for each in before.days] != [each.day for each in figures.days]
@@ -175,10 +236,10 @@ class Issuer:
         # A producer's VAT needs a self-billing document of its own.
         needs_document = has_other_days or is_large or bool(difference.income_vat_cents)
         if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
-            self._issue(home, month.first, month.tariff, figures)
+            self._issue(home, [_MonthFigures.of(month, figures)])
         elif is_change or difference.ledger_nano:
             self._small[home].append(
-                _Small(difference, month.tariff, _Packed(figures) if is_change else None)
+                _Small(difference, _MonthFigures.of(month, figures) if is_change else None)
             )
 
     def _customer(self, home: str, first: date) -> Customer:
@@ -190,32 +251,66 @@ class Issuer:
         """Tell whether a home has left by this month and has remaining earnings that can be paid out."""
         until = self._customers.homes[home].until
         has_left = until is not None and until < months_later(first, 1)
-        return has_left and self._payment(home, figures, 0, 0).due_cents < 0
+        return (
+            has_left
+            and self._payment(home, figures.party_id, 0, 0, open_nano=figures.open_nano).due_cents < 0
+        )
 
-    def _issue(
-        self, home: str, first: date, tariff: Tariff, figures: HomeMonth, small: Sequence[_Small] = ()
-    ) -> None:
-        before, differences = standing_of(self.sent[home], first), tuple(each.difference for each in small)
-        if before is None:
-            own_cents, own_nano = figures.invoice.total_cents, figures.reconciliation.ledger_nano
-        else:
-            own = before.difference_to(figures)
-            own_cents, own_nano = own.total_cents, own.ledger_nano
+    def _span(self, home: str, month: date) -> tuple[date, date]:
+        customer = self._customers.homes.get(home)
+        return self._terms.span(home, month, customer.until if customer else None)
+
+    def _close(self, home: str, span: tuple[date, date]) -> None:
+        """Issue the invoice of a period whose months are all complete; one for each rate of VAT."""
+        months = self._gathered.pop((home, span), [])
+        if (home, span) in self._incomplete:
+            self.waiting_months.update(each.first for each in months)
+            return
+
+        def vat_of(each: _MonthFigures) -> tuple[object, ...]:
+            alone = None if each.has_days else each.first
+            return each.tariff.vat_percent, self._customer(home, each.first).owes_vat, alone
+
+        for _, alike in groupby(months, vat_of):
+            self._issue(home, list(alike), self._small.pop(home, []))
+
+    def _issue(self, home: str, months: Sequence[_MonthFigures], small: Sequence[_Small] = ()) -> None:
+        """Issue an invoice of some months, or the correction of one."""
+        before = standing_of(self.sent[home], months[0].first)
+        figures, differences = [each.packed.unpack() for each in months], [each.difference for each in small]
+        draft = join_months([self._draft(home, *each, before) for each in zip(months, figures, strict=True)])
+        changes = [before.difference_to(draft) if before else whole_of(draft), *differences]
         payment = self._payment(
             home,
-            figures,
-            own_cents + sum(each.total_cents for each in differences),
-            own_nano + sum(each.ledger_nano for each in differences),
-            before,
+            draft.party_id,
+            sum(each.total_cents for each in changes),
+            sum(each.ledger_nano for each in changes),
+            open_nano=sum(each.open_nano for each in figures),
+            before=before,
         )
+        if deducted := [] if before else self._deducted(home, months[-1].first):
+            draft = change(draft, special=change(draft.extras, instalments=tuple(deducted)))
+            payment = change(
+                payment, due_cents=payment.due_cents + sum(each.total_cents for each in deducted)
+            )
+        due_on = due_date(draft.utility, draft.customer, self._today, payment.due_cents)
+        document = change(draft, payment=payment, due_on=due_on, differences=tuple(differences))
+        self._add(document, months)
+        if payment.ledger_nano < 0 and (account := self._accounts.get(draft.party_id)):
+            # So that a later month cannot pay it out again.
+            self._accounts[draft.party_id] = account.give(min(-payment.ledger_nano, account.own_nano))
+
+    def _draft(
+        self, home: str, month: _MonthFigures, figures: HomeMonth, before: InvoicedMonth | None
+    ) -> IssuedInvoice:
+        """Return a month's invoice under the next number, so far without its payment."""
         days = [each.day for each in figures.days]
-        days = days or ([before.latest.first, before.latest.last] if before else days_of(first))
-        utility, customer = self._customers.utility, self._customer(home, first)
+        days = days or ([before.latest.first, before.latest.last] if before else days_of(month.first))
+        tariff, customer = month.tariff, self._customer(home, month.first)
         alone = make_invoice(tariff, _alone(figures.delivered))
-        self._number += 1
-        document = IssuedInvoice(
+        return IssuedInvoice(
             format=INVOICES_FOLDER.version,
-            number=self._number,
+            number=self._number + 1,
             party_id=figures.party_id,
             first=days[0],
             last=days[-1],
@@ -224,8 +319,8 @@ class Issuer:
             before_cents=0 if before is None else before.total_cents,
             before_days=() if before is None else before.days,
             issued_on=self._today,
-            due_on=due_date(utility, customer, self._today, payment.due_cents),
-            utility=utility,
+            due_on=self._today,
+            utility=self._customers.utility,
             customer=customer,
             tariff=tariff.name,
             invoice=figures.invoice,
@@ -233,22 +328,61 @@ class Issuer:
             rebate_nano=figures.rebate_nano,
             reconciliation=figures.reconciliation,
             days=figures.days,
-            payment=payment,
+            payment=InvoicePayment(due_cents=0, ledger_nano=0, carried_cents=0, left_nano=0),
             metered=metered_of(home, figures.delivered, tariff.zone, self._meters_of),
-            differences=differences,
         )
-        self.sent[home].append(document)
-        self.new.append(NewInvoice(document, figures))
-        if payment.ledger_nano < 0 and (account := self._accounts.get(figures.party_id)):
-            # So that a later month cannot pay it out again.
-            self._accounts[figures.party_id] = account.give(min(-payment.ledger_nano, account.own_nano))
+
+    def _add(self, document: IssuedInvoice, months: Sequence[_MonthFigures] = ()) -> None:
+        document = with_reissues(document, self._others[document.home])
+        self._number = document.number
+        (self.sent if document.months else self._others)[document.home].append(document)
+        self.new.append(NewInvoice(document, months))
+
+    def _heading(self, home: str, party_id: str) -> Heading:
+        before = self.sent[home][-1].payment if self.sent[home] else None
+        utility, customer = self._customers.utility, self._customers.homes[home]
+        return Heading(self._number + 1, self._today, party_id, utility, customer, before)
+
+    def _open_instalments(self, home: str) -> list[IssuedInvoice]:
+        return open_instalments([*self._others[home], *self.sent[home]]) if self._others[home] else []
+
+    def _deducted(self, home: str, last: date) -> list[Difference]:
+        """Return the deductions of an invoice that ends with a month: the open instalments of its period."""
+        first, customer = self._span(home, last)[0], self._customers.homes[home]
+        own = (each for each in self._open_instalments(home) if first <= each.first.replace(day=1) <= last)
+        return [negated(whole_of(each)) for each in own if _is_there(customer, each.first)]
+
+    def _ask_instalment(self, home: str, month: Month) -> None:
+        """Issue the instalment of a month that waits for its invoice, unless it has had one."""
+        customer, cents = self._customers.homes[home], self._terms.instalment_cents(home, month.first)
+        if not _is_there(customer, month.first):
+            return
+        self.invoiced_later.add(home)
+        asked = (each.first for each in self._others[home] if each.kind is DocumentKind.INSTALMENT)
+        if cents and all(day.replace(day=1) != month.first for day in asked):
+            heading, tariff = self._heading(home, f"{month.organisation}.{home}"), month.tariff
+            self._add(
+                make_instalment(
+                    heading, month.first, cents, vat_percent=tariff.vat_percent, currency=tariff.currency
+                )
+            )
+
+    def _cancel_instalments(self) -> None:
+        """Cancel the open instalments of months that a late move has taken from their homes."""
+        for home in sorted(self._others.keys() & self._customers.homes.keys()):
+            for each in self._open_instalments(home):
+                if not _is_there(self._customers.homes[home], each.first):
+                    heading, changes = self._heading(home, each.party_id), [whole_of(each)]
+                    self._add(make_cancellation(heading, each, changes, is_reissued=False))
 
     def _payment(
         self,
         home: str,
-        figures: HomeMonth,
+        party_id: str,
         asked_cents: int,
         billed_nano: int,
+        *,
+        open_nano: int,
         before: InvoicedMonth | None = None,
     ) -> InvoicePayment:
         sent, until, unpaid_nano = self.sent[home], self._customers.homes[home].until, 0
@@ -256,12 +390,12 @@ class Issuer:
             has_left = until is not None and until < self._today
             unpaid_nano = self._unpaid_nano(before.latest.number, has_left)
             if has_left:  # it gets all in one step, also what the ledger is only about to give back
-                unpaid_nano += max(-figures.open_nano, 0)
+                unpaid_nano += max(-open_nano, 0)
         return split_payment(
             asked_cents,
             billed_nano,
-            self._accounts.get(figures.party_id),
-            open_nano=figures.open_nano,
+            self._accounts.get(party_id),
+            open_nano=open_nano,
             left_nano=sent[-1].payment.left_nano if sent else 0,
             set_off_cents=sent[-1].payment.set_off_cents if sent else 0,
             has_bank=bool(self._customers.homes[home].iban),
@@ -304,6 +438,11 @@ def make_month(
         unpaid_nano=unpaid_nano,
     )
     return issuer.add(Month(first, tariff, billed, left_out=closed))
+
+
+def _is_there(customer: Customer, day: date) -> bool:
+    """Tell whether a home has any day in the month of a day."""
+    return any(map(customer.is_there, days_of(day.replace(day=1))))
 
 
 def _alone(delivered: Delivered) -> Delivered:

@@ -7,6 +7,7 @@ from typing import Final
 
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.billing.pdf.other_pages import draw_instalments, draw_months
 from market.billing.pdf.paper import LEFT, PALE, WIDTH, PdfDocument
 from market.billing.wording import Wording, later
 from market.tariffs.invoice_lines import InvoiceLine
@@ -40,6 +41,8 @@ def draw_details(paper: PdfDocument, issued: IssuedInvoice, words: Wording, tabl
     if issued.invoice.self_billed:
         details.self_billing()
     details.totals()
+    draw_instalments(paper, issued, words)
+    draw_months(paper, issued, words)
     details.ledger()
     details.questions(table)
 
@@ -168,6 +171,9 @@ class _Details:
                     words.say("Correction of %(month)s (invoice %(number)s): %(parts)s", **values),
                     each.total_cents,
                 )
+        if issued.extras.instalments:
+            cents = sum(each.total_cents for each in issued.extras.instalments)
+            yield words.say("Instalments that we deduct"), cents
         if (carried_cents := issued.payment.carried_cents) > 0:
             yield words.say("Earned in earlier months"), -carried_cents
         elif carried_cents:

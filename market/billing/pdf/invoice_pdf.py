@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable
 from datetime import UTC, datetime, time
-from typing import Final
+from typing import Final, NamedTuple
 
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.fonts import printable
 from market.billing.pdf.invoice_details import draw_details
 from market.billing.pdf.invoice_sentences import (
@@ -15,6 +15,7 @@ from market.billing.pdf.invoice_sentences import (
     rebate_sentences,
     title_of,
 )
+from market.billing.pdf.other_pages import document_sentences, draw_amounts, headline
 from market.billing.pdf.paper import LEFT, PALE, RIGHT, RULE, WIDTH, PdfDocument
 from market.billing.pdf.particulars import text_of
 from market.billing.wording import Wording, later
@@ -36,10 +37,14 @@ CHART_END, LOWEST_CHART = 262, 30
 
 def draw_invoice(issued: IssuedInvoice, table: str) -> bytes:
     """Return the PDF of an invoice; `table` names the file that has its slots."""
+    issued = issued.as_first_issued()
     with _Invoice(issued, table) as page:
         page.letterhead()
         page.amount()
         page.remarks()
+        if issued.extras.kind is not DocumentKind.INVOICE:
+            draw_amounts(page, issued, page.words)
+            return bytes(page.output())
         if issued.days:
             page.flows()
             page.chart()
@@ -105,7 +110,7 @@ class _Invoice(PdfDocument):
     def amount(self) -> None:
         """Write the month, what is due, and how it is paid."""
         issued, words, due_cents = self.issued, self.words, self.issued.payment.due_cents
-        self.put(words.say("Your energy in %(month)s", month=words.month(issued.first)), size=18, bold=True)
+        self.put(headline(issued, words), size=18, bold=True)
         self.ln(8)
         self.put(title_of(issued, words), size=11)
         self.ln(9)
@@ -128,7 +133,10 @@ class _Invoice(PdfDocument):
         """Write the remarks on corrections, savings and special days."""
         issued, words = self.issued, self.words
         rebate = " ".join(rebate_sentences(issued, words))
-        for group in (correction_sentences(issued, words), [rebate], day_sentences(issued, words)):
+        groups: list[Iterable[str]] = [document_sentences(issued, words)]
+        if issued.extras.kind is DocumentKind.INVOICE:
+            groups += [correction_sentences(issued, words), [rebate], day_sentences(issued, words)]
+        for group in groups:
             if sentences := list(filter(None, group)):
                 for sentence in sentences:
                     self.paragraph(sentence)
@@ -150,33 +158,60 @@ class _Invoice(PdfDocument):
         self.set_y(top + 17)
 
     def chart(self) -> None:
-        """Draw each day's energy: incoming above the axis, outgoing below it."""
-        issued, top, left = self.issued, self.y + 8, LEFT + 10
+        """Draw the energy of each day or month: incoming above the axis, outgoing below it."""
+        issued, words, top, left = self.issued, self.words, self.y + 8, LEFT + 10
         if self.page > 1 or (height := CHART_END - top) < LOWEST_CHART:
             return
-        self.put(self.words.say("Each day, in kWh"), size=8.5, colour=PALE)
-        coming = max(day.from_neighbours_wh + day.from_utility_wh for day in issued.days)
-        going = max(day.to_neighbours_wh + day.to_utility_wh for day in issued.days)
+        bars = _month_bars(issued, words) if issued.extras.months else _day_bars(issued)
+        title = words.say("Each month, in kWh") if issued.extras.months else words.say("Each day, in kWh")
+        self.put(title, size=8.5, colour=PALE)
+        coming, going = max(sum(bar.flows_wh[:2]) for bar in bars), max(sum(bar.flows_wh[2:]) for bar in bars)
         scale = height / max(coming + going, 1)
-        zero, step = top + coming * scale, (RIGHT - left) / max((issued.last - issued.first).days + 1, 10)
+        places = bars[-1].place + 1 if issued.extras.months else (issued.last - issued.first).days + 1
+        zero, step = top + coming * scale, (RIGHT - left) / max(places, 10)
         self.set_draw_color(*RULE)
         for mark_wh in _marks(coming, going):
             y = zero - mark_wh * scale
             self.line(left, y, RIGHT, y)
             self.set_xy(LEFT, y - 2)
-            self.put(self.words.kwh(abs(mark_wh), 0), size=7, colour=PALE, width=8, height=4, align="R")
-        for day in issued.days:
-            x, up, down = left + (day.day - issued.first).days * step, zero, zero
-            for flow, _, colour in FLOWS:
-                if size := getattr(day, flow) * scale:
+            self.put(words.kwh(abs(mark_wh), 0), size=7, colour=PALE, width=8, height=4, align="R")
+        for bar in bars:
+            x, up, down = left + bar.place * step, zero, zero
+            for (flow, _, colour), energy_wh in zip(FLOWS, bar.flows_wh, strict=True):
+                if size := energy_wh * scale:
                     up, down = (up - size, down) if flow.startswith("from") else (up, down + size)
                     self.set_fill_color(*colour)
                     y = up if flow.startswith("from") else down - size
                     self.rect(x + 0.15 * step, y, 0.7 * step, size, style="F")
-            if day.estimated or day.day.day % 5 == 0 or day.day == issued.first:
+            if bar.label:
                 self.set_xy(x, CHART_END + 1)
-                label = f"{day.day.day}{'*' * day.estimated}"
-                self.put(label, size=7, colour=PALE, width=step, height=4, align="C")
+                self.put(bar.label, size=7, colour=PALE, width=step, height=4, align="C")
+
+
+class _Bar(NamedTuple):
+    """A bar of the chart: its place from the left, its label, and the energy of each of the `FLOWS`."""
+
+    place: int
+    label: str
+    flows_wh: list[int]
+
+
+def _day_bars(issued: IssuedInvoice) -> list[_Bar]:
+    bars = []
+    for day in issued.days:
+        has_label = day.estimated or day.day.day % 5 == 0 or day.day == issued.first
+        label = f"{day.day.day}{'*' * day.estimated}" * has_label
+        bars.append(_Bar((day.day - issued.first).days, label, [getattr(day, flow) for flow, _, _ in FLOWS]))
+    return bars
+
+
+def _month_bars(issued: IssuedInvoice, words: Wording) -> list[_Bar]:
+    bars = []
+    for place, part in enumerate(issued.extras.months):
+        days = [each for each in issued.days if part.first <= each.day <= part.last]
+        label = words.month(part.first)[:3] + "*" * any(each.estimated for each in days)
+        bars.append(_Bar(place, label, [sum(getattr(day, flow) for day in days) for flow, _, _ in FLOWS]))
+    return bars
 
 
 def _marks(coming_wh: int, going_wh: int) -> Iterable[int]:

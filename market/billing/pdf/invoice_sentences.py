@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from market.billing.bank import sepa
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
+from market.billing.pdf.other_pages import TITLES, reissue_sentences
 from market.billing.wording import Wording
 from market.tariffs.invoice_lines import to_cents
 
@@ -14,8 +15,8 @@ MOST_DAYS: Final = 6
 
 def title_of(issued: IssuedInvoice, words: Wording) -> str:
     """Return the document's kind and number, such as Invoice 17."""
-    title = words.say("Invoice %(number)s", number=issued.number)
-    if issued.corrects is not None:
+    title = words.say(TITLES[issued.extras.kind], number=issued.number)
+    if issued.corrects is not None and issued.extras.kind is DocumentKind.INVOICE:
         title = words.say("%(invoice)s, corrects %(number)s", invoice=title, number=issued.corrects)
     return " · ".join((title, words.say("Self-billing"))) if issued.invoice.self_billed else title
 
@@ -26,6 +27,8 @@ def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     iban = "".join(customer.iban.split()).upper()
     values = {"amount": _whole(words.money(abs(due_cents))), "day": words.day(issued.due_on)}
     values["iban"] = f"{iban[:4]}…{iban[-4:]}"
+    if sentences := reissue_sentences(issued, words):
+        return sentences
     if due_cents == 0:
         return [words.say("There is nothing to pay.")]
     if due_cents < 0 and not iban:
@@ -53,7 +56,11 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     if rebate_cents := to_cents(issued.rebate_nano or 0):
         rebate = words.money(rebate_cents)
         sentences.append(
-            words.say("This month includes your community rebate of %(amount)s, before VAT.", amount=rebate)
+            words.say("These months include your community rebate of %(amount)s, before VAT.", amount=rebate)
+            if issued.extras.months
+            else words.say(
+                "This month includes your community rebate of %(amount)s, before VAT.", amount=rebate
+            )
         )
     if (earned_cents := to_cents(-issued.reconciliation.services_nano)) > 0:
         earned = words.money(earned_cents)

@@ -114,10 +114,16 @@ def _sentences(run: "RunReport") -> Sequence[str]:
             "has an IBAN, and the money is free in its account"
             for each in run.unpaid
         ),
+        *(
+            [f"{run.invoiced_later} homes get their invoice when its period is over"]
+            * bool(run.invoiced_later)
+        ),
         *run.notes,
     ]
 
 
 def _row(each: "Document") -> tuple[object, ...]:
     amounts = money(each.asked_cents), money(each.due_cents)
-    return each.number, each.home, f"{each.month:%Y-%m}", each.corrects or "", *amounts, each.due_on
+    month = f"{each.month:%Y-%m}" + (f" to {each.last_month:%Y-%m}" if each.last_month else "")
+    month += "" if each.kind == "invoice" else f" {each.kind}"
+    return each.number, each.home, month, each.corrects or "", *amounts, each.due_on

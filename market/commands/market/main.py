@@ -15,6 +15,7 @@ from market.commands.market import accounts as account_commands
 from market.commands.market import backup as backup_commands
 from market.commands.market import bank as bank_commands
 from market.commands.market import customers as customer_commands
+from market.commands.market import documents as document_commands
 from market.commands.market import portal as portal_commands
 from market.commands.market import practice as practice_commands
 from market.commands.market.bank_files import bank_files, bookkeeping
@@ -61,6 +62,7 @@ app = Commands(
             *("move", "change-meter", "invite", "invite-homes"),
         ),
         "Invoices and the bank": ("invoices", "bank-files", "bookkeeping"),
+        "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
         "Money that comes back": (
             "statement",
             "arrears",
@@ -84,6 +86,7 @@ bank_commands.add_to(app)
 account_commands.add_to(app)
 app.command()(remind)
 app.command()(mail)
+document_commands.add_to(app)
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 

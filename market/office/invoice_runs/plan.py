@@ -1,10 +1,12 @@
 """Compute the invoices and corrections that a run would write; it stores no invoice and no price."""
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
+
+from msgspec.structs import replace
 
 from market.billing.bank.posting import unpaid_on_ledger
 from market.billing.customers import Customers
@@ -13,6 +15,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, NewInvoice
 from market.billing.invoicing.months import days_of, months_later, name_days
 from market.billing.invoicing.numbering import LOST, require_resumed
+from market.billing.invoicing.terms import InvoiceTerms, read_terms
 from market.billing.pdf.particulars import missing_particulars
 from market.office.invoice_runs.months import (
     MorePrices,
@@ -22,6 +25,7 @@ from market.office.invoice_runs.months import (
     read_known_accounts,
     read_month,
 )
+from market.office.invoice_runs.old_months import find_old_months
 from market.office.invoice_runs.report import (
     Document,
     Held,
@@ -64,6 +68,10 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
+    terms = read_terms(folder, town.settings.day.invoice_period)
+    old = await asyncio.to_thread(find_old_months, office, customers, terms, months, gap.lost_months)
+    own_months, months = months, sorted({*months, *old.due})
+    everybody = {*homes, *customers.homes}
     issuer = Issuer(
         customers,
         issued=issued,
@@ -75,6 +83,8 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
             homes[home].meters_between(start_s, end_s) if home in homes else ()
         ),
         unpaid_nano=unpaid_on_ledger(folder),
+        terms=terms,
+        through=through,
     )
     by_hand = _months_by_hand(office, months, issued, last)
     plan = RunPlan(
@@ -90,7 +100,16 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
             )
             continue
         lost = _lost_on_ledger(issuer, found)
-        made = await asyncio.to_thread(issuer.add, found.month, without=lost)
+        in_doubt = _in_lost_period(customers, terms, first, gap.lost_months)
+        is_early = first < (town.settings.day.invoices_from or first).replace(day=1)
+        no_first = {
+            home
+            for home in (everybody if is_early else in_doubt)
+            if not standing_of(issuer.sent[home], first)
+        }
+        others = set() if first in own_months else everybody - old.due[first]
+        made = await asyncio.to_thread(issuer.add, found.month, without=lost | no_first | others)
+        run.notes.extend(f"{first:%Y-%m}, {home}: {LOST}" for home in sorted(in_doubt & no_first - others))
         plan.tariffs[first] = found.month.tariff
         run.held.extend(Held(home=home, month=first, reasons=reasons) for home, reasons in made.wrong.items())
         if first >= oldest:  # older statements may be erased
@@ -110,10 +129,23 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     plan.new.extend(issuer.new)
     run.invoices.extend(Document.of(each.issued) for each in plan.new)
     run.unpaid.extend(_unpaid(issuer, customers, through))
+    run.warnings.extend(old.warnings)
     run.warnings.extend(await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]))
     uninvoiced = (each for each in run.held if standing_of(issuer.sent[each.home], each.month) is None)
-    run.open_months.extend(sorted({each.month for each in uninvoiced} | {each.month for each in run.small}))
-    return plan
+    unfinished = {each.month for each in uninvoiced} | {each.month for each in run.small}
+    run.open_months.extend(sorted(unfinished | issuer.waiting_months))
+    run = replace(run, invoiced_later=len(issuer.invoiced_later))
+    return RunPlan(run, plan.new, plan.tariffs, plan.prices)
+
+
+def _in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, lost: Container[str]) -> set[str]:
+    """Return the homes whose invoice for a month, or an instalment on it, a restore may have lost."""
+    found = set()
+    for home, customer in customers.homes.items() if lost else ():
+        first, last = terms.span(home, month, customer.until)
+        if any(f"{first.year}-{number:02}" in lost for number in range(first.month, last.month + 1)):
+            found.add(home)
+    return found
 
 
 def _months(through: date, last: RunReport | None, customers: Customers) -> list[date]:

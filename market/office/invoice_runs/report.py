@@ -10,7 +10,7 @@ import msgspec
 
 from identity import files
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import state_format
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
@@ -20,7 +20,7 @@ from market.town.records import Records
 LAST_RUN: Final = "last-run.json"
 
 CHANGED: Final = "changed"
-"""A marker file: a day of an invoiced month was billed again, and no run has handled that yet."""
+"""A marker file: a day of an invoiced month was billed again, or a payment waits for its bank file."""
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
@@ -28,10 +28,11 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    month : its first day
+    month, last_month : the first day of its month; and of its last, if it has several
     asked_cents, due_cents : the amount that it adds to earlier invoices, and the amount that the bank moves
     differences_cents : the part of `asked_cents` that corrects earlier months
     tariff_days : how many of its days are billed by the tariff, without sharing
+    cancels : the document that a cancellation takes back, or a reissue replaces
     """
 
     number: int
@@ -43,6 +44,9 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     due_on: date
     differences_cents: int
     tariff_days: int
+    kind: DocumentKind = DocumentKind.INVOICE
+    last_month: date | None = None
+    cancels: int | None = None
 
     @classmethod
     def of(cls, issued: IssuedInvoice) -> "Document":
@@ -57,7 +61,15 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
             due_on=issued.due_on,
             differences_cents=sum(each.total_cents for each in issued.differences),
             tariff_days=len(issued.tariff_days),
+            kind=issued.kind,
+            last_month=last if (last := issued.last.replace(day=1)) > issued.first else None,
+            cancels=issued.extras.cancels,
         )
+
+    @property
+    def is_correction(self) -> bool:
+        """Whether it corrects the readings or days of an invoice."""
+        return self.kind is DocumentKind.INVOICE and self.corrects is not None
 
 
 class Held(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,6 +103,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     bank_files : names of the bank files that it has written
     open_months : later runs look at these, however old they are
     by_hand : months whose closed days an earlier release has left to the clerk
+    invoiced_later : the number of homes whose quarter or year is not over
     """
 
     today: date
@@ -107,11 +120,12 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     bank_files: list[str] = []
     open_months: list[date] = []
     by_hand: list[date] = []
+    invoiced_later: int = 0
 
     def duty_result(self) -> DutyResult:
         """Return the run's entry in the journal; it is incomplete if an invoice is held back."""
         written = Counter(each.month for each in self.invoices)
-        corrections = Counter(each.month for each in self.invoices if each.corrects is not None)
+        corrections = Counter(each.month for each in self.invoices if each.is_correction)
         parts = [
             f"{month:%Y-%m}: {count} invoices, {corrections[month]} of them corrections"
             for month, count in sorted(written.items())
@@ -157,7 +171,12 @@ def note_change(town: Town, records: Records, day: date) -> None:
     with suppress(BillingError):  # the next run reports it; bills go on
         through = invoiced_through(town, records)
     if through is not None and day < months_later(through, 1) and town.invoices.is_dir():
-        files.replace(town.invoices / CHANGED, secrets.token_hex(8).encode(), mode=files.PRIVATE)
+        ask_for_run(town)
+
+
+def ask_for_run(town: Town) -> None:
+    """Leave the marker by which the service starts a run after the next morning's bills."""
+    files.replace(town.invoices / CHANGED, secrets.token_hex(8).encode(), mode=files.PRIVATE)
 
 
 def last_change(town: Town) -> bytes | None:

@@ -28,6 +28,7 @@ from market.office.invoice_runs.report import (
     keep_run,
     last_change,
 )
+from market.office.invoice_runs.single_documents import finish_reissue
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
 from market.town.records import Records
@@ -68,7 +69,7 @@ async def write_run(
     """
     # The PDF libraries take a second to import, which nothing else should wait for.
     from market.billing.bank.files import book_payouts, write_bank_files
-    from market.billing.invoicing.documents import remove_unsent, write_invoice
+    from market.billing.invoicing.documents import remove_unsent, write_document, write_invoice
 
     town, folder = office.town, office.town.invoices
     customers = await asyncio.to_thread(customers_of, town, office.records)
@@ -78,17 +79,21 @@ async def write_run(
         change = last_change(town)
         # (1) Finish what a restore or a crash has left, so that payouts are booked on the accounts.
         remove_unsent(folder)
+        finish_reissue(folder, customers)
         unbooked = await book_payouts(folder, office.bank)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         # (2) Make all invoices, and say that the run has begun.
         plan = await make_plan(office, customers, through or _last_month(office), progress)
         plan.prices.store()
-        months = sorted({*plan.run.open_months, *(each.month for each in plan.run.invoices)})
+        months = sorted({*plan.run.open_months, *(one for each in plan.new for one in each.issued.months)})
         keep_run(town, replace(plan.run, is_finished=False, open_months=months))
         # (3) Write them in the order of their numbers, then the bank's files.
         for done, new in enumerate(plan.new):
             progress(True, done, len(plan.new))
-            await asyncio.to_thread(write_invoice, folder, new, plan.tariffs[new.issued.first.replace(day=1)])
+            if months := new.issued.months:
+                await asyncio.to_thread(write_invoice, folder, new, plan.tariffs[months[0]])
+            else:
+                await asyncio.to_thread(write_document, folder, new.issued)
         later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
         names = [file.name for file in (*earlier.written, *later.written) if file.suffix == ".xml"]

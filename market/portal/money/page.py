@@ -19,6 +19,7 @@ from chaincode.api.records import encode
 from market.billing.bank.account import WORDS, AccountEntry, AccountStatement, statement_of
 from market.billing.bank.items import OpenItem, Receivables, open_items
 from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.issued import DocumentKind
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, locale
@@ -54,7 +55,8 @@ COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount"
 class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
     """An invoice that was sent, VAT and fixed charges included; the bank is to move `due_cents` for it.
 
-    Beside its total it asks for `differences_cents`: small corrections of earlier months.
+    Beside its total it asks for `differences_cents`: small corrections of earlier months. An invoice of
+    several months ends with `last_month`.
     """
 
     number: int
@@ -66,6 +68,8 @@ class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
     is_self_billed: bool = False
     payment: OpenItem | None = None
     differences_cents: int = 0
+    kind: DocumentKind = DocumentKind.INVOICE
+    last_month: date | None = None
 
 
 class Money(msgspec.Struct, frozen=True, kw_only=True):
@@ -365,13 +369,15 @@ def _invoices(home: str) -> list[ListedInvoice]:
         ListedInvoice(
             number=each.number,
             month=each.first.replace(day=1),
-            total_cents=each.invoice.total_cents,
+            total_cents=each.invoice.total_cents if each.months else each.asked_cents,
             due_cents=each.payment.due_cents,
             due_on=each.due_on,
-            is_correction=each.corrects is not None,
+            is_correction=each.corrects is not None and bool(each.months),
+            kind=each.kind,
+            last_month=each.months[-1] if len(each.months) > 1 else None,
             is_self_billed=each.invoice.self_billed,
             payment=items[each.number],
-            differences_cents=sum(one.total_cents for one in each.differences),
+            differences_cents=sum(one.total_cents for one in each.differences if each.months),
         )
         for each in reversed(issued)
     ]
@@ -382,7 +388,7 @@ def _tariff_days(home: str) -> list[DayTotal]:
     from market.billing.invoicing.documents import invoices_of  # as above
 
     sent = invoices_of(_folder(), home)
-    standings = (standing_of(sent, month) for month in sorted({each.first.replace(day=1) for each in sent}))
+    standings = (standing_of(sent, month) for month in sorted({one for each in sent for one in each.months}))
     days = (day for standing in standings if standing for day in standing.days)
     return [
         DayTotal(day=each.day, total_nano=each.by_tariff_nano)

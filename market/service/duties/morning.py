@@ -14,6 +14,7 @@ from market.holds.declarations import PrivateTrade
 from market.office.invoice_runs.report import note_change
 from market.service.duties.archive import archive_days
 from market.service.duties.bills import bill_day, bills_on_ledger
+from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
 from market.service.duties.private_trades import billed_otherwise, declared_trades
@@ -176,6 +177,10 @@ async def _archive_closed_days(morning: Morning) -> list[DutyResult]:
     return await archive_days(morning.market)
 
 
+async def _follow_invoice_periods(morning: Morning) -> list[DutyResult]:
+    return await follow_invoice_periods(morning.market)
+
+
 STEPS: Final[Sequence[Step]] = (
     _import_meter_files,
     _erase_homes,
@@ -185,6 +190,7 @@ STEPS: Final[Sequence[Step]] = (
     _mark_missed_trades_due,
     _estimate_silent_meters,
     _delete_unassigned_readings,
+    _follow_invoice_periods,
     _bill_due_days,
     _settle_grid_events,
     _archive_closed_days,

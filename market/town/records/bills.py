@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
-from sqlalchemy import Column, ColumnElement, bindparam, delete, select
+from sqlalchemy import Column, ColumnElement, bindparam, delete, func, select
 
 from chaincode.api.records import decode, encode
 from market.agents.store import Reading, Source
@@ -45,6 +45,13 @@ _LAST_READ: Final = select(  # one look into the index for each home; `max` by g
     .where(readings.c.home == households.c.home, readings.c.source == Source.METER.value)
     .order_by(readings.c.day_start_s.desc())
     .limit(1)
+    .scalar_subquery()
+    .label("day_start_s"),
+)
+_FIRST_BILLED: Final = select(
+    households.c.home,
+    select(func.min(statements.c.slot_start_s))
+    .where(statements.c.home == households.c.home)
     .scalar_subquery()
     .label("day_start_s"),
 )
@@ -118,6 +125,11 @@ class BillRecords(RecordsPart):
         """Return the homes that have a statement of a day."""
         asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s)
         return {row.home for row in self._database.rows(asked)}
+
+    def first_billed_days(self) -> dict[str, int]:
+        """Return, by home, the start of the first day with a statement."""
+        rows = self._database.rows(_FIRST_BILLED)
+        return {row.home: row.day_start_s for row in rows if row.day_start_s is not None}
 
     def put_statements(self, told: Iterable[Statement]) -> None:
         """Store the statements that homes are billed by; call this before they go to the ledger."""

@@ -16,7 +16,7 @@ from market.portal.language import LOCALES, catalogue
 from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
 
-WORDS = {"gettext": None, "_": None, "AccountError": None, "CellProblem": None}
+WORDS = {"gettext": None, "_": None, "AccountError": None, "CellProblem": None, "DocumentRefused": None}
 VALUE = r"%\(\w+\)s"
 READERS = [("**.py", "python"), ("**.html", "jinja2")]
 

@@ -1,0 +1,82 @@
+"""Join months into the invoice of a quarter or a year.
+
+Each month is computed and rounded by itself, so the total is that of monthly invoices, and a month's proof
+and its corrections work as they do there.
+"""
+
+import dataclasses
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from market.billing.invoicing.corrections import TOTALS
+from market.billing.invoicing.home_month import Reconciliation
+from market.billing.invoicing.issued import IssuedInvoice, MonthPart, Special
+from market.billing.invoicing.meters import Metered, MeterUse
+from market.tariffs.invoice_lines import InvoiceLine
+
+
+def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
+    """Return one invoice with the figures of some months, which have days and the same VAT, in order."""
+    last = months[-1]
+    if len(months) == 1:
+        return last
+    invoices, metered = [each.invoice for each in months], [each.metered for each in months if each.metered]
+    invoice = dataclasses.replace(
+        last.invoice,
+        charges=_lines(months, "charges"),
+        income=_lines(months, "income"),
+        self_billed=any(each.self_billed for each in invoices),
+        **_sums(invoices, TOTALS),  # type: ignore[arg-type]
+    )
+    return replace(
+        last,
+        first=months[0].first,
+        tariff=", ".join(dict.fromkeys(each.tariff for each in months)),
+        invoice=invoice,
+        alone_cents=sum(each.alone_cents for each in months),
+        rebate_nano=sum(each.rebate_nano or 0 for each in months),
+        reconciliation=Reconciliation(
+            **_sums([each.reconciliation for each in months], Reconciliation.__struct_fields__)
+        ),
+        days=tuple(day for each in months for day in each.days),
+        metered=Metered(meters=_meters(metered), **_sums(metered, ("drawn_wh", "fed_in_wh"))),
+        special=Special(months=tuple(map(MonthPart.of, months))),
+    )
+
+
+def _sums(items: Sequence[object], names: Iterable[str]) -> dict[str, int]:
+    return {name: sum(getattr(each, name) for each in items) for name in names}
+
+
+def _lines(months: Sequence[IssuedInvoice], side: str) -> tuple[InvoiceLine, ...]:
+    """Return one line for each name and price, with its days if they are not all. Peaks stay by month."""
+    alike: dict[tuple[object, ...], list[InvoiceLine]] = defaultdict(list)
+    for month in months:
+        for line in getattr(month.invoice, side):
+            name = line.name.removesuffix(f", {month.month}")
+            days = {"first": line.first or month.first, "last": line.last or month.last}
+            key = line.part, name, line.unit, line.price, line.part == "peak" and month.month
+            alike[key].append(dataclasses.replace(line, name=name, **days))
+    joined = []
+    for lines in alike.values():
+        first, last = lines[0].first, lines[-1].last
+        if (first, last) == (months[0].first, months[-1].last):
+            first = last = None
+        sums = _sums(lines, ("quantity", "amount_nano", "cents"))
+        joined.append(dataclasses.replace(lines[0], first=first, last=last, **sums))  # type: ignore[arg-type]
+    parts = [each.part for each in joined]
+    return tuple(sorted(joined, key=lambda each: parts.index(each.part)))
+
+
+def _meters(metered: Sequence[Metered]) -> tuple[MeterUse, ...]:
+    """Return the meters of some months, each with its unbroken time."""
+    uses: list[MeterUse] = []
+    for use in (use for each in metered for use in each.meters):
+        ends = [(each.meter, each.feed_in, each.end) for each in uses]
+        if (start := (use.meter, use.feed_in, use.start)) in ends:
+            uses[ends.index(start)] = replace(uses[ends.index(start)], end=use.end)
+        else:
+            uses.append(use)
+    return tuple(uses)

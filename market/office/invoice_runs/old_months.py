@@ -1,0 +1,75 @@
+"""Find the months that homes still need invoices for, beyond those that every run looks at.
+
+This follows from the bills and the stored invoices alone, so no billed day can be forgotten.
+"""
+
+from collections import defaultdict
+from collections.abc import Container, Iterator, Sequence
+from datetime import date
+from typing import NamedTuple
+
+from market.billing.customers import Customers
+from market.billing.invoicing.months import days_of, months_later
+from market.billing.invoicing.terms import InvoiceTerms
+from market.office.invoice_runs.months import Office, first_closed_day
+from market.town.folder import SETTINGS
+
+
+class OldMonths(NamedTuple):
+    """The homes to invoice by month, and a warning for each billed month that earlier runs passed over."""
+
+    due: dict[date, set[str]]
+    warnings: list[str]
+
+
+def find_old_months(
+    office: Office, customers: Customers, terms: InvoiceTerms, months: Sequence[date], lost: Container[str]
+) -> OldMonths:
+    """Return the months without an invoice, apart from a run's own `months` and those `lost` in a restore.
+
+    A month before a home's latest invoice may have been billed by hand, so it is only invoiced on request.
+    """
+    from market.billing.invoicing.documents import invoiced_months  # slow to import: PDF libraries
+
+    settings, found = office.town.settings, OldMonths(defaultdict(set), [])
+    wanted = [
+        (home, month)
+        for home, month in _due_months(office, customers, terms, months[-1])
+        if month not in months and f"{month:%Y-%m}" not in lost
+    ]
+    invoiced = invoiced_months(office.town.invoices) if wanted else {}
+    passed_over: dict[date, set[str]] = defaultdict(set)
+    for home, month in wanted:
+        if month not in (own := invoiced.get(home, set())):
+            (found.due if month > max(own, default=date.min) else passed_over)[month].add(home)
+    for month, homes in sorted(passed_over.items()):
+        starts_s = (settings.slots_of(day).start for day in days_of(month))
+        if not (billed := homes & set().union(*map(office.records.billed_homes, starts_s))):
+            continue
+        if settings.day.invoices_from is not None:
+            found.due[month] |= billed
+        else:
+            found.warnings.append(
+                f"{month:%Y-%m}: billed days of {len(billed)} homes, such as {min(billed)}, have no invoice. "
+                f"Under [day] in {SETTINGS}, write invoices_from = {month} to invoice them, or "
+                f"{months_later(month, 1)} if you have billed them by hand"
+            )
+    return found
+
+
+def _due_months(
+    office: Office, customers: Customers, terms: InvoiceTerms, through: date
+) -> Iterator[tuple[str, date]]:
+    """Yield each home with each of its months since its first bill whose invoice period is over."""
+    town, billed_s = office.town, office.records.first_billed_days()
+    opened, begin = first_closed_day(town), town.settings.day.invoices_from or date.min
+    for each in office.records.households():
+        home, stay = each.home, customers.homes.get(each.home, each)
+        first = town.settings.calendar.day(billed_s[home]) if home in billed_s else date.max
+        if terms.period_of(home) != "month":  # its first months may have only days that were never opened
+            first = min(first, opened)
+        month = max(first, stay.since or first, begin).replace(day=1)
+        while month <= min(through, stay.until or through):
+            if terms.span(home, month, stay.until)[1] <= through:
+                yield home, month
+            month = months_later(month, 1)

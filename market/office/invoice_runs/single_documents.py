@@ -1,0 +1,302 @@
+"""What a clerk writes between runs: a charge or credit, a cancellation, a reissue, and a home's terms.
+
+Each returns what it would write, and stores that only with `write`. The next run takes payments to the bank.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
+from datetime import date, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from market.billing.bank.planning import read_invoices
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer, Customers
+from market.billing.invoicing import other_documents as others
+from market.billing.invoicing import terms as stored_terms
+from market.billing.invoicing.corrections import changes_of, standing_of
+from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
+from market.billing.invoicing.months import DAY
+from market.billing.invoicing.numbering import issued_numbers, last_number, require_resumed, writing
+from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
+from market.office.customers import customers_of
+from market.office.invoice_runs.report import ask_for_run
+from market.town.folder import Town
+from market.town.records import Records
+
+PATIENCE_S: Final = 5.0
+MOST_TEXT: Final = 140
+MOST_DAYS_BACK: Final = 3 * 366
+
+
+class DocumentRefused(BillingError):
+    """A clerk's entry cannot be used; pages translate the `sentence`, and fill in its `values`."""
+
+    def __init__(self, sentence: str, **values: object) -> None:
+        super().__init__(sentence % values)
+        self.sentence, self.values = sentence, values
+
+
+class TermsOfHome(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's invoice terms as they hold.
+
+    Fields
+    ------
+    is_own_period : whether the period is the home's own, or the market's
+    instalments_from : the first day of the first month with an instalment
+    mean_cents : what a month has cost, by up to twelve invoiced months; None without an invoice
+    credit_limit : on the ledger, in whole units of the currency
+    """
+
+    home: str
+    period: InvoicePeriod
+    is_own_period: bool
+    instalment_cents: int
+    instalments_from: date | None
+    mean_cents: int | None
+    credit_limit: int
+
+
+def cents_of(text: str) -> int:
+    """Return the cents of an amount as it is typed, with a point or a comma."""
+    if not re.fullmatch(r"[0-9]{1,6}([.,][0-9]{1,2})?", text.strip()):
+        raise DocumentRefused("Write an amount such as 12.50, without a sign, and below a million.")
+    return int(Decimal(text.strip().replace(",", ".")) * 100)
+
+
+def percent_of(text: str) -> Decimal | None:
+    """Return a rate of VAT as it is typed; None if it is empty."""
+    if text.strip() and not re.fullmatch(r"[0-9]{1,2}([.,][0-9]{1,2})?", text.strip()):
+        raise DocumentRefused("Write the rate of VAT as a number such as 20, or 0 for none.")
+    return Decimal(text.strip().replace(",", ".")) if text.strip() else None
+
+
+@dataclass(frozen=True, slots=True)
+class DocumentDesk:
+    """A clerk's place of work. Its methods raise `BillingError`, and have then changed nothing."""
+
+    town: Town
+    records: Records
+    today: date
+    by: str = ""
+
+    def charge(
+        self,
+        home: str,
+        text: str,
+        net_cents: int,
+        *,
+        vat_percent: Decimal | None = None,
+        day: date | None = None,
+        invoice: int | None = None,
+        write: bool = False,
+    ) -> list[IssuedInvoice]:
+        """Charge a home, or credit it a negative amount; a credit may belong to an `invoice`."""
+        text, day = " ".join(text.split()), day or self.today
+        if not 0 < len(text) <= MOST_TEXT or not text.isprintable():
+            raise DocumentRefused("Say what it is for, in at most %(most)s letters.", most=MOST_TEXT)
+        if not net_cents:
+            raise DocumentRefused("The amount is zero. Write one such as 12.50.")
+        if not self.today - timedelta(days=MOST_DAYS_BACK) <= day <= self.today:
+            raise DocumentRefused("Name a day of the last three years, up to today.")
+        with self._turn(write) as customers:
+            heading, sent = self._heading(customers, home)
+            tariff, old = self.town.tariff(before=self.today + DAY), None
+            if invoice is not None:
+                old = next((each for each in sent if each.number == invoice), None)
+                if old is None or net_cents > 0 or old.kind is DocumentKind.CANCELLATION:
+                    raise DocumentRefused("Only a credit can name an invoice, and only one of its home.")
+                self._require_same_customer(heading.customer, old)
+            if vat_percent is None:
+                vat_percent = old.invoice.vat_percent if old else tariff.vat_percent
+            new = others.make_charge(
+                heading, text, net_cents, vat_percent=vat_percent, currency=tariff.currency, day=day
+            )
+            new = replace(new, corrects=old.claim_number if old else None)
+            gone = others.cancelled(sent)
+            for each in (each for each in sent if each.issued_on == self.today and each.number not in gone):
+                if (each.invoice, each.first, each.corrects) == (new.invoice, day, new.corrects):
+                    raise DocumentRefused(
+                        "The same was written today as number %(number)s. For another, change the text.",
+                        number=each.number,
+                    )
+            return self._keep([others.with_reissues(new, sent)], write)
+
+    def cancel(self, number: int, *, write: bool = False) -> list[IssuedInvoice]:
+        """Cancel a charge, a credit or an instalment for good."""
+        with self._turn(write) as customers:
+            heading, sent, old = self._standing(customers, number)
+            if old.extras.kind is DocumentKind.INVOICE:
+                raise DocumentRefused(
+                    "Invoice %(number)s bills readings. Correct the readings or the move, reissue it, or "
+                    "write a credit.",
+                    number=number,
+                )
+            for each in (each for each in sent if each.months):
+                if any(one.corrects == old.claim_number for one in each.extras.instalments):
+                    raise DocumentRefused(
+                        "Invoice %(number)s has deducted this instalment, so it stays.",
+                        number=each.number,
+                    )
+            changes = changes_of(sent)[number]
+            return self._keep([others.make_cancellation(heading, old, changes, is_reissued=False)], write)
+
+    def reissue(self, number: int, *, write: bool = False) -> list[IssuedInvoice]:
+        """Cancel a document, and issue it again with today's names, addresses and VAT IDs."""
+        with self._turn(write) as customers:
+            heading, sent, old = self._standing(customers, number)
+            new = others.make_reissue(heading._replace(number=heading.number + 1), old)
+            if (new.customer, new.utility) == (old.customer, old.utility):
+                raise DocumentRefused(
+                    "Names, addresses and VAT IDs are still as on invoice %(number)s. Change the customer "
+                    "first.",
+                    number=number,
+                )
+            if new.invoice.self_billed and not (new.customer.vat_id and new.customer.address):
+                raise DocumentRefused("Self-billing needs the customer's VAT ID and address.")
+            cancellation = others.make_cancellation(heading, old, changes_of(sent)[number], is_reissued=True)
+            return self._keep([cancellation, new], write)
+
+    def terms(self, home: str) -> TermsOfHome:
+        """Return a home's invoice terms."""
+        self._customer(customers_of(self.town, self.records), home)
+        return self._shown(home, self._read_terms().homes.get(home, HomeTerms()))
+
+    def set_terms(
+        self, home: str, period: InvoicePeriod | None, instalment_cents: int, *, write: bool = False
+    ) -> TermsOfHome:
+        """Set a home's period, or None for the market's, and its instalment, which begins this month."""
+        with self._turn(write) as customers:
+            self._customer(customers, home)
+            terms = self._read_terms()
+            if instalment_cents and (period or terms.period) == "month":
+                raise DocumentRefused(
+                    "Instalments need invoices by quarter or year. Choose one, or an instalment of 0."
+                )
+            first = terms.homes.get(home, HomeTerms()).instalments_from or self.today.replace(day=1)
+            own = HomeTerms(
+                period=period,
+                instalment_cents=instalment_cents,
+                instalments_from=first if instalment_cents else None,
+            )
+            if write:
+                stored_terms.write_terms(self.town.invoices, {**terms.homes, home: own})
+            return self._shown(home, own)
+
+    def _read_terms(self) -> stored_terms.InvoiceTerms:
+        return stored_terms.read_terms(self.town.invoices, self.town.settings.day.invoice_period)
+
+    def _shown(self, home: str, own: HomeTerms) -> TermsOfHome:
+        sent, period = _documents_of(self.town.invoices, home), own.period or self._read_terms().period
+        months = sorted({month for each in sent for month in each.months})[-12:]
+        standings = [found for month in months if (found := standing_of(sent, month)) and found.days]
+        days, cents = sum(len(each.days) for each in standings), sum(each.total_cents for each in standings)
+        return TermsOfHome(
+            home=home,
+            period=period,
+            is_own_period=own.period is not None,
+            instalment_cents=own.instalment_cents,
+            instalments_from=own.instalments_from,
+            mean_cents=round(cents * 365 / 12 / days) if days else None,
+            credit_limit=self.town.settings.credit * PERIOD_MONTHS[period],
+        )
+
+    @contextmanager
+    def _turn(self, write: bool) -> Iterator[Customers]:
+        """Yield the customers; to write, under the folder's lock, and after tidying up after a crash."""
+        from market.billing.invoicing.documents import remove_unsent  # slow to import: PDF libraries
+
+        folder, customers = self.town.invoices, customers_of(self.town, self.records)
+        with writing(folder, patience_s=PATIENCE_S) if write else nullcontext():
+            require_resumed(folder)
+            if write:
+                remove_unsent(folder)
+                finish_reissue(folder, customers)
+            yield customers
+
+    @staticmethod
+    def _customer(customers: Customers, home: str) -> Customer:
+        if home not in customers.homes:
+            raise DocumentRefused("%(home)s has no customer. Enter one first.", home=home[:80])
+        return customers.homes[home]
+
+    def _heading(self, customers: Customers, home: str) -> tuple[others.Heading, list[IssuedInvoice]]:
+        """Return the heading of a home's next document, and those that it has."""
+        folder, customer = self.town.invoices, self._customer(customers, home)
+        sent, number = _documents_of(folder, home), last_number(folder) + 1
+        before = sent[-1].payment if sent else None
+        return others.Heading(
+            number, self.today, self.town.party(home), customers.utility, customer, before
+        ), sent
+
+    def _standing(
+        self, customers: Customers, number: int
+    ) -> tuple[others.Heading, list[IssuedInvoice], IssuedInvoice]:
+        """Return what `_heading` does, and a document that can still be cancelled."""
+        if number not in issued_numbers(self.town.invoices):
+            raise DocumentRefused("There is no invoice %(number)s.", number=number)
+        [old] = read_invoices(self.town.invoices, [number])
+        heading, sent = self._heading(customers, old.home)
+        if old.kind is DocumentKind.CANCELLATION:
+            raise DocumentRefused("Number %(number)s is a cancellation, which stays.", number=number)
+        if number not in {each.number for each in sent}:
+            raise DocumentRefused(
+                "The PDF of invoice %(number)s is missing. Restore it from a backup.", number=number
+            )
+        if newer := [each.number for each in sent if each.extras.cancels == number]:
+            raise DocumentRefused(
+                "Invoice %(number)s is cancelled already; see number %(newer)s.",
+                number=number,
+                newer=newer[-1],
+            )
+        self._require_same_customer(heading.customer, old)
+        return heading, sent, old
+
+    @staticmethod
+    def _require_same_customer(customer: Customer, old: IssuedInvoice) -> None:
+        if (customer.since or date.min) > max(old.last, old.issued_on) and customer.name != old.customer.name:
+            raise DocumentRefused(
+                "Invoice %(number)s is from before this customer moved in.", number=old.number
+            )
+
+    def _keep(self, new: Sequence[IssuedInvoice], write: bool) -> list[IssuedInvoice]:
+        signed = [replace(each, special=replace(each.extras, by=self.by)) for each in new]
+        if write:
+            ask_for_run(self.town)  # first, so that a crash leaves no payment without its bank file
+            for each in signed:
+                _write(self.town.invoices, each)
+        return signed
+
+
+def finish_reissue(folder: Path, customers: Customers) -> None:
+    """Write the reissue that a crash has kept from following its cancellation; under the folder's lock."""
+    if (number := last_number(folder)) not in issued_numbers(folder):
+        return
+    [last] = read_invoices(folder, [number])
+    if last.extras.is_reissued and last.extras.cancels is not None:
+        [old] = read_invoices(folder, [last.extras.cancels])
+        customer = customers.homes.get(old.home, old.customer)
+        heading = others.Heading(
+            number + 1, last.issued_on, old.party_id, customers.utility, customer, last.payment
+        )
+        _write(folder, others.make_reissue(heading, old))
+
+
+def _documents_of(folder: Path, home: str) -> list[IssuedInvoice]:
+    from market.billing.invoicing.documents import invoices_of  # slow to import: PDF libraries
+
+    return invoices_of(folder, home)
+
+
+def _write(folder: Path, new: IssuedInvoice) -> None:
+    """Write a document; a reissue gets the table of slots that the first one has."""
+    from market.billing.invoicing.documents import pdf_of, write_document  # as above
+
+    table = pdf_of(folder, replace(new, number=new.claim_number)).with_suffix(".csv")
+    write_document(folder, new, table.read_bytes() if table.is_file() else b"")

@@ -1,0 +1,64 @@
+"""Let a home's credit limit follow its invoice period: its debt on the ledger grows until the invoice."""
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from chaincode.accounts.records import CreditLimit
+from identity import files
+from market.billing.bank.collection import read_accounts
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import state_format
+from market.billing.invoicing.terms import PERIOD_MONTHS, read_terms
+from market.service.market import Market
+from market.town.agenda import DutyResult
+from market.units import NANO
+from network.client import Refused
+
+RAISED: Final = "raised-credit.json"
+"""Lists the homes whose limit was raised here; no other limit is ever lowered."""
+
+
+async def follow_invoice_periods(market: Market) -> list[DutyResult]:
+    """Set each such limit to `credit` for each month of the period; return a note if that fails."""
+    folder, settings = market.town.invoices, market.settings
+    try:
+        terms, raised = read_terms(folder, settings.day.invoice_period), _read_raised(folder / RAISED)
+    except BillingError as error:  # bills go on
+        return [DutyResult(f"credit limits stay as they are: {error}")]
+    months = {home: PERIOD_MONTHS[terms.period_of(home)] for home in market.on_ledger}
+    longer = {home for home, count in months.items() if count > 1}
+    if longer - raised:  # first, so that a crash leaves no limit that is never lowered
+        _write_raised(folder, raised := raised | longer)
+    lowered, refused = set[str](), list[str]()
+    for home in sorted(raised & months.keys()):
+        party_id, wanted_nano = market.town.party(home), settings.credit * months[home] * NANO
+        try:
+            account = (await read_accounts(market.member("bank"), [party_id]))[party_id]
+            if account.free_nano < account.credit_limit_nano - wanted_nano:
+                continue  # it owes more than the lower limit, and could not trade until it has paid
+            if account.credit_limit_nano != wanted_nano:
+                limit = CreditLimit(party_id=party_id, limit_nano=wanted_nano)
+                await market.utility.submit("accounts:set_credit_limit", limit)
+            if home not in longer:
+                lowered.add(home)
+        except Refused as refusal:
+            refused.append(f"{home}: {refusal}")
+    if lowered:
+        _write_raised(folder, raised - lowered)
+    return [DutyResult(f"{len(refused)} credit limits are not changed; {refused[0]}")] if refused else []
+
+
+def _read_raised(file: Path) -> set[str]:
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=set[str])
+    except FileNotFoundError:
+        return set()
+    except msgspec.DecodeError as error:
+        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup, or delete it") from error
+
+
+def _write_raised(folder: Path, homes: set[str]) -> None:
+    state_format(folder)
+    files.replace(folder / RAISED, msgspec.json.encode(sorted(homes)), mode=files.PRIVATE)
