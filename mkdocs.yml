@@ -55,6 +55,8 @@ nav:
       - how-to/utility/grid-limits.md
       - how-to/utility/invoices.md
       - how-to/utility/invoice-contents.md
+      - how-to/utility/invoice-periods.md
+      - how-to/utility/single-invoices.md
       - how-to/utility/bank-files.md
       - how-to/utility/bank.md
       - how-to/utility/accounts.md

@@ -85,7 +85,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
         None: from the market's first day
     correct_spot_prices : whether invoices bill a day with substitute spot prices by its own, once they come
     invoice_period : of homes that have no terms of their own
-    invoices_from : a day of the first month that the market invoices; None: that of each home's first bill
+    first_invoiced_month : any day of it; None: that of each home's first bill
     """
 
     session: ClockTime = "12:00"
@@ -94,7 +94,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     bill_closed_days_from: date | None = None
     correct_spot_prices: bool = False
     invoice_period: Literal["month", "quarter", "year"] = "month"
-    invoices_from: date | None = None
+    first_invoiced_month: date | None = None
 
 
 class AccountsSettings(_Section, frozen=True, kw_only=True):

@@ -46,12 +46,12 @@ def find_old_months(
         starts_s = (settings.slots_of(day).start for day in days_of(month))
         if not (billed := homes & set().union(*map(office.records.billed_homes, starts_s))):
             continue
-        if settings.day.invoices_from is not None:
+        if settings.day.first_invoiced_month is not None:
             found.due[month] |= billed
         else:
             found.warnings.append(
                 f"{month:%Y-%m}: billed days of {len(billed)} homes, such as {min(billed)}, have no invoice. "
-                f"Under [day] in {SETTINGS}, write invoices_from = {month} to invoice them, or "
+                f"Under [day] in {SETTINGS}, write first_invoiced_month = {month} to invoice them, or "
                 f"{months_later(month, 1)} if you have billed them by hand"
             )
     return found
@@ -62,7 +62,7 @@ def _due_months(
 ) -> Iterator[tuple[str, date]]:
     """Yield each home with each of its months since its first bill whose invoice period is over."""
     town, billed_s = office.town, office.records.first_billed_days()
-    opened, begin = first_closed_day(town), town.settings.day.invoices_from or date.min
+    opened, begin = first_closed_day(town), town.settings.day.first_invoiced_month or date.min
     for each in office.records.households():
         home, stay = each.home, customers.homes.get(each.home, each)
         first = town.settings.calendar.day(billed_s[home]) if home in billed_s else date.max

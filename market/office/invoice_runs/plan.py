@@ -101,7 +101,7 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
             continue
         lost = _lost_on_ledger(issuer, found)
         in_doubt = _in_lost_period(customers, terms, first, gap.lost_months)
-        is_early = first < (town.settings.day.invoices_from or first).replace(day=1)
+        is_early = first < (town.settings.day.first_invoiced_month or first).replace(day=1)
         no_first = {
             home
             for home in (everybody if is_early else in_doubt)

@@ -48,11 +48,11 @@ async def test_a_month_that_earlier_runs_passed_over_gets_a_warning_until_the_cl
             town, it = with_setting(market.town, before, after), office_of(market)
             return Office(town, it.records, it.utility, it.bank, it.now_s)
 
-        by_hand = await write_run(office("invoices_on = 5", "invoices_from = 2024-07-01"))
+        by_hand = await write_run(office("invoices_on = 5", "first_invoiced_month = 2024-07-01"))
         assert [each.month.month for each in by_hand.invoices] == [7, 7]
         assert not any("have no invoice" in each for each in by_hand.warnings)
-        undecided = await preview_run(office("invoices_from = 2024-07-01", "invoices_on = 5"))
+        undecided = await preview_run(office("first_invoiced_month = 2024-07-01", "invoices_on = 5"))
         assert not undecided.invoices
         assert "2024-06: billed days of 2 homes, such as ann, have no invoice" in undecided.warnings[0]
-        wanted = await preview_run(office("invoices_on = 5", "invoices_from = 2024-06-01"))
+        wanted = await preview_run(office("invoices_on = 5", "first_invoiced_month = 2024-06-01"))
     assert [(each.month, each.asked_cents) for each in wanted.invoices] == [(JUNE, gross(29))] * 2
