@@ -60,7 +60,7 @@ TARIFF_COLUMN = "billed_by_tariff"
 
 
 def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
-    """Return the invoices of the days from `since` on, and each home's latest, by number.
+    """Return the invoices of the months from `since` on, and each home's latest, by number.
 
     Older documents of other kinds come too, but for instalments that an invoice has deducted.
 
@@ -78,9 +78,9 @@ def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
         if issued.months:
             latest[issued.home] = max(issued, latest.get(issued.home, issued), key=lambda each: each.number)
             deducted.update(each.corrects for each in issued.extras.instalments if each.month < since)
-        if issued.last >= since or not issued.months:
+        if not issued.months or issued.months[-1] >= since:
             found.append(issued)
-    found += [each for each in latest.values() if each.last < since]
+    found += [each for each in latest.values() if each.months[-1] < since]
     return sorted((each for each in found if each.number not in deducted), key=lambda each: each.number)
 
 

@@ -165,7 +165,8 @@ class DocumentDesk:
 
     def terms(self, home: str) -> TermsOfHome:
         """Return a home's invoice terms."""
-        self._customer(customers_of(self.town, self.records), home)
+        if self.records.household(home) is None:
+            self._customer(customers_of(self.town, self.records), home)
         return self._shown(home, self._read_terms().homes.get(home, HomeTerms()))
 
     def set_terms(
