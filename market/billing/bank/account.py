@@ -23,6 +23,7 @@ class EntryKind(StrEnum):
     INSTALMENT = "instalment"
     SETTLEMENT = "settlement"
     CANCELLATION = "cancellation"
+    REISSUE = "reissue"
     CHARGE = "charge"
     CREDIT = "credit"
     PAYMENT = "payment"
@@ -38,8 +39,9 @@ WORDS: Final = {
     EntryKind.CORRECTION: "Correction",
     EntryKind.CREDIT_NOTE: "Credit note",
     EntryKind.INSTALMENT: "Instalment",
-    EntryKind.SETTLEMENT: "Yearly settlement",
+    EntryKind.SETTLEMENT: "Invoice less instalments",
     EntryKind.CANCELLATION: "Cancellation",
+    EntryKind.REISSUE: "Issued again",
     EntryKind.CHARGE: "Other charge",
     EntryKind.CREDIT: "Other credit",
     EntryKind.PAYMENT: "Payment",

@@ -16,6 +16,7 @@ from market.billing.bank.journal import (
     WriteOff,
 )
 from market.billing.bank.orders import Order
+from market.billing.invoicing.issued import DocumentKind
 
 
 class State(StrEnum):
@@ -86,6 +87,16 @@ class _Totals(msgspec.Struct, frozen=True):
     vat_percent: Decimal = Decimal(0)
 
 
+class _Deduction(msgspec.Struct, frozen=True):
+    corrects: int
+
+
+class _Extras(msgspec.Struct, frozen=True):
+    kind: DocumentKind = DocumentKind.INVOICE
+    instalments: tuple[_Deduction, ...] = ()
+    copy_of: int | None = None
+
+
 class InvoiceHead(msgspec.Struct, frozen=True):
     """The part of an `IssuedInvoice` that payments need; skipping its days makes reading years quick."""
 
@@ -100,8 +111,23 @@ class InvoiceHead(msgspec.Struct, frozen=True):
     invoice: _Totals
     payment: _Payment
     corrects: int | None = None
-    settles: tuple[int, ...] = ()
-    kind: str = ""
+    special: _Extras | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def settles(self) -> list[int]:
+        """The numbers of the instalments that it deducts."""
+        return [each.corrects for each in self.special.instalments] if self.special else []
+
+    @property
+    def kind(self) -> str:
+        """Its kind on a statement of account; empty for other invoices of readings, and for corrections."""
+        if not self.special:
+            return ""
+        if self.special.copy_of is not None:
+            return DocumentKind.REISSUE
+        if self.special.kind is DocumentKind.INVOICE:
+            return "settlement" if self.settles else ""
+        return self.special.kind
 
     @property
     def home(self) -> str:

@@ -21,7 +21,7 @@ from market.billing.bills.key import BillingError
 from market.billing.bills.services import by_slot
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
-from market.billing.invoicing.issuer import NewInvoice
+from market.billing.invoicing.new_invoice import NewInvoice
 from market.billing.invoicing.numbering import BANK as BANK
 from market.billing.invoicing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
 from market.billing.invoicing.numbering import ISSUED as ISSUED

@@ -4,8 +4,6 @@ A number is used once, and none is left out. A correction is a new document with
 asks for the difference to the version before. A small difference waits for the home's next invoice instead.
 """
 
-import pickle
-import zlib
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -26,6 +24,8 @@ from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvo
 from market.billing.invoicing.joining import join_months
 from market.billing.invoicing.meters import MetersOf, metered_of
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
+from market.billing.invoicing.new_invoice import MonthFigures
+from market.billing.invoicing.new_invoice import NewInvoice as NewInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER
 from market.billing.invoicing.other_documents import (
     Heading,
@@ -40,56 +40,6 @@ from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.terms import InvoiceTerms
 from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
-
-
-class _Packed:
-    """A home's month, compressed: a run keeps those of all homes, and each has 150 kB of slots."""
-
-    __slots__ = ("_packed",)
-
-    def __init__(self, figures: HomeMonth) -> None:
-        self._packed = zlib.compress(pickle.dumps(figures), level=1)
-
-    def unpack(self) -> HomeMonth:
-        figures: HomeMonth = pickle.loads(zlib.decompress(self._packed))  # noqa: S301 - it never left memory
-        return figures
-
-
-class _MonthFigures(NamedTuple):
-    """A home's month that is to be invoiced, by its first day."""
-
-    first: date
-    tariff: Tariff
-    packed: _Packed
-    has_days: bool
-
-    @classmethod
-    def of(cls, month: Month, figures: HomeMonth) -> "_MonthFigures":
-        return cls(month.first, month.tariff, _Packed(figures), bool(figures.days))
-
-
-class NewInvoice:
-    """An invoice to be stored, with the figures of each slot."""
-
-    __slots__ = ("_months", "issued")
-
-    def __init__(self, issued: IssuedInvoice, figures: HomeMonth | Sequence[_MonthFigures]) -> None:
-        self.issued = issued
-        self._months: Sequence[tuple[_Packed, Tariff | None]] = (
-            [(_Packed(figures), None)]
-            if isinstance(figures, HomeMonth)
-            else [(each.packed, each.tariff) for each in figures]
-        )
-
-    @property
-    def figures(self) -> HomeMonth:
-        """The figures of an invoice's month, or of the last of several; unpacked anew on each access."""
-        return self._months[-1][0].unpack()
-
-    def months(self, tariff: Tariff) -> list[tuple[HomeMonth, Tariff]]:
-        """Return the figures and the tariff of each month; `tariff` is that of an invoice of one month."""
-        is_one = len(self._months) == 1
-        return [(each.unpack(), tariff if is_one else own or tariff) for each, own in self._months]
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +63,7 @@ class _Small(NamedTuple):
     """A small difference to be carried forward, with the figures for a correction (None if too small)."""
 
     difference: Difference
-    figures: _MonthFigures | None
+    figures: MonthFigures | None
 
 
 class Issuer:
@@ -165,7 +115,7 @@ class Issuer:
         self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
         self._pays_rest, self._terms, self._through = pays_rest, terms or InvoiceTerms(), through
         self._unpaid_nano = unpaid_nano
-        self._gathered: dict[tuple[str, tuple[date, date]], list[_MonthFigures]] = defaultdict(list)
+        self._gathered: dict[tuple[str, tuple[date, date]], list[MonthFigures]] = defaultdict(list)
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
 
@@ -193,7 +143,7 @@ class Issuer:
             if isinstance(found, HomeMonth):
                 days.append(found.days)
                 if before is None:
-                    self._gathered[home, span].append(_MonthFigures.of(month, found))
+                    self._gathered[home, span].append(MonthFigures.of(month, found))
                 else:
                     self._correct(home, month, found, before)
             elif found:
@@ -236,10 +186,10 @@ class Issuer:
         # A producer's VAT needs a self-billing document of its own.
         needs_document = has_other_days or is_large or bool(difference.income_vat_cents)
         if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
-            self._issue(home, [_MonthFigures.of(month, figures)])
+            self._issue(home, [MonthFigures.of(month, figures)])
         elif is_change or difference.ledger_nano:
             self._small[home].append(
-                _Small(difference, _MonthFigures.of(month, figures) if is_change else None)
+                _Small(difference, MonthFigures.of(month, figures) if is_change else None)
             )
 
     def _customer(self, home: str, first: date) -> Customer:
@@ -267,14 +217,14 @@ class Issuer:
             self.waiting_months.update(each.first for each in months)
             return
 
-        def vat_of(each: _MonthFigures) -> tuple[object, ...]:
+        def vat_of(each: MonthFigures) -> tuple[object, ...]:
             alone = None if each.has_days else each.first
             return each.tariff.vat_percent, self._customer(home, each.first).owes_vat, alone
 
         for _, alike in groupby(months, vat_of):
             self._issue(home, list(alike), self._small.pop(home, []))
 
-    def _issue(self, home: str, months: Sequence[_MonthFigures], small: Sequence[_Small] = ()) -> None:
+    def _issue(self, home: str, months: Sequence[MonthFigures], small: Sequence[_Small] = ()) -> None:
         """Issue an invoice of some months, or the correction of one."""
         before = standing_of(self.sent[home], months[0].first)
         figures, differences = [each.packed.unpack() for each in months], [each.difference for each in small]
@@ -301,7 +251,7 @@ class Issuer:
             self._accounts[draft.party_id] = account.give(min(-payment.ledger_nano, account.own_nano))
 
     def _draft(
-        self, home: str, month: _MonthFigures, figures: HomeMonth, before: InvoicedMonth | None
+        self, home: str, month: MonthFigures, figures: HomeMonth, before: InvoicedMonth | None
     ) -> IssuedInvoice:
         """Return a month's invoice under the next number, so far without its payment."""
         days = [each.day for each in figures.days]
@@ -332,7 +282,7 @@ class Issuer:
             metered=metered_of(home, figures.delivered, tariff.zone, self._meters_of),
         )
 
-    def _add(self, document: IssuedInvoice, months: Sequence[_MonthFigures] = ()) -> None:
+    def _add(self, document: IssuedInvoice, months: Sequence[MonthFigures] = ()) -> None:
         document = with_reissues(document, self._others[document.home])
         self._number = document.number
         (self.sent if document.months else self._others)[document.home].append(document)

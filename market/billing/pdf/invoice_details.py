@@ -7,7 +7,7 @@ from typing import Final
 
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import Difference, IssuedInvoice
-from market.billing.pdf.other_pages import draw_instalments, draw_months
+from market.billing.pdf.invoice_kinds import draw_instalments, draw_months
 from market.billing.pdf.paper import LEFT, PALE, WIDTH, PdfDocument
 from market.billing.wording import Wording, later
 from market.tariffs.invoice_lines import InvoiceLine

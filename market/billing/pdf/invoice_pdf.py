@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.fonts import printable
 from market.billing.pdf.invoice_details import draw_details
+from market.billing.pdf.invoice_kinds import document_sentences, draw_amounts, headline
 from market.billing.pdf.invoice_sentences import (
     correction_sentences,
     day_sentences,
@@ -15,7 +16,6 @@ from market.billing.pdf.invoice_sentences import (
     rebate_sentences,
     title_of,
 )
-from market.billing.pdf.other_pages import document_sentences, draw_amounts, headline
 from market.billing.pdf.paper import LEFT, PALE, RIGHT, RULE, WIDTH, PdfDocument
 from market.billing.pdf.particulars import text_of
 from market.billing.wording import Wording, later

@@ -5,7 +5,7 @@ from typing import Final
 
 from market.billing.bank import sepa
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
-from market.billing.pdf.other_pages import TITLES, reissue_sentences
+from market.billing.pdf.invoice_kinds import TITLES, reissue_sentences
 from market.billing.wording import Wording
 from market.tariffs.invoice_lines import to_cents
 

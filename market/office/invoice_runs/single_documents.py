@@ -144,6 +144,12 @@ class DocumentDesk:
                         "Invoice %(number)s has deducted this instalment, so it stays.",
                         number=each.number,
                     )
+            gone = others.cancelled(sent)
+            for each in (each for each in sent if each.kind is DocumentKind.CREDIT):
+                if each.corrects == old.claim_number and each.number not in gone:
+                    raise DocumentRefused(
+                        "Credit %(number)s belongs to this document. Cancel that first.", number=each.number
+                    )
             changes = changes_of(sent)[number]
             return self._keep([others.make_cancellation(heading, old, changes, is_reissued=False)], write)
 

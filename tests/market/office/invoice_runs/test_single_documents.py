@@ -10,6 +10,7 @@ import pytest
 from typer.testing import CliRunner
 
 from chaincode.api.records import encode
+from market.billing.bank.account import balances_of, statement_of
 from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.collection import read_accounts
 from market.billing.bank.items import Receivables
@@ -30,7 +31,14 @@ from market.units import NANO
 from tests.market.billing.bank.statements import detail, document, entry
 from tests.market.billing.papers import read_pdf
 from tests.market.office.invoice_runs.test_old_months import put_readings
-from tests.market.office.invoice_runs.test_run import gross, morning, office_of, signed_in, stored
+from tests.market.office.invoice_runs.test_run import (
+    gross,
+    morning,
+    office_of,
+    signed_in,
+    stored,
+    with_setting,
+)
 from tests.market.service.duties.test_opening import bill, june, town_of
 from tests.market.service.town import opened, start_s, write_readings
 
@@ -59,16 +67,24 @@ def ordered(market):
     return sorted((each.number, each.cents) for each in read_orders(market.town.invoices))
 
 
-async def collect(market, *numbers):
-    """Book a statement that shows the debits of some invoices."""
-    today, cents = office_of(market).today, dict(ordered(market))
-    entries = [entry(cents[it], detail(cents[it], ref=f"invoice-{it}"), day=str(today)) for it in numbers]
+async def collect(market, *numbers, is_return=False):
+    """Book a statement that shows the debits of some invoices, or their returns."""
+    today, sign, reason = office_of(market).today, *((-1, "AM04") if is_return else (1, ""))
+    entries = [
+        entry(sign * cents, detail(cents, ref=f"invoice-{number}", reason=reason), day=str(today))
+        for number, cents in ordered(market)
+        if number in numbers
+    ]
     bank = BankDesk(market.town, market.records, market.member("bank"), today)
-    await bank.statement([("file", document(*entries, day=str(today), name=f"S-{today}"))], book=True)
+    await bank.statement([("file", document(*entries, day=str(today), name=f"S{today}{reason}"))], book=True)
 
 
 async def account(market, home):
     return (await read_accounts(market.member("bank"), [f"town.{home}"]))[f"town.{home}"]
+
+
+def balances(market):
+    return {each.homes[0]: each.balance_cents for each in balances_of(Receivables(market.town.invoices))}
 
 
 def books_of(market, month):
@@ -127,12 +143,34 @@ async def test_a_year_of_instalments_is_settled_after_its_first_days_are_archive
         )
 
         await collect(market, *(number for number, _ in ordered(market)))
-        assert (await account(market, "ann")).balance_nano == 0
+        assert (await account(market, "ann")).balance_nano == balances(market)["ann"] == 0
         desk(market).set_terms("ann", None, 0, write=True)
         assert await follow_invoice_periods(market) == []
         assert (await account(market, "ann")).credit_limit_nano == 500 * NANO
         put_readings(market, date(2025, 1, 1), date(2025, 1, 31))
         assert [each.due_cents for each in (await run_on(market, date(2025, 2, 5))).invoices] == [gross(31)]
+
+
+async def test_a_refund_of_instalments_is_no_more_than_was_paid(tmp_path):
+    town = with_setting(town_of(tmp_path, june(2)), "set_off = true", "set_off = false")
+    async with opened(town) as market:
+        market.records.change_household("bob", until=june(2))
+        desk(market).set_terms("ann", "year", 20_000, write=True)
+        await bill(market, 2)
+        put_readings(market, june(3), date(2024, 8, 31))
+        await run_on(market, date(2024, 9, 5))
+        assert ordered(market) == [(1, 20_000), (3, 20_000), (4, 20_000)]
+        await collect(market, 1, 3, 4)
+        await collect(market, 3, 4, is_return=True)
+        market.records.change_household("ann", until=date(2024, 7, 1))
+        last, cancellation = (await run_on(market, date(2024, 9, 6))).invoices
+        assert (last.due_cents, cancellation.due_cents) == (gross(29) + gross(1) - 40_000, -20_000)
+        assert ordered(market)[3:] == [(last.number, gross(29) + gross(1) - 20_000)]
+        assert (await run_on(market, date(2024, 10, 5))).bank_files == []
+        statement = statement_of(Receivables(town.invoices), "ann")
+        assert (statement.balance_cents, statement.unbacked_cents) == (0, 0)
+        assert {"instalment", "settlement", "cancellation"} < {each.kind for each in statement.entries}
+        books_of(market, date(2024, 9, 1))
 
 
 async def test_a_reissue_moves_no_money_and_survives_a_crash(tmp_path):
@@ -163,7 +201,9 @@ async def test_a_reissue_moves_no_money_and_survives_a_crash(tmp_path):
         assert (await command(market, "reissue", "4", "--write")).exit_code == 0
         assert "Payment reference: invoice-1" in pdf(market, 6)
 
+        assert balances(market) == {"ann": gross(2), "bob": gross(2)}
         await collect(market, 1)
+        assert balances(market)["ann"] == 0
         write_readings(market.town.inbox / "better.csv", june(2), meters=["AT1"], kwh="1.0")
         await morning(market, date(2024, 7, 20))
         assert ordered(market) == [(1, gross(2)), (7, gross(3) - gross(2))]
@@ -211,7 +251,8 @@ async def test_charges_and_credits_go_to_the_bank_once_from_command_and_console(
             )
             await asyncio.to_thread(console_steps, portal)
         await morning(market, date(2024, 7, 6))
-        # ACCOUNT
+        assert ordered(market) == [(1, gross(2)), (3, 1_504)]
+        assert balances(market) == {"ann": gross(2) + 1_504, "bob": gross(2) - 200}
         assert sum(row.gross_cents for row in books_of(market, JULY_5)) == 2 * gross(2) + 1_504 - 200
 
 
