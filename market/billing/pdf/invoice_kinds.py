@@ -41,8 +41,8 @@ def headline(issued: IssuedInvoice, words: Wording) -> str:
     return words.say("Your energy in %(month)s", month=month)
 
 
-def reissue_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
-    """Return how a reissue, or the cancellation before it, is paid; nothing for other documents."""
+def special_payment(issued: IssuedInvoice, words: Wording) -> list[str]:
+    """Return how a reissue and its cancellation are paid, or a credit that is set off first; else nothing."""
     if issued.extras.is_reissued:
         return [
             words.say(
@@ -51,7 +51,14 @@ def reissue_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
             )
         ]
     if (first := issued.extras.copy_of) is None:
-        return []
+        is_linked = issued.extras.instalments or (issued.corrects and not issued.months)
+        if not is_linked or issued.payment.due_cents >= 0:
+            return []
+        return [
+            words.say("We pay out what is not set off against amounts that you still owe.")
+            if issued.customer.iban
+            else words.say("Please tell us your bank account, so that we can pay you what is not set off.")
+        ]
     return [
         words.say(
             "This amount counts only once. Payments for invoice %(number)s count for this invoice, and its "

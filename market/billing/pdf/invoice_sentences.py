@@ -5,7 +5,7 @@ from typing import Final
 
 from market.billing.bank import sepa
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
-from market.billing.pdf.invoice_kinds import TITLES, reissue_sentences
+from market.billing.pdf.invoice_kinds import TITLES, special_payment
 from market.billing.wording import Wording
 from market.tariffs.invoice_lines import to_cents
 
@@ -27,7 +27,7 @@ def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     iban = "".join(customer.iban.split()).upper()
     values = {"amount": _whole(words.money(abs(due_cents))), "day": words.day(issued.due_on)}
     values["iban"] = f"{iban[:4]}…{iban[-4:]}"
-    if sentences := reissue_sentences(issued, words):
+    if sentences := special_payment(issued, words):
         return sentences
     if due_cents == 0:
         return [words.say("There is nothing to pay.")]

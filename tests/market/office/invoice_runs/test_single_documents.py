@@ -165,6 +165,7 @@ async def test_a_refund_of_instalments_is_no_more_than_was_paid(tmp_path):
         market.records.change_household("ann", until=date(2024, 7, 1))
         last, cancellation = (await run_on(market, date(2024, 9, 6))).invoices
         assert (last.due_cents, cancellation.due_cents) == (gross(29) + gross(1) - 40_000, -20_000)
+        assert "We pay out what is not set off" in pdf(market, cancellation.number)
         assert ordered(market)[3:] == [(last.number, gross(29) + gross(1) - 20_000)]
         assert (await run_on(market, date(2024, 10, 5))).bank_files == []
         statement = statement_of(Receivables(town.invoices), "ann")
