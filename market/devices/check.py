@@ -170,8 +170,9 @@ class _CheckRun:
             steps: list[tuple[CheckAction, float]] = [("charge", charge_w), ("hold", 0.0)]
             return [*steps, ("discharge", discharge_w)] if traits.can_discharge else steps
         if device == CAR and home.car is not None:
-            least_w = max(home.car.least_w, traits.min_w) or min(LEAST_CAR_W, 1_000 * home.car.power_kw)
-            return [("pause", 0.0), ("charge", max(500 * home.car.power_kw, least_w))]
+            least_w = max(home.car.least_w, traits.min_w) or LEAST_CAR_W
+            rated_w = 1_000 * home.car.power_kw
+            return [("pause", 0.0), ("charge", min(max(rated_w / 2, least_w), rated_w))]
         return [("heat", home.heat_pump.high_c if home.heat_pump else math.nan)]
 
     def _try(self, device: str, action: CheckAction, value: float | None) -> CheckStep:
@@ -188,7 +189,9 @@ class _CheckRun:
             except DeviceError as error:
                 return replace(step, reason="error", detail=str(error))
             if value is not None and not _is_enough(device, asked, value):
-                return replace(step, verdict="skipped", reason=self._obstacle(device, now) or "limit")
+                return replace(
+                    step, verdict="skipped", reason="by_hand" if device in now.by_hand else "limit"
+                )
             step = self._judged(replace(step, asked=asked, after_s=round(self._real_s() - began_s)), now)
             agreeing = 0 if step.reason else agreeing + 1
             has_passed = agreeing >= READINGS and step.after_s >= least_s

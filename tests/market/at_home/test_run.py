@@ -95,6 +95,7 @@ def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forc
 
         facts = agent.folder.facts()
         agent.folder.put_facts(replace(facts, member=replace(facts.member, connection_kw=22)))
+        agent.folder.put_settings(replace(agent.folder.settings(), car=HomeCar(power_kw=11)))
         rig.house.set(stored_wh=0)  # this home's agent knows nothing of the battery, which would hide the car
         eventually(lambda: float(rig.home_assistant.api.state("sensor.grid_power").state) > 11_000)
         rig.house.writes.clear()

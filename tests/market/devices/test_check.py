@@ -112,12 +112,14 @@ def test_a_profile_steers_only_while_its_set_up_has_passed_and_others_are_only_a
 
 
 def test_the_report_to_share_has_no_private_data(tmp_path):
-    home = Shaped(load_w=637, refuses={"heat_pump": "climate.annas_room at http://10.0.0.7 refuses"})
+    home = Shaped(
+        load_w=637, refuses={"heat_pump": "climate.annas_room at http://cellar.example.org refuses"}
+    )
     home.described = {"battery": DeviceTraits(profile="annas-cellar.yaml", digest="feed")}
     report = checked(home, tmp_path)
     assert "annas_room" in str(report.steps[-1])
     shared = report.shareable()
-    assert [each for each in ("anna", "10.0.0", "637", "feed", str(home.at_s)[:6]) if each in shared] == []
+    assert [each for each in ("anna", "example", "637", "feed", str(home.at_s)[:6]) if each in shared] == []
     assert json.loads(shared)["steps"][0]["measured_w"] == 2_000
 
 
