@@ -12,7 +12,6 @@ from market.agents.ports import SetPoints, Telemetry
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.folder import HomeFolder
 from market.at_home.store import HAS_LEFT
-from market.devices.links import device_label
 from market.local_time import local_time
 from market.units import NANO, WH_PER_KWH
 
@@ -137,8 +136,8 @@ def in_words(status: HomeStatus, folder: HomeFolder) -> dict[str, str]:
 
 def check_advice(devices: Sequence[str]) -> str:
     """Tell the family to check these devices."""
-    names = " and ".join(map(device_label, devices))
-    return f"not passed yet by {names}; stop the agent, and run `wattloom home check`"
+    names = ", ".join(device.replace("_", " ") for device in devices)
+    return f"not passed yet ({names}); stop the agent, and run `wattloom home check`"
 
 
 def cost_in_words(bill: DayCost, currency: str) -> str:
