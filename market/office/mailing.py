@@ -139,7 +139,7 @@ class PostRoom:
     def _letter(self, kind: str, number: int) -> _Letter:
         folder = self.town.invoices
         reminder = reminders.read_reminder(folder, number) if kind == "reminder" else None
-        [issued] = read_invoices(folder, [reminder.lines[0].number if reminder else number])
+        [issued] = read_invoices(folder, [reminder.first_number if reminder else number])
         today = reminders.customer_today(self._customers, issued)
         customer, address = today or issued.customer, today.email if today else ""
         words = Wording((reminder or issued).customer.language, issued.invoice.currency)

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 from datetime import date
+from decimal import Decimal
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -9,12 +11,20 @@ from msgspec.structs import replace
 from market.billing.bank import posting
 from market.billing.bank.items import Receivables
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.issued import DocumentKind
 from market.billing.invoicing.numbering import require_resumed, writing
+from market.billing.invoicing.other_documents import cancelled
 from market.billing.letters.reminders import DueReminder, Hindrance, Reminder, due_reminders
+from market.billing.letters.texts import fee_text
 from market.office.bank import PATIENCE_S, BankDesk
 from market.office.customers import customers_of
+from market.office.invoice_runs.single_documents import DocumentDesk
 from market.town.folder import Town
 from market.town.records import Records
+from market.units import money
+
+MOST_FEE_CENTS: Final = 5_000
+"""A higher fee is taken for a slip, such as cents typed as euros."""
 
 
 class ListedReminder(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,40 +67,71 @@ def listed(reminder: Reminder, hindrance: Hindrance | None = None) -> ListedRemi
 
 
 def preview_reminders(
-    town: Town, records: Records, today: date, homes: Sequence[str] = (), *, anyway: bool = False
+    town: Town,
+    records: Records,
+    today: date,
+    homes: Sequence[str] = (),
+    *,
+    fee_cents: int = 0,
+    anyway: bool = False,
 ) -> ReminderRun:
     """Return the reminders of some homes, or of all, without the ledger; raise `BillingError`.
 
     With `anyway` the clerk vouches that no payment is missing from the statements.
     """
-    ready, held = _plan(town, records, Receivables(town.invoices), today, homes, anyway=anyway)
+    books = Receivables(town.invoices)
+    due = due_reminders(books, customers_of(town, records), today) if books.heads else []
+    ready, held = _choose(books, due, homes, fee_cents=fee_cents, anyway=anyway)
     return ReminderRun(is_written=False, reminders=list(map(listed, ready)), held=held)
 
 
-async def write_reminders(desk: BankDesk, homes: Sequence[str] = (), *, anyway: bool = False) -> ReminderRun:
+async def write_reminders(
+    desk: BankDesk, homes: Sequence[str] = (), *, fee_cents: int = 0, anyway: bool = False
+) -> ReminderRun:
     """Write the reminders of some homes, or of all; raise `BillingError`, or `ClientError` before any is."""
     from market.billing.letters.reminder_pdf import write_reminder  # loads slowly
 
     require_resumed(desk.folder)
+    customers, written = customers_of(desk.town, desk.records), []
     with writing(desk.folder, patience_s=PATIENCE_S):
         books = Receivables(desk.folder)
         await posting.learn(books, desk.client, desk.today)  # the ledger may know of payments
-        ready, held = _plan(desk.town, desk.records, books, desk.today, homes, anyway=anyway)
-        written = [write_reminder(desk.folder, replace(each, by=desk.by)) for each in ready]
+        due = due_reminders(books, customers, desk.today)
+        ready, held = _choose(books, due, homes, fee_cents=fee_cents, anyway=anyway)
+        for each in ready:
+            # A charge goes to the home's present customer, who must not pay for a former one.
+            has_fee = each.fee_cents and customers.homes.get(each.home) == each.customer
+            charged = _with_fee(desk, each) if has_fee else replace(each, fee_cents=0)
+            written.append(write_reminder(desk.folder, replace(charged, by=desk.by)))
     return ReminderRun(is_written=True, reminders=list(map(listed, written)), held=held)
 
 
-def _plan(
-    town: Town, records: Records, books: Receivables, today: date, homes: Sequence[str], *, anyway: bool
+def _choose(
+    books: Receivables, due: Sequence[DueReminder], homes: Sequence[str], *, fee_cents: int, anyway: bool
 ) -> tuple[list[Reminder], list[ListedReminder]]:
-    due: list[DueReminder] = []
-    if books.heads:
-        due = due_reminders(books, customers_of(town, records), today)
-    if others := sorted(set(homes) - {each.reminder.home for each in due}):
+    if not 0 <= fee_cents <= MOST_FEE_CENTS:
+        raise BillingError(f"fee: {money(fee_cents)} is too much; write at most {money(MOST_FEE_CENTS)}")
+    owing = [(each, {books.heads[line.number].home for line in each.reminder.lines}) for each in due]
+    if others := sorted(set(homes).difference(*(own for _, own in owing))):
         raise BillingError(
             f"{others[0][:70]}: is no home that owes for over a week; see `wattloom market arrears`"
         )
-    due = [each for each in due if not homes or each.reminder.home in homes]
+    due = [each for each, own in owing if not homes or own.intersection(homes)]
     passing = {None, Hindrance.STATEMENTS} if anyway else {None}
     held = [listed(each.reminder, each.hindrance) for each in due if each.hindrance not in passing]
-    return [each.reminder for each in due if each.hindrance in passing], held
+    return [replace(each.reminder, fee_cents=fee_cents) for each in due if each.hindrance in passing], held
+
+
+def _with_fee(desk: BankDesk, reminder: Reminder) -> Reminder:
+    """Charge a reminder's fee, unless a run that a crash ended before the reminder has done so."""
+    from market.billing.invoicing.documents import invoices_of  # loads slowly
+
+    sent, text = invoices_of(desk.folder, reminder.home), fee_text(reminder)
+    charges = (e for e in sent if e.kind is DocumentKind.CHARGE and e.number not in cancelled(sent))
+    charge = next((each for each in charges if each.invoice.charges[0].name == text), None)
+    if charge is None:
+        documents = DocumentDesk(desk.town, desk.records, desk.today, desk.by, has_lock=True)
+        [charge] = documents.charge(
+            reminder.home, text, reminder.fee_cents, vat_percent=Decimal(0), write=True
+        )
+    return replace(reminder, fee_cents=charge.invoice.total_cents, fee_number=charge.number)

@@ -24,6 +24,7 @@ def write_reminder(folder: Path, draft: Reminder) -> Reminder:
     """Store a reminder under the next number, its JSON last. The caller holds `writing(folder)`."""
     reminder = replace(draft, number=max(reminder_numbers(folder), default=0) + 1)
     pdf = pdf_of(folder, reminder.number)
+    files.make_folder(pdf.parent)
     files.replace(pdf, draw_reminder(reminder), mode=files.PRIVATE)
     files.replace(pdf.with_suffix(".json"), encode(reminder), mode=files.PRIVATE)
     files.sync_folder(pdf.parent)

@@ -43,6 +43,7 @@ class Reminder(Record, frozen=True, kw_only=True):
 
     Fields
     ------
+    home : that of its `first_number`; the account may have more homes
     level : 1 for the first reminder of these invoices
     statements_until : payments after this day are unknown to it
     fee_cents, fee_number : its fee, and the document that charges it; `lines` do not include it
@@ -63,6 +64,11 @@ class Reminder(Record, frozen=True, kw_only=True):
     fee_cents: int = 0
     fee_number: int | None = None
     by: str = ""
+
+    @property
+    def first_number(self) -> int:
+        """The number of its oldest overdue invoice."""
+        return next(each.number for each in self.lines if each.open_cents > 0)
 
     @property
     def total_cents(self) -> int:
@@ -95,14 +101,14 @@ class DueReminder(msgspec.Struct, frozen=True):
 
 
 def due_reminders(books: Receivables, customers: Customers, today: date) -> list[DueReminder]:
-    """Return a reminder for each customer who is late with more than all credits cover, by home."""
+    """Return a reminder for each account that is late with more than all its credits cover."""
     journal, earlier = books.journal, defaultdict[int, list[Reminder]](list)
     for reminder in read_reminders(books.folder):
         for line in reminder.lines:
             earlier[line.number] += [reminder] if line.open_cents > 0 else []
     in_doubt = {number for each in journal.decisions.values() for number in each.suggested}
     found = []
-    for (home, _), (customer, items) in sorted(_by_customer(books, customers, today).items()):
+    for items in _by_account(books, today):
         if sum(each.open_cents for each in items) <= 0:
             continue
         before = [reminder for each in items for reminder in earlier[each.number]]
@@ -114,31 +120,28 @@ def due_reminders(books: Receivables, customers: Customers, today: date) -> list
             hindrance = Hindrance.IN_DOUBT
         elif (journal.last_day or date.min) < max(deadline, today - GRACE) or _has_gap(books, items):
             hindrance = Hindrance.STATEMENTS
+        [first] = read_invoices(books.folder, [next(each.number for each in items if each.open_cents > 0)])
         reminder = Reminder(
-            home=home,
+            home=first.home,
             level=1 + max((each.level for each in before), default=0),
             issued_on=today,
             pay_by=banking_day(today + timedelta(days=customers.utility.pay_within_days)),
             statements_until=journal.last_day,
             utility=customers.utility,
-            customer=customer,
-            currency=books.heads[items[0].number].invoice.currency,
+            customer=customer_today(customers, first) or first.customer,
+            currency=first.invoice.currency,
             lines=tuple(_line(books, each) for each in items),
         )
         found.append(DueReminder(reminder, hindrance))
     return found
 
 
-def _by_customer(
-    books: Receivables, customers: Customers, today: date
-) -> dict[tuple[str, str], tuple[Customer, list[OpenItem]]]:
-    """Return overdue invoices and credits by home and name; a home may have had several tenants."""
-    found: dict[tuple[str, str], tuple[Customer, list[OpenItem]]] = {}
-    items = list(_late_or_credit(books, today))
-    for item, issued in zip(items, read_invoices(books.folder, (e.number for e in items)), strict=True):
-        customer = customer_today(customers, issued) or issued.customer
-        found.setdefault((item.home, customer.name), (customer, []))[1].append(item)
-    return found
+def _by_account(books: Receivables, today: date) -> list[list[OpenItem]]:
+    """Return the overdue invoices and the credits of each account."""
+    found = defaultdict(list)
+    for item in _late_or_credit(books, today):
+        found[books.accounts[item.number]].append(item)
+    return [found[each] for each in sorted(found)]
 
 
 def _late_or_credit(books: Receivables, today: date) -> Iterator[OpenItem]:

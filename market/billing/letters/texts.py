@@ -20,3 +20,13 @@ def mail_text(title: str, customer: Customer, utility: Utility, words: Wording) 
         "\n".join(filter(None, (utility.name, *utility.address, utility.contact))),
     )
     return "\n\n".join(paragraphs) + "\n"
+
+
+def fee_text(reminder: Reminder) -> str:
+    """Return the invoice line of a reminder's fee."""
+    words = Wording(reminder.customer.language, reminder.currency)
+    return words.say(
+        "Fee for reminder no. %(level)s of invoice %(number)s",
+        level=reminder.level,
+        number=reminder.first_number,
+    )

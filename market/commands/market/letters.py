@@ -12,6 +12,7 @@ from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import REMINDERS, read_reminders
 from market.commands.market.bank import Folder, at_desk
 from market.office.bank import BankDesk
+from market.office.invoice_runs.single_documents import cents_of
 from market.office.reminders import ListedReminder, ReminderRun, listed, preview_reminders, write_reminders
 from market.office.today import market_now_s
 from market.town.folder import Town
@@ -25,6 +26,10 @@ def remind(
     homes: Annotated[
         list[str] | None, typer.Argument(help="Homes to remind, such as ann bob. Default: all that are due.")
     ] = None,
+    fee: Annotated[
+        str,
+        typer.Option(metavar="AMOUNT", help="Fee to invoice for each reminder, without VAT, such as 2.50."),
+    ] = "0",
     anyway: Annotated[
         bool, typer.Option("--anyway", help="Remind although statements are missing: no payment is.")
     ] = False,
@@ -45,10 +50,14 @@ def remind(
         (show_json if as_json else _show_reminders)([listed(each) for each in read_reminders(invoices)])
         return
 
+    fee_cents = cents_of(fee)
+
     async def act(desk: BankDesk) -> ReminderRun:
         if write:
-            return await write_reminders(desk, homes or (), anyway=anyway)
-        return preview_reminders(desk.town, desk.records, desk.today, homes or (), anyway=anyway)
+            return await write_reminders(desk, homes or (), fee_cents=fee_cents, anyway=anyway)
+        return preview_reminders(
+            desk.town, desk.records, desk.today, homes or (), fee_cents=fee_cents, anyway=anyway
+        )
 
     run = at_desk(folder, act)
     for each in run.held:

@@ -79,12 +79,16 @@ def percent_of(text: str) -> Decimal | None:
 
 @dataclass(frozen=True, slots=True)
 class DocumentDesk:
-    """A clerk's place of work. Its methods raise `BillingError`, and have then changed nothing."""
+    """A clerk's place of work. Its methods raise `BillingError`, and have then changed nothing.
+
+    With `has_lock` the caller holds the lock of the invoices.
+    """
 
     town: Town
     records: Records
     today: date
     by: str = ""
+    has_lock: bool = False
 
     def charge(
         self,
@@ -220,7 +224,7 @@ class DocumentDesk:
         from market.billing.invoicing.documents import remove_unsent  # slow to import: PDF libraries
 
         folder, customers = self.town.invoices, customers_of(self.town, self.records)
-        with writing(folder, patience_s=PATIENCE_S) if write else nullcontext():
+        with writing(folder, patience_s=PATIENCE_S) if write and not self.has_lock else nullcontext():
             require_resumed(folder)
             if write:
                 remove_unsent(folder)

@@ -9,6 +9,7 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import pdf_of, read_reminder, reminder_numbers
+from market.office.invoice_runs.single_documents import DocumentRefused, cents_of
 from market.office.mailing import PostRoom, mailings_of
 from market.office.reminders import ListedReminder, ReminderRun, listed, preview_reminders, write_reminders
 from market.portal.answers import PageResponse, download, show
@@ -54,7 +55,11 @@ def remind() -> ResponseReturnValue:
     """Write the reminders of the ticked homes."""
     if not (homes := request.form.getlist("home")):
         raise ConsoleError(gettext("Tick at least one customer."))
-    run = at_desk(lambda desk: write_reminders(desk, homes, anyway="anyway" in request.form))
+    try:
+        fee_cents, anyway = cents_of(request.form.get("fee", "").strip() or "0"), "anyway" in request.form
+    except DocumentRefused as error:
+        raise ConsoleError(gettext(error.sentence, **error.values), 422) from error
+    run = at_desk(lambda desk: write_reminders(desk, homes, fee_cents=fee_cents, anyway=anyway))
     return render_template("reminders.html", figures=_reminders(), run=run)
 
 

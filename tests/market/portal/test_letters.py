@@ -32,22 +32,29 @@ def office(tmp_path, monkeypatch):
 def test_a_clerk_reminds_and_sends_and_a_second_click_repeats_nothing(office):
     staff = office.staff
     assert "&lt;i&gt;Ann" in staff.get("/office/reminders").text
+    assert staff.post("/office/reminders", data={"home": "ann", "fee": "-1"}).status_code == 422
     for count in (1, 0):
-        assert f"Reminders written: {count}" in staff.post("/office/reminders", data={"home": "ann"}).text
+        page = staff.post("/office/reminders", data={"home": "ann", "fee": "2,50"})
+        assert f"Reminders written: {count}" in page.text
     [written] = staff.get("/office/reminders.json").json["written"]
-    assert (written["cents"], written["invoices"]) == (2_600, [1])
+    assert (written["cents"], written["invoices"], written["fee_cents"]) == (2_600, [1], 250)
     assert staff.get("/office/reminders/1.pdf").data.startswith(b"%PDF")
     assert staff.get("/office/reminders/2.pdf").status_code == 404
     assert "Es wurde schon gemahnt" in staff.get("/office/reminders", headers={"Accept-Language": "de"}).text
 
-    for count in (2, 0):
+    for count in (3, 0):
         page = staff.post("/office/mail")
         assert f"E-mails sent: {count}" in page.text
     assert "Send it by post." in page.text
     again = hidden_fields(page) | {"kind": "invoice", "number": "1"}
     assert staff.post("/office/mail", data=again).status_code == 422
     assert [staff.post("/office/mail", data=again | {"again": 1}).status_code for _ in "12"] == [200, 409]
-    assert [each["Subject"][12:] for each in office.inbox] == ["Invoice 1", "Payment reminder", "Invoice 1"]
+    assert [each["Subject"][12:] for each in office.inbox] == [
+        "Invoice 1",
+        "Invoice 3",
+        "Payment reminder",
+        "Invoice 1",
+    ]
 
     for browser, status in (
         (signed_in(office, Role.AUDITOR), 403),
@@ -67,6 +74,7 @@ def test_commands_preview_write_and_send(office):
             file.write(f"{name} = {json.dumps(getattr(mail, name))}\n")
         file.write("invoices_from = 2024-05-01\n")
     assert "add --write" in run(office, "remind").output
+    assert "is too much" in run(office, "remind", "--fee", 250, "--write").output
     assert json.loads(run(office, "remind", "--list", "--json").stdout) == []
     assert json.loads(run(office, "remind", "--write", "--json").stdout)["reminders"][0]["cents"] == 2_600
     assert "has had a reminder" in " ".join(run(office, "remind", "ann", "--write").output.split())

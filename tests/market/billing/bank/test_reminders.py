@@ -6,15 +6,17 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.items import Receivables
+from market.billing.bank.items import Receivables, open_cents
 from market.billing.bills.key import BillingError
 from market.billing.customers import Language
 from market.billing.letters.reminders import due_reminders, pdf_of, read_reminders
+from market.office.accounts import join
 from market.office.customers import customers_of
 from market.office.reminders import preview_reminders, write_reminders
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, collected, issue, returned
 from tests.market.billing.bank.statements import transfer
 from tests.market.billing.papers import read_pdf
+from wattloom.errors import WattloomError
 
 APRIL_1 = date(2026, 4, 1)
 TOM = {"iban": ACCOUNTS["tom"]}
@@ -112,3 +114,30 @@ async def test_a_later_tenant_is_not_reminded_of_the_former_ones_debt(office):
     homes = customers.homes | {"tom": replace(CUSTOMERS["tom"], name="New Tenant", since=APRIL_1)}
     [found] = due_reminders(Receivables(office.folder), replace(customers, homes=homes), APRIL_1)
     assert found.reminder.customer.name == "Tom Müller"
+
+
+async def test_homes_with_one_account_get_one_reminder_for_what_it_owes(office, sample):
+    issue(office.folder, sample, 6, "una", -1_000, 0)
+    await office.book(collected(), returned(), day="2026-03-31")
+    join(office.town, office.records, ["ann", "tom", "una"], separate=False, anyway=True, save=True)
+    assert due(office) == due(office, homes=["tom"]) == {"ann": 2_600 + 5_200 - 1_000}
+
+
+async def test_what_is_written_off_is_not_reminded(office):
+    await office.book(day="2026-03-31")
+    await office.desk().write_off([4], "has moved away", book=True)
+    assert due(office) == {}
+
+
+async def test_a_fee_is_charged_once_even_if_the_first_run_ends_before_its_reminder(office):
+    await office.book(day="2026-03-31")
+    (office.folder / "reminders").touch()  # so the reminder cannot be written
+    with pytest.raises(WattloomError, match="reminders"):
+        await write_reminders(office.desk(APRIL_1), fee_cents=250)
+    (office.folder / "reminders").unlink()
+    for day in (2, 3):
+        await write_reminders(office.desk(date(2026, 4, day)), fee_cents=300)
+    [reminder] = read_reminders(office.folder)
+    assert (reminder.total_cents, reminder.fee_cents, reminder.fee_number) == (5_200, 250, 6)
+    assert open_cents(office.folder)["tom"] == 5_450
+    assert "The fee for this reminder is 2.50 EUR. Invoice 6 asks for it." in printed(office, 1)
