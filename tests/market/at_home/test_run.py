@@ -88,9 +88,9 @@ def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forc
         for each in servers:
             each.start()
         agent.until(lambda: rig.house.is_forced, "a set point after the outage")
+        agent.until(lambda: "run `wattloom home check`" in agent.said, "the advice to check")
         agent.stop()
         eventually(lambda: not rig.house.is_forced, "the release")
-        assert "run `wattloom home check`" in agent.said
         assert "stopped; nothing is steered any more" in agent.said
 
         facts = agent.folder.facts()

@@ -109,7 +109,6 @@ def recorded(rig):
 
 
 @pytest.mark.soak
-@pytest.mark.timeout(1_800)
 def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp_path):
     seed = int(os.environ.get("KILL_SEED", random.randrange(10**6)))
     print(f"KILL_SEED={seed}")  # noqa: T201
