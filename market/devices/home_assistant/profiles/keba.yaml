@@ -2,7 +2,9 @@
 title: KEBA P30 (Keba Charging Station)
 device: car
 integrations: [keba]
-advice: Leave the integration's failsafe mode off, since it needs a command every few seconds.
+advice: >-
+  Leave the integration's failsafe mode off, since it needs a command every few seconds.
+  A release always enables the charger, also at each start of Home Assistant.
 writes_per_day: 288
 entities:
   power: {domain: sensor, unique_id: _charging_power$}
