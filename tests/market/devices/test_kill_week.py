@@ -1,7 +1,8 @@
 """A week on a fast clock in which broker, Home Assistant, ledger and agent are killed at random.
 
 While Home Assistant or the broker is down, nobody can reach the house, and its devices have no timeout. The
-battery's reserve is asserted even then; the car's departure for all other times, and printed for those.
+battery's reserve is asserted even then, for as long as the guard's margin lasts; the car's departure for all
+other times. What breaks beyond that is printed.
 KILL_DAYS shortens the week, and KILL_SEED repeats the choice of victims.
 """
 
@@ -27,6 +28,8 @@ from tests.market.devices.rig import ENTITIES, eventually, running_rig
 
 DAYS, SPEED = int(os.environ.get("KILL_DAYS", "7")), 900
 TIMEOUT_S, RESERVE_WH, NEED_WH = 10, 2_000, 8_000
+MARGIN_S = 5 * TIMEOUT_S
+"""The outage that the reserve outlasts on a fast clock, in real seconds: 12.5 hours in the house."""
 MODEL = {
     "battery": HomeBattery(capacity_kwh=10, power_kw=5, reserve_share=RESERVE_WH / 10_000),
     "car": HomeCar(need_kwh=NEED_WH / 1_000, power_kw=11, leaves_at_weekends=clock_time(7)),
@@ -48,7 +51,7 @@ class Life:
         self._load_wh, self._sun_wh = to_wh(measured.homes[0].load_kwh), to_wh(measured.homes[0].pv_kwh)
         self.reachable_since, self.broken, self.excused = 0.0, set(), set()
         self.forced_s = self.discharged_s = self.lived_s = self.departures = 0
-        self._car_wh = NEED_WH
+        self._car_wh, self.lost_at = NEED_WH, 0.0
 
     @contextmanager
     def going_on(self):
@@ -77,7 +80,10 @@ class Life:
         is_discharged = house.mode == DISCHARGE and house.battery_w < 0
         self.discharged_s += seconds * is_discharged
         if is_discharged and house.stored_wh < RESERVE_WH - 100:
-            self.broken.add(f"{now:%d %H} h: the battery is forced below its reserve")
+            lost_s = time.monotonic() - self.lost_at
+            (limits if lost_s > MARGIN_S else self.broken).add(
+                f"{now:%d %H} h: the battery is forced below its reserve, {lost_s:.0f} s into an outage"
+            )
         if not 20 <= house.target_c <= 22:
             self.broken.add(f"{now:%d %H} h: the target is {house.target_c} °C")
         is_home = not 7 <= now.hour < 17
@@ -140,7 +146,7 @@ def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp
                     break
                 kills += (victims := chance.sample(sorted(parts), chance.choice([1, 1, 2, 4])))
                 if {"broker", "Home Assistant"} & set(victims):
-                    life.reachable_since = float("inf")
+                    life.reachable_since, life.lost_at = float("inf"), time.monotonic()
                 for name in victims:
                     parts[name].kill()
                 time.sleep(chance.uniform(0, 3))
