@@ -265,7 +265,9 @@ class Guard:
         )
         if self.pace > 1:  # a quarter hour would be days
             lag_s = min(lag_s * self.pace, 5 * self._timeout_s)
-        return within_limits(wanted, now, self.household, zone=self._zone, car_wh=self._car_wh, lag_s=lag_s)
+        points = within_limits(wanted, now, self.household, zone=self._zone, car_wh=self._car_wh, lag_s=lag_s)
+        # The home's model may not name the minimum, below which the link pauses the charger.
+        return replace(points, car_w=0.0) if 0 < (points.car_w or 0) < self.traits[CAR].min_w else points
 
     def _put_in_force(self, points: SetPoints | None) -> None:
         if points is None:

@@ -60,6 +60,13 @@ def test_a_device_that_does_not_follow_is_shown_released_and_named_while_others_
     assert [each for each in home.writes if each[1] == "heat_pump"] == [(EVENING_S, "heat_pump", 21)]
 
 
+def test_a_power_below_the_chargers_minimum_is_a_pause_and_no_fault():
+    home = Shaped(is_plugged_in=True, described={"car": DeviceTraits(min_w=4_140)})
+    home.car = lambda told: told and told * (told >= 4_140)
+    statuses = home.steer(home.guarded(), 900, car_w=1_700)
+    assert {(str(each), each.notes) for each in statuses} == {("Pause the car", ())}
+
+
 def test_a_device_that_is_left_out_is_in_no_plan_or_promise():
     home = Shaped(battery=lambda told: None)
     home.steer(guard := home.guarded(), 300, battery_w=0)
