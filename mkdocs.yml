@@ -87,6 +87,7 @@ nav:
       - how-to/family/check-a-bill.md
       - how-to/family/grid-services.md
       - how-to/family/agent-at-home.md
+      - how-to/family/home-assistant-os.md
       - how-to/family/page-at-home.md
       - how-to/family/check-devices.md
       - how-to/family/evcc-and-mqtt.md

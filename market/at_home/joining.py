@@ -63,20 +63,30 @@ def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None
     The utility then deletes the home's device model.
     """
     try:
-        asyncio.run(_reach_ledger(folder, settings))
+        reach_ledger(folder, settings)
     except NotAnswered as error:
         remedy = "ask your utility for its public address, and run this again with --gateway HOST:PORT"
         raise NotAnswered(f"{error}; {remedy}. Your utility still runs your agent") from error
+    if key_id := ask_for_mandate(folder, settings):
+        tell(f"open {settings.portal}/home/agent in the browser that keeps your home's key,")
+        tell(f"and confirm the key {key_id}; this command waits for that")
+        while ask_for_mandate(folder, settings):
+            time.sleep(ASK_AGAIN_S)
+
+
+def reach_ledger(folder: HomeFolder, settings: HomeSettings) -> None:
+    """Raise `NotAnswered` unless the home's ledger answers."""
+    asyncio.run(_reach_ledger(folder, settings))
+
+
+def ask_for_mandate(folder: HomeFolder, settings: HomeSettings) -> str:
+    """Ask once to take over; return "" if that is done, else the key's ID, which a browser must confirm."""
     facts = folder.facts()
-    utility, has_prompted = utility_of(folder, settings, facts.member.home), False
-    while not utility.call(pairing.START, Nothing(), Started).has_mandate:
-        if not has_prompted:
-            key_id = agent_id(facts.party_id, folder.key.public_key.spki)[:8]
-            tell(f"open {settings.portal}/home/agent in the browser that keeps your home's key,")
-            tell(f"and confirm the key {key_id}; this command waits for that")
-        has_prompted = True
-        time.sleep(ASK_AGAIN_S)
+    utility = utility_of(folder, settings, facts.member.home)
+    if not utility.call(pairing.START, Nothing(), Started).has_mandate:
+        return agent_id(facts.party_id, folder.key.public_key.spki)[:8]
     folder.store(settings, facts).put_note(HAS_LEFT, None)
+    return ""
 
 
 def leave(folder: HomeFolder) -> None:

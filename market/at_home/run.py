@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import date, timedelta
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -25,7 +26,7 @@ from market.at_home.balance_link import BALANCE_S, BalanceLink
 from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first
 from market.at_home.link import MarketLink
-from market.at_home.page.server import serving_page
+from market.at_home.page.server import Serve, serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.sessions import OwnSessions
 from market.at_home.status import LastStep, check_advice
@@ -77,16 +78,19 @@ class HomeProcess:
         self._woken, self._portal_asked = asyncio.Event(), asyncio.Event()
         self._loop = asyncio.get_running_loop()
 
-    async def run(self, stop: asyncio.Event, tell: Callable[[str], None]) -> None:
+    async def run(self, stop: asyncio.Event, tell: Callable[[str], None], serve: Serve | None = None) -> None:
         """Run until `stop` is set, and leave all devices in their normal mode.
+
+        `serve` shows the page in the place of the agent's own server.
 
         Raises
         ------
         NotAdmitted : the home's agent has moved elsewhere, and two must not steer the same devices
         """
         link = self._link
+        serve = serve or partial(serving_page, settings=link.settings.page, folder=link.folder.path)
         try:
-            with serving_page(self._source(), link.settings.page, link.folder.path) as page:
+            with serve(self._source()) as page:
                 self._page_url = page.url
                 code = f", with the code in {page.code_file}" if page.code_file else ""
                 tell(f"the agent of {link.facts.party_id} runs; its page is at {page.url}{code}")
@@ -253,6 +257,7 @@ class HomeProcess:
             dry_run=self._dry_run,
             faults=list(dict.fromkeys(sentences)),
             sessions=[each.session for each in self._sessions.days],
+            unchecked=devices.status.unchecked if devices else (),
             balance=self._balance.status(self._agent, self._link.clock.now_s()),
         )
 
@@ -335,6 +340,7 @@ class HomeProcess:
             car_wh=car_wh,
             skip=lambda ref: asyncio.run_coroutine_threadsafe(self._skip(ref), self._loop).result(),
             portal_url=link.settings.portal,
+            check=self.check,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,
         )
 
@@ -345,10 +351,22 @@ async def run_home(folder: HomeFolder, *, dry_run: bool, tell: Callable[[str], N
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    await run_until(stop, folder, dry_run=dry_run, tell=tell)
+
+
+async def run_until(
+    stop: asyncio.Event,
+    folder: HomeFolder,
+    *,
+    dry_run: bool,
+    tell: Callable[[str], None],
+    serve: Serve | None = None,
+) -> None:
+    """Run a home's agent until `stop` is set."""
     CommunitySolver.uses_batches = False
     folder.status_file.unlink(missing_ok=True)
     link = MarketLink(folder, folder.settings())
     try:
-        await HomeProcess(link, dry_run=dry_run).run(stop, tell)
+        await HomeProcess(link, dry_run=dry_run).run(stop, tell, serve)
     finally:
         await link.close()

@@ -30,14 +30,21 @@ bp = Blueprint("today", __name__)
 
 def create_page(source: PageBackend, settings: PageSettings, *, code: str | None) -> Flask:
     """Build the Flask application of one home's page; with a `code`, every visitor must present it."""
+    app = unguarded_page(source)
+    app.jinja_env.globals.update(portal_url=source.portal_url)
+    access.protect(app, settings, code)
+    return app
+
+
+def unguarded_page(source: PageBackend) -> Flask:
+    """Build the application without its access control, which the caller must add."""
     app = Flask("market.portal")  # for its stylesheet and scripts
     app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
     app.jinja_loader = ChoiceLoader([PackageLoader("market.at_home.page"), PackageLoader("market.portal")])
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    app.jinja_env.globals.update(at_home=True, portal_url=source.portal_url, **wording.WORDS)
+    app.jinja_env.globals.update(at_home=True, **wording.WORDS)
     app.extensions[EXTENSION] = source
     speak(app)
-    access.protect(app, settings, code)
     app.register_blueprint(bp)
     app.register_error_handler(HTTPException, _explain)
     return app

@@ -4,14 +4,15 @@ import asyncio
 import os
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final, NamedTuple
 
 import uvicorn
+from flask import Flask
 
 from market.at_home.page.access import PageError, access_code
 from market.at_home.page.app import create_page
@@ -32,6 +33,9 @@ class Page(NamedTuple):
     code_file: Path | None
 
 
+Serve = Callable[[PageBackend], AbstractContextManager[Page]]
+
+
 class _Uvicorn(uvicorn.Server):
     def __init__(self, config: uvicorn.Config) -> None:
         super().__init__(config)
@@ -47,6 +51,13 @@ def serving_page(source: PageBackend, settings: PageSettings, folder: Path) -> I
     """Serve the page of the home in a folder; raise `WattloomError` if its address or code cannot be used."""
     code_file = folder / CODE_FILE if settings.needs_code else None
     app = create_page(source, settings, code=None if code_file is None else access_code(code_file))
+    with serving(app, settings) as url:
+        yield Page(url, code_file)
+
+
+@contextmanager
+def serving(app: Flask, settings: PageSettings) -> Iterator[str]:
+    """Serve an application, one request after the other, and give its URL."""
     with _listening(settings) as listener, ThreadPoolExecutor(1, "page") as drawing:
 
         async def answer(scope: Message, receive: Receive, send: Send) -> None:
@@ -68,7 +79,7 @@ def serving_page(source: PageBackend, settings: PageSettings, folder: Path) -> I
         thread = threading.Thread(target=server.run, args=([listener],), name="page-server")
         thread.start()
         try:
-            yield Page(url, code_file)
+            yield url
         finally:
             server.ended.set_result(None)
             thread.join()

@@ -12,6 +12,7 @@ from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
 from market.at_home.balance_link import BalanceStatus
+from market.devices.check import DeviceCheck
 from market.local_time import SlotCalendar
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Standing
@@ -35,6 +36,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     has_link : whether the settings name a link to devices
     faults : a sentence for each thing that is wrong now
     sessions : those for today and tomorrow that have ended
+    unchecked : the devices that have not passed their check
     """
 
     telemetry: Telemetry | None = None
@@ -44,6 +46,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     faults: list[str] = []
     sessions: list[SessionDay] = []
     balance: BalanceStatus = BalanceStatus.OFF
+    unchecked: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,6 +60,7 @@ class PageBackend:
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
     skip : skips an event and has the agent plan again. Only this call blocks; raises `ClientError`
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
+    check : the check of the running agent's devices; None without devices
     """
 
     home: str
@@ -71,6 +75,7 @@ class PageBackend:
     portal_url: str = ""
     skip: Callable[[EventRef], None] = lambda _ref: None
     handed_over_s: int = 0
+    check: DeviceCheck | None = None
 
     @property
     def zone(self) -> tzinfo:

@@ -229,6 +229,34 @@ def unit(folder: Folder) -> None:
     typer.echo(made.service(), nl=False)
 
 
+@app.command("add-on")
+def add_on(
+    folder: Annotated[
+        Path, typer.Argument(help="Folder of the home's agent, such as /data/home; made if new.")
+    ],
+    home_assistant: Annotated[
+        str, typer.Option(help="URL of Home Assistant behind the Supervisor.")
+    ] = "http://supervisor/core",
+    page: Annotated[
+        str, typer.Option(metavar="HOST:PORT", help="Address on which ingress reaches the pages.")
+    ] = "0.0.0.0:8099",
+    supervisor: Annotated[
+        str, typer.Option(metavar="IP", help="Address of the Supervisor; no other is answered.")
+    ] = "172.30.32.2",
+) -> None:
+    """Run as an add-on of Home Assistant OS: the agent, with pairing, devices and check in the browser.
+
+    The Supervisor starts this, and gives it a token in SUPERVISOR_TOKEN.
+    """
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # as in `run`
+    if not (token := os.environ.get("SUPERVISOR_TOKEN", "")):
+        fail("SUPERVISOR_TOKEN is not set; outside of Home Assistant OS, use `wattloom home init` and `run`")
+    from market.at_home.addon.main import run_addon
+
+    logs.configure("info", as_sentences=True)  # families read it in the add-on's tab Log
+    run_addon(folder, home_assistant, token, listen=page, supervisor=supervisor, tell=tell)
+
+
 def _pairs(answers: list[str]) -> dict[str, str]:
     given: dict[str, str] = {}
     for each in answers:

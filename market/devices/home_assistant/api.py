@@ -129,6 +129,10 @@ class HomeAssistant:
             self.check(clock=False)  # it answers only when an action is done, which may wait for a cloud
             raise SlowAction(f"Home Assistant takes long to perform {action}; see its log") from None
 
+    def edit(self, method: str, kind: str, key: str, config: dict[str, Any] | None = None) -> object:
+        """GET, POST or DELETE an "automation" or a "script" as Home Assistant's own editor does."""
+        return self._request(method, f"/api/config/{kind}/config/{key}", object, config)
+
     def ages_s(self, entity_ids: list[str]) -> list[float] | None:
         """Return the seconds since each entity was last reported; None without an administrator's token.
 

@@ -15,12 +15,14 @@ DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
 
 
 @contextmanager
-def running_chromium():
+def running_chromium(*flags):
     program = shutil.which("chromium")
     if program is None:
         missing("no chromium; run `make services`")
     with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=program, args=["--no-sandbox", "--disable-gpu"])
+        yield playwright.chromium.launch(
+            executable_path=program, args=["--no-sandbox", "--disable-gpu", *flags]
+        )
 
 
 @contextmanager

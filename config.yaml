@@ -1,0 +1,15 @@
+# The add-on for Home Assistant OS: docs/how-to/family/home-assistant-os.md.
+# It stands at the top because the Supervisor builds from this file's folder alone, with the Dockerfile beside it.
+name: Wattloom
+slug: wattloom
+version: 0.3.0.dev0
+description: Your home's own agent in an energy community. It plans privately, and steers battery, car and heat pump.
+stage: experimental
+arch: [aarch64, amd64]
+homeassistant_api: true
+ingress: true
+ingress_port: 8099
+panel_icon: mdi:home-lightning-bolt
+watchdog: tcp://[HOST]:8099
+timeout: 90 # the agent releases the devices before it ends
+backup: cold # a copy of a database in use may be damaged

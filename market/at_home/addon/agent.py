@@ -1,0 +1,68 @@
+"""The agent in a thread of the add-on, whose pages outlive it. A second process would double the memory."""
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager
+
+from market.at_home.folder import HomeFolder
+from market.at_home.page.server import Page
+from market.at_home.page.status import PageBackend
+from market.at_home.run import run_until
+from market.at_home.utility import NotAdmitted
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+
+class AgentThread:
+    """One run of a home's agent, which begins at once.
+
+    Attributes
+    ----------
+    source : what its page shows; None before and after its run
+    problem : why it has ended by itself
+    is_refused : the portal no longer takes its key
+    """
+
+    def __init__(self, folder: HomeFolder) -> None:
+        self.source: PageBackend | None = None
+        self.problem, self.is_refused = "", False
+        self._folder, self._stopped = folder, Future[None]()
+        self._stopped.set_running_or_notify_cancel()  # so that the end of the event loop cannot cancel it
+        self._thread = threading.Thread(target=self._run, name="agent")
+        self._thread.start()
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether it starts or runs."""
+        return self._thread.is_alive()
+
+    def stop(self) -> None:
+        """End it, and wait until it has released the devices."""
+        if not self._stopped.done():
+            self._stopped.set_result(None)
+        self._thread.join()
+
+    def _run(self) -> None:
+        try:
+            asyncio.run(self._until_stopped())
+        except (WattloomError, OSError) as error:
+            self.problem, self.is_refused = str(error), isinstance(error, NotAdmitted)
+            log.error(self.problem)
+        except Exception as error:  # the pages must go on, and say so
+            self.problem = f"{type(error).__name__}: {error}"
+            log.exception("the agent has a flaw")
+
+    async def _until_stopped(self) -> None:
+        stop = asyncio.Event()
+        asyncio.wrap_future(self._stopped).add_done_callback(lambda _: stop.set())
+        await run_until(stop, self._folder, dry_run=False, tell=log.info, serve=self._shown)
+
+    @contextmanager
+    def _shown(self, source: PageBackend) -> Iterator[Page]:
+        self.source = source
+        try:
+            yield Page("Wattloom in the sidebar of Home Assistant", None)
+        finally:
+            self.source = None

@@ -1,0 +1,197 @@
+"""The steps of a family's set-up, and whether the agent runs. The pages only translate."""
+
+import threading
+import time
+from contextlib import closing, suppress
+from enum import StrEnum
+from typing import Final
+
+from msgspec.structs import asdict, replace
+
+from identity import files
+from market.agents.pairing import HomeEquipment
+from market.at_home import joining
+from market.at_home.addon.agent import AgentThread
+from market.at_home.addon.release import install_release
+from market.at_home.folder import HomeFolder
+from market.at_home.page.status import PageBackend
+from market.at_home.settings import HomeSettings
+from market.at_home.store import HAS_LEFT
+from market.at_home.utility import NotAdmitted
+from market.devices.home_assistant.api import HomeAssistant
+from market.devices.home_assistant.release import release_package
+from market.devices.settings import HOME_ASSISTANT, DevicesSettings, HomeAssistantSettings
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+TOKEN_FILE: Final = "keys/home-assistant.token"  # noqa: S105 - a file's name
+
+DRAFT_S: Final = 3_600
+"""A set-up that nobody finishes ends after this time, as its pairing does, s."""
+
+
+class Stage(StrEnum):
+    """What the family must do next."""
+
+    PAIR = "pair"
+    PICK_DEVICES = "pick-devices"
+    TAKE_OVER = "take-over"
+    DONE = "done"
+
+
+class AddonHome:
+    """A home's folder in the add-on. Its steps raise `WattloomError`, and can then be taken again.
+
+    Attributes
+    ----------
+    draft : the settings while the family is in the set-up; the agent rests meanwhile
+    key_to_confirm : the ID of the agent's key, while the browser that keeps the home's key must confirm it
+    problem : why the agent does not run, or the family must pair anew
+    """
+
+    def __init__(self, folder: HomeFolder, url: str, token: str) -> None:
+        self.folder: Final = folder
+        self.url: Final = url
+        files.replace(folder.path / TOKEN_FILE, token.encode(), mode=files.PRIVATE)  # new at each start
+        self.draft: HomeSettings | None = None
+        self.key_to_confirm = self.problem = ""
+        self._is_admitted = folder.settings_file.exists() and not self._has_left()
+        self._is_picked = self._is_closed = False
+        self._installed: str | None = None
+        self._draft_until = 0.0
+        self._agent: AgentThread | None = None
+        self._lock = threading.RLock()
+
+    @property
+    def stage(self) -> Stage:
+        """The next step of the set-up."""
+        if self.draft is None:
+            return Stage.DONE if self._is_admitted else Stage.PAIR
+        return Stage.TAKE_OVER if self._is_picked else Stage.PICK_DEVICES
+
+    @property
+    def source(self) -> PageBackend | None:
+        """What the running agent shows."""
+        return None if (agent := self._agent) is None else agent.source
+
+    def api(self) -> closing[HomeAssistant]:
+        """Return a client of Home Assistant, for a `with` statement."""
+        return closing(HomeAssistant(self.url, self.folder.path / TOKEN_FILE))
+
+    def require_draft(self) -> HomeSettings:
+        """Return the settings of the set-up under way."""
+        if self.draft is None:
+            raise WattloomError("the set-up has ended after an hour; begin it again")
+        return self.draft
+
+    def is_administrator(self, user_id: str) -> bool:
+        """Ask Home Assistant whether one of its users is an administrator."""
+        with self.api() as api, api.commands() as ask:
+            users = [each for each in ask("config/auth/list") if each["id"] == user_id and each["is_active"]]
+        return any(each["is_owner"] or "system-admin" in each["group_ids"] for each in users)
+
+    def pair(self, portal: str, code: str, gateways: tuple[str, ...]) -> None:
+        """Redeem a pairing code; nothing changes at the utility yet."""
+        has_settings = self.folder.settings_file.exists()
+        before = self.folder.settings() if has_settings else HomeSettings(portal=portal)
+        self._begin(joining.pair(self.folder, replace(before, portal=portal, gateways=gateways), code))
+
+    def pick_anew(self) -> None:
+        """Stop the agent, so that the devices show their own settings while the family picks them."""
+        self._begin(self.folder.settings())
+
+    def cancel(self) -> None:
+        """Leave the set-up, and go on as before it."""
+        self.draft = None
+        self.keep_running()
+
+    def put_devices(self, entities: HomeAssistantSettings | None, model: HomeEquipment) -> None:
+        """Install the release automation for the picked devices, and then store them."""
+        with self._lock:
+            draft = self.require_draft()
+            devices = entities and replace(
+                draft.devices or DevicesSettings(link=HOME_ASSISTANT, home_assistant=entities),
+                home_assistant=entities,
+            )
+            settings = replace(draft, devices=devices, **asdict(model))
+            self._install_release(settings)
+            if not self._is_admitted:  # so that a restart before the take-over starts no agent
+                self.folder.store(settings, self.folder.facts()).put_note(HAS_LEFT, value=True)
+            self.folder.put_settings(settings)
+            self.draft, self._is_picked = settings, True
+
+    def take_over(self) -> None:
+        """Take over from the utility's agent, unless a browser must confirm that first, and start."""
+        with self._lock:
+            if not self._is_admitted:
+                joining.reach_ledger(self.folder, self.require_draft())
+                self.key_to_confirm = joining.ask_for_mandate(self.folder, self.require_draft())
+                self._is_admitted = not self.key_to_confirm
+            if self._is_admitted:
+                self.cancel()
+
+    def leave(self) -> None:
+        """Release the devices, hand the agent back to the utility, and remove the release automation."""
+        with self._lock:
+            self._stop()
+            try:
+                joining.leave(self.folder)
+            except NotAdmitted:
+                pass  # the portal has moved it already
+            except WattloomError:
+                self.keep_running()
+                raise
+            self._is_admitted = False
+            self.keep_running()
+
+    def keep_running(self) -> None:
+        """Start the agent if it should run and does not, and keep its release automation up to date."""
+        with self._lock:
+            if time.monotonic() > self._draft_until:
+                self.draft = None
+            if self._agent is not None and not self._agent.is_alive:
+                self.problem, self._is_admitted = self._agent.problem, not self._agent.is_refused
+                self._agent = None
+            elif self.source is not None:
+                self.problem = ""
+            if self.draft is not None and self.key_to_confirm:
+                with suppress(WattloomError):  # the family may confirm in the portal, and never come back
+                    self.take_over()
+            if self._is_closed or self.draft is not None:
+                return
+            try:
+                if self.folder.settings_file.exists():
+                    self._install_release(self.folder.settings() if self._is_admitted else None)
+            except WattloomError as error:  # as while Home Assistant starts; the agent steers nothing without
+                log.warning(f"the release automation is not renewed yet: {error}")
+            if self._is_admitted and self._agent is None:
+                self._agent = AgentThread(self.folder)
+
+    def close(self) -> None:
+        """Stop the agent for good."""
+        with self._lock:
+            self._is_closed = True
+            self._stop()
+
+    def _begin(self, draft: HomeSettings) -> None:
+        with self._lock:
+            self._stop()
+            self.draft, self._draft_until = draft, time.monotonic() + DRAFT_S
+            self._is_picked, self.key_to_confirm, self.problem = False, "", ""
+
+    def _stop(self) -> None:
+        if self._agent is not None:
+            self._agent.stop()
+        self._agent = self._installed = None
+
+    def _install_release(self, settings: HomeSettings | None) -> None:
+        entities = settings.devices.home_assistant if settings and settings.devices else None
+        package = release_package(entities, self.folder.path) if entities else ""
+        if package != self._installed:
+            self._installed = None
+            with self.api() as api:
+                api.check(clock=False)
+                self._installed = package if install_release(api, package) else None
+
+    def _has_left(self) -> bool:
+        return bool(self.folder.store(self.folder.settings(), self.folder.facts()).note(HAS_LEFT, bool))

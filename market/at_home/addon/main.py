@@ -1,0 +1,44 @@
+"""The process of `wattloom home add-on`."""
+
+import signal
+import threading
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from typing import Final
+
+from market.at_home.addon.home import AddonHome
+from market.at_home.folder import HomeFolder
+from market.at_home.page.server import serving
+from market.at_home.page.set_up.app import create_addon_page
+from market.at_home.page.settings import PageSettings, is_address
+from market.at_home.settings import HomeError
+from market.devices.settings import url_mistake
+
+WATCH_S: Final = 20
+"""Interval at which an agent that has ended is started again, s."""
+
+
+def run_addon(
+    path: Path, url: str, token: str, *, listen: str, supervisor: str, tell: Callable[[str], None]
+) -> None:
+    """Serve the pages to the IP address `supervisor`, and keep the agent running, until SIGINT or SIGTERM."""
+    if mistake := url_mistake(url):
+        raise HomeError(f"--home-assistant: {mistake}")
+    if not is_address(supervisor):
+        raise HomeError("--supervisor: is no IP address; write it as 172.30.32.2")
+    try:
+        page = PageSettings(listen=listen)
+    except ValueError:
+        raise HomeError("--page: is no IP address with a port; write it as 0.0.0.0:8099") from None
+    stop = threading.Event()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: stop.set())
+    folder = HomeFolder.create(path)
+    with folder.lock():
+        home = AddonHome(folder, url, token)
+        with serving(create_addon_page(home, supervisor), page), closing(home):  # devices are released first
+            tell("the add-on runs; open Wattloom in the sidebar of Home Assistant")
+            home.keep_running()
+            while not stop.wait(WATCH_S):
+                home.keep_running()

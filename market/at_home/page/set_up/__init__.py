@@ -1,0 +1,1 @@
+"""The add-on's pages: pairing, devices and their check."""

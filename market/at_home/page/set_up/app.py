@@ -1,0 +1,38 @@
+"""The add-on's web application: the page at home while the agent runs, and the set-up beside it."""
+
+from typing import Final, cast
+
+from flask import Flask, redirect, request, url_for
+from flask.typing import ResponseReturnValue
+from werkzeug.local import LocalProxy
+
+from market.at_home.addon.home import AddonHome
+from market.at_home.page.app import unguarded_page
+from market.at_home.page.ingress import put_behind_ingress
+from market.at_home.page.set_up import views, wording
+from market.at_home.page.status import PageBackend
+
+LONGEST_FORM: Final = 32 * 1024
+
+
+def create_addon_page(home: AddonHome, supervisor: str) -> Flask:
+    """Build the application, which answers only the IP address `supervisor`."""
+    app = unguarded_page(cast("PageBackend", LocalProxy(lambda: home.source)))
+    app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
+    app.extensions[views.EXTENSION] = home
+    app.jinja_env.globals.update(wording.WORDS)
+    put_behind_ingress(app, supervisor)
+    app.register_blueprint(views.bp)
+
+    @app.before_request
+    def require_agent() -> ResponseReturnValue | None:
+        if request.blueprint == "today" and home.source is None:
+            return redirect(url_for("set_up.show"), code=303)
+        return None
+
+    @app.context_processor
+    def of_the_agent() -> dict[str, object]:
+        source = home.source
+        return {"portal_url": source.portal_url if source else "", "is_running": source is not None}
+
+    return app

@@ -1,0 +1,118 @@
+"""The add-on's pages as ingress asks for them, and its files as the Supervisor reads them."""
+
+import json
+import re
+import tomllib
+
+import pytest
+import typer
+import yaml
+
+from market.at_home.addon.home import AddonHome
+from market.at_home.folder import HomeFolder
+from market.at_home.page.set_up.app import create_addon_page
+from market.at_home.settings import HomeSettings
+from tests.market.at_home.addon.supervisor import OWN_ADDRESS, PREFIX
+from tests.market.at_home.harness import ROOT, wattloom_home
+from wattloom.cli import app
+from wattloom.ports import LOOPBACK, free_ports
+
+INGRESS = {"X-Ingress-Path": PREFIX, "X-Forwarded-Host": "homeassistant.local:8123"}
+
+
+@pytest.fixture
+def url():
+    """Return an address at which nothing answers."""
+    return f"http://{LOOPBACK}:{free_ports(1)[0]}"
+
+
+@pytest.fixture
+def home(tmp_path, url):
+    return AddonHome(HomeFolder.create(tmp_path / "home"), f"{url}/core", "hunter2")
+
+
+@pytest.fixture
+def client(home):
+    made = create_addon_page(home, OWN_ADDRESS).test_client()
+    made.environ_base["REMOTE_ADDR"] = OWN_ADDRESS
+    return made
+
+
+def test_every_link_has_the_prefix_and_only_home_assistant_may_frame_the_page(client):
+    assert client.get("/", headers=INGRESS).location == f"{PREFIX}/set-up"
+    page = client.get("/set-up", headers=INGRESS)
+    links = re.findall(r'(?:href|src|action)="(/[^"]*)"', page.text)
+    assert len(links) > 4
+    assert [each for each in links if not each.startswith(f"{PREFIX}/")] == []
+    assert (page.content_security_policy.frame_ancestors, page.content_security_policy.script_src) == (
+        "'self'",
+    ) * 2
+    assert client.get("/set-up.json", headers=INGRESS).json["stage"] == "pair"
+
+
+@pytest.mark.parametrize("path", ["/", "/set-up", "/today.json", "/static/portal.css"])
+def test_another_address_is_refused_whatever_its_headers_say(client, path):
+    headers = INGRESS | {"X-Forwarded-For": OWN_ADDRESS}
+    assert client.get(path, headers=headers, environ_base={"REMOTE_ADDR": LOOPBACK}).status_code == 403
+
+
+@pytest.mark.parametrize("prefix", ["", "//example.org", f"{PREFIX}/..", f'{PREFIX}"'])
+def test_a_path_that_is_not_of_ingress_is_refused(client, prefix):
+    assert client.get("/set-up", headers={"X-Ingress-Path": prefix}).status_code == 403
+
+
+@pytest.mark.parametrize(
+    ("sent", "sentence"),
+    [
+        ({"Sec-Fetch-Site": "same-site"}, "came from another site"),
+        ({"Origin": "null"}, "came from another site"),
+        ({"Origin": "http://homeassistant.local:1880"}, "came from another site"),
+        ({"Origin": "http://homeassistant.local:8123"}, "cannot be reached"),  # it asks who the user is
+    ],
+)
+def test_only_forms_of_home_assistants_own_origin_are_read(client, sent, sentence):
+    assert sentence in client.post("/set-up/pair", headers=INGRESS | sent).text
+
+
+@pytest.mark.parametrize(
+    ("form", "sentence"),
+    [
+        ({"portal": 'x"><b>/home'}, "Write the portal&#39;s address as"),
+        ({"gateway": "no port"}, "Write the ledger&#39;s address as"),
+        ({}, "The portal does not answer"),
+    ],
+)
+def test_a_pairing_that_fails_names_the_remedy_and_keeps_what_was_typed(client, home, url, form, sentence):
+    home.is_administrator = lambda _user: True
+    page = client.post("/set-up/pair", headers=INGRESS, data={"portal": url, "code": "7K2M"} | form)
+    assert (page.status_code, sentence in page.text, 'value="7K2M"' in page.text) == (422, True, True)
+    assert ("<b>/home" in page.text, home.stage, home.folder.settings_file.exists()) == (False, "pair", False)
+
+
+def test_a_family_whose_browser_keeps_its_key_is_sent_to_the_portal_outside_the_frame(client, home, url):
+    home.draft, home._is_picked, home.key_to_confirm = HomeSettings(portal=url), True, "0a1b2c3d"
+    page = client.get("/set-up", headers=INGRESS).text
+    assert "confirm the key 0a1b2c3d" in page
+    assert f'href="{url}/home/agent" target="_blank"' in page
+
+
+def test_the_command_refuses_to_run_without_a_supervisor(tmp_path, url, monkeypatch):
+    monkeypatch.delenv("SUPERVISOR_TOKEN", raising=False)
+    addresses = ("--home-assistant", url, "--page", f"{LOOPBACK}:0", "--supervisor", OWN_ADDRESS)
+    done = wattloom_home("add-on", tmp_path / "home", *addresses)
+    assert (done.exit_code, "wattloom home init" in done.output, list(tmp_path.iterdir())) == (2, True, [])
+
+
+def test_the_add_ons_files_agree_with_the_command_and_the_release():
+    config, built = yaml.safe_load((ROOT / "config.yaml").read_text()), (ROOT / "Dockerfile").read_text()
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    _, group, command, *words = json.loads(re.search(r"^CMD (.*)", built, re.MULTILINE)[1])
+    found = typer.main.get_command(app).commands[group].load().commands[command]
+    options = found.make_context(command, words).params
+    assert config["version"] == project["version"], "Home Assistant offers an update when this changes"
+    assert options["page"] == f"0.0.0.0:{config['ingress_port']}"
+    assert str(options["folder"]).startswith("/data/")
+    assert re.search(r'"\.\[(\w+)\]"', built)[1] == "home"
+    assert config["ingress"] is config["homeassistant_api"] is True
+    assert not config.keys() & {"ports", "host_network", "map", "privileged", "hassio_api"}
+    assert yaml.safe_load((ROOT / "repository.yaml").read_text())["name"]
