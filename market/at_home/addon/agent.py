@@ -40,7 +40,7 @@ class AgentThread:
 
     def stop(self) -> None:
         """End it, and wait until it has released the devices."""
-        if not self._stopped.done():
+        if self.is_alive and not self._stopped.done():
             self._stopped.set_result(None)
         self._thread.join()
 

@@ -15,7 +15,7 @@ from market.at_home.addon.agent import AgentThread
 from market.at_home.addon.release import install_release
 from market.at_home.folder import HomeFolder
 from market.at_home.page.status import PageBackend
-from market.at_home.settings import HomeSettings
+from market.at_home.settings import HomeError, HomeSettings
 from market.at_home.store import HAS_LEFT
 from market.at_home.utility import NotAdmitted
 from market.devices.home_assistant.api import HomeAssistant
@@ -194,4 +194,8 @@ class AddonHome:
                 self._installed = package if install_release(api, package) else None
 
     def _has_left(self) -> bool:
-        return bool(self.folder.store(self.folder.settings(), self.folder.facts()).note(HAS_LEFT, bool))
+        try:
+            return bool(self.folder.store(self.folder.settings(), self.folder.facts()).note(HAS_LEFT, bool))
+        except HomeError as error:  # the family has no shell, so the pages must start and say it
+            self.problem = str(error)
+            return True

@@ -96,6 +96,12 @@ def test_a_family_whose_browser_keeps_its_key_is_sent_to_the_portal_outside_the_
     assert f'href="{url}/home/agent" target="_blank"' in page
 
 
+def test_a_damaged_folder_is_named_on_the_page_that_pairs_anew(home, url):
+    home.folder.put_settings(HomeSettings(portal=url))
+    restarted = AddonHome(home.folder, home.url, "hunter3")
+    assert (restarted.stage, "market.json: is missing or damaged" in restarted.problem) == ("pair", True)
+
+
 def test_the_command_refuses_to_run_without_a_supervisor(tmp_path, url, monkeypatch):
     monkeypatch.delenv("SUPERVISOR_TOKEN", raising=False)
     addresses = ("--home-assistant", url, "--page", f"{LOOPBACK}:0", "--supervisor", OWN_ADDRESS)
