@@ -1,11 +1,13 @@
 """The process of `wattloom home add-on`."""
 
 import signal
+import socket
 import threading
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 from typing import Final
+from urllib.parse import urlsplit
 
 from market.at_home.addon.home import AddonHome
 from market.at_home.folder import HomeFolder
@@ -19,14 +21,24 @@ WATCH_S: Final = 20
 """Interval at which an agent that has ended is started again, s."""
 
 
+def supervisor_address(url: str, given: str) -> str:
+    """Return the given IP address, or the URL's: the Supervisor writes its own into our /etc/hosts."""
+    try:
+        address = given or socket.gethostbyname(urlsplit(url).hostname or "")
+    except OSError:
+        raise HomeError("--home-assistant: its host is unknown; check the URL") from None
+    if not is_address(address):
+        raise HomeError("--supervisor: is no IP address; write one, or leave the option out")
+    return address
+
+
 def run_addon(
     path: Path, url: str, token: str, *, listen: str, supervisor: str, tell: Callable[[str], None]
 ) -> None:
     """Serve the pages to the IP address `supervisor`, and keep the agent running, until SIGINT or SIGTERM."""
     if mistake := url_mistake(url):
         raise HomeError(f"--home-assistant: {mistake}")
-    if not is_address(supervisor):
-        raise HomeError("--supervisor: is no IP address; write it as 172.30.32.2")
+    supervisor = supervisor_address(url, supervisor)
     try:
         page = PageSettings(listen=listen)
     except ValueError:

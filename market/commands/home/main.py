@@ -241,8 +241,13 @@ def add_on(
         str, typer.Option(metavar="HOST:PORT", help="Address on which ingress reaches the pages.")
     ] = "0.0.0.0:8099",
     supervisor: Annotated[
-        str, typer.Option(metavar="IP", help="Address of the Supervisor; no other is answered.")
-    ] = "172.30.32.2",
+        str,
+        typer.Option(
+            metavar="IP",
+            help="Address of the Supervisor, such as 192.0.2.2; no other is answered. Default: that of the "
+            "URL's host.",
+        ),
+    ] = "",
 ) -> None:
     """Run as an add-on of Home Assistant OS: the agent, with pairing, devices and check in the browser.
 

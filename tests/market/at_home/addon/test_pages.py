@@ -9,9 +9,10 @@ import typer
 import yaml
 
 from market.at_home.addon.home import AddonHome
+from market.at_home.addon.main import supervisor_address
 from market.at_home.folder import HomeFolder
 from market.at_home.page.set_up.app import create_addon_page
-from market.at_home.settings import HomeSettings
+from market.at_home.settings import HomeError, HomeSettings
 from tests.market.at_home.addon.supervisor import OWN_ADDRESS, PREFIX
 from tests.market.at_home.harness import ROOT, wattloom_home
 from wattloom.cli import app
@@ -100,6 +101,13 @@ def test_a_damaged_folder_is_named_on_the_page_that_pairs_anew(home, url):
     home.folder.put_settings(HomeSettings(portal=url))
     restarted = AddonHome(home.folder, home.url, "hunter3")
     assert (restarted.stage, "market.json: is missing or damaged" in restarted.problem) == ("pair", True)
+
+
+def test_the_trusted_address_is_that_of_the_supervisors_url_unless_one_is_given():
+    assert supervisor_address("http://localhost/core", "") == LOOPBACK
+    assert supervisor_address("http://localhost/core", OWN_ADDRESS) == OWN_ADDRESS
+    with pytest.raises(HomeError, match="--supervisor: is no IP address"):
+        supervisor_address("http://localhost/core", "all")
 
 
 def test_the_command_refuses_to_run_without_a_supervisor(tmp_path, url, monkeypatch):
