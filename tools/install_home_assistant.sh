@@ -20,19 +20,23 @@ if [ ! -x "$mosquitto/sbin/mosquitto" ] && ! PATH="$PATH:/usr/sbin" command -v m
   from_conda_forge "$mosquitto" mosquitto=2.0.20
 fi
 
-cmp -s "$lock" "$home_assistant/installed.lock" && exit 0
+# Checkouts share the installation, and may be running it. So a longer lock adds to it, and each leaves its own copy.
+installed="$home_assistant/installed-$(cksum <"$lock" | cut -d ' ' -f 1).lock"
+cmp -s "$lock" "$installed" && exit 0
 
-if is_new_enough python3.14; then
-  interpreter=python3.14
-else
-  interpreter="$python/bin/python"
-  if ! is_new_enough "$interpreter"; then
-    command -v micromamba >/dev/null ||
-      fail "Home Assistant needs Python 3.14.2 or a later 3.14: put python3.14 or micromamba on the PATH and run this again"
-    from_conda_forge "$python" "python>=3.14.2,<3.15"
+if ! compgen -G "$home_assistant/installed*.lock" >/dev/null || ! is_new_enough "$home_assistant/bin/python"; then
+  if is_new_enough python3.14; then
+    interpreter=python3.14
+  else
+    interpreter="$python/bin/python"
+    if ! is_new_enough "$interpreter"; then
+      command -v micromamba >/dev/null ||
+        fail "Home Assistant needs Python 3.14.2 or a later 3.14: put python3.14 or micromamba on the PATH and run this again"
+      from_conda_forge "$python" "python>=3.14.2,<3.15"
+    fi
   fi
+  "$interpreter" -m venv --clear "$home_assistant"
 fi
 echo "installing Home Assistant into $home_assistant"
-"$interpreter" -m venv --clear "$home_assistant"
 "$home_assistant/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile --no-deps --requirement "$lock"
-cp "$lock" "$home_assistant/installed.lock"
+cp "$lock" "$installed"

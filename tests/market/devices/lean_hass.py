@@ -41,6 +41,8 @@ def main(folder, broker_port):
         hass = await set_up(runtime_config)
         if hass is None or hass.config.recovery_mode:
             return None
+        shorten_waits()
+        resolve_without_mdns()
         if not (folder / "token").exists():
             await onboard(hass, folder, broker_port)
         return hass
@@ -48,6 +50,26 @@ def main(folder, broker_port):
     bootstrap.async_setup_hass = set_up_and_onboard
     sys.argv[1:] = ["--config", str(folder), "--skip-pip"]
     return program.main()
+
+
+def shorten_waits():
+    """Spare the tests 10 s between two updates of an entity, and 30 s until an enabled entity appears."""
+    from homeassistant import config_entries
+    from homeassistant.helpers import update_coordinator
+
+    update_coordinator.REQUEST_REFRESH_DEFAULT_COOLDOWN = 0.1
+    config_entries.RELOAD_AFTER_UPDATE_DELAY = 1
+
+
+def resolve_without_mdns():
+    """Give the integrations' HTTP client a plain resolver; its own would listen on all interfaces."""
+    from aiohttp import ThreadedResolver
+    from homeassistant.helpers import aiohttp_client
+
+    class Resolver(ThreadedResolver):
+        real_close = ThreadedResolver.close
+
+    aiohttp_client._async_make_resolver = lambda _hass: Resolver()
 
 
 async def onboard(hass, folder, broker_port):

@@ -99,6 +99,15 @@ def eventually(find, what="the condition"):
     raise AssertionError(f"{what} did not come; last: {last}")
 
 
+def home_assistant_python():
+    """Return the Python that has Home Assistant and its libraries."""
+    installed = SERVICES.glob("home-assistant-*/installed*.lock")
+    found = [each.parent for each in installed if each.read_bytes() == LOCK.read_bytes()]
+    if not found:
+        missing("Home Assistant is missing: `make services` installs it")
+    return found[0] / "bin" / "python"
+
+
 class Server:
     """A program with a folder, a port and a log."""
 
@@ -164,11 +173,7 @@ class RealHomeAssistant(Server):
 
     def __init__(self, folder, broker_port):
         super().__init__(folder)
-        installed = SERVICES.glob("home-assistant-*/installed.lock")
-        found = [each.parent for each in installed if each.read_bytes() == LOCK.read_bytes()]
-        if not found:
-            missing("Home Assistant is missing: `make services` installs it")
-        self._python, self._broker_port = found[0] / "bin" / "python", broker_port
+        self._python, self._broker_port = home_assistant_python(), broker_port
         self.url, self.api = f"http://{LOOPBACK}:{self.port}", None
         (folder / "packages").mkdir()
         (folder / ".storage").mkdir()

@@ -5,7 +5,7 @@ integrations: [fronius]
 advice: >-
   Allow control by Modbus TCP in the inverter, and set Modbus up in the integration. Leave the integration's
   fallback period for limits off: limits that end by themselves look like a change by hand.
-  Keep both limits of the battery at 100 %.
+  Keep both limits of the battery at 100 %. On the device SolarNet, enable the sensor "Power battery".
 reading_s: 60
 writes_per_day: 96
 power_positive: discharging

@@ -4,7 +4,9 @@ device: battery
 integrations: [solaredge_modbus]
 advice: >-
   Set the storage control mode to remote control, the storage default mode and command mode to maximize
-  self-consumption, and the AC charge policy to always.
+  self-consumption, and the AC charge policy to always. The integration has no sensor of solar power, since the
+  inverter's power includes the battery's: make a template helper in W that adds the inverter's DC power and the
+  battery's DC power, and choose it as solar power. A positive power of the meter usually means export.
 reading_s: 30
 writes_per_day: 48
 lasts_s: 3600  # the inverter's usual command timeout, which this integration does not show
