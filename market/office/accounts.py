@@ -38,7 +38,7 @@ def plan_write_off(
     if wrong := [f"invoice {number}: {why}" for number, why in reasons if why]:
         raise BillingError("\n".join(wrong))
     write_offs = (
-        WriteOff(number=each.head.number, cents=-each.waived_cents if undo else each.unpaid_cents, note=note)
+        WriteOff(number=each.head.number, cents=-each.waived_cents if undo else each.open_cents, note=note)
         for each in claims
     )
     step = JournalStep(booked_on=today, write_offs=tuple(write_offs))
@@ -49,7 +49,7 @@ def plan_write_off(
 def _hindrance(claim: Claim, today: date, *, undo: bool) -> str:
     if undo:
         return "" if claim.waived_cents else "nothing of it is written off"
-    if claim.unpaid_cents <= 0:
+    if claim.open_cents <= 0:
         marks = [each.movement_id for _, each in claim.booked if each.source is MovementSource.CLERK]
         if claim.by_hand_cents > 0:
             return f"is marked as paid; if no money came, set the movement {marks[-1]} aside first"

@@ -135,7 +135,7 @@ def balance_of(books: Receivables, account: str) -> AccountBalance:
     """Return the sums of the account with this name."""
     cases = books.cases_of(account)
     claims = [each for case in cases for each in case]
-    open_cents = [each.unpaid_cents - each.paying_out_cents for each in claims]
+    open_cents = [each.open_cents for each in claims]
     kept_cents = -sum(each.head.payment.carried_cents + each.from_kept_cents for each in claims)
     return AccountBalance(
         name=max(claims, key=lambda each: each.head.number).head.customer.name if claims else "",

@@ -171,7 +171,7 @@ def plan_settlement(books: Receivables, numbers: Sequence[int], note: str, today
         raise BillingError("note: say in at most 140 characters how it was settled, such as: paid in cash")
     movements, decisions = [], []
     for claim in claims_of(books, numbers):
-        number, cents = claim.head.number, claim.unpaid_cents
+        number, cents = claim.head.number, claim.open_cents if claim.open_cents > 0 else claim.unpaid_cents
         if not cents:
             raise BillingError(f"invoice {number}: is paid; there is nothing to settle")
         name = f"clerk-{len(books.journal.steps) + 1}-{number}"

@@ -182,6 +182,11 @@ class Claim:
         return self.head.payment.due_cents - self.paid_cents - self.set_off_cents - self.written_off_cents
 
     @property
+    def open_cents(self) -> int:
+        """The unpaid amount, where a payout counts as paid once it is in a bank file."""
+        return self.unpaid_cents - self.paying_out_cents
+
+    @property
     def waived_cents(self) -> int:
         """The most that may be written off, by the clerk's decisions."""
         return sum(each.cents for _, each in self.waived)
@@ -195,8 +200,13 @@ class Claim:
     @property
     def paying_out_cents(self) -> int:
         """The amount of a payout in a bank file that no statement has shown; never positive."""
-        ordered_cents = self.awaited.cents if self.awaited else 0
-        return min(max(ordered_cents, self.head.payment.due_cents - self.paid_cents), 0)
+        if (order := self.awaited) is None or order.cents > 0:
+            return 0
+        since = (each for each, movement in self.booked if movement.day >= order.ordered_on)
+        if any(not each.order and each.shares[self.head.number] < 0 for each in since):
+            # The clerk has settled or assigned it, so it is among the payments already.
+            return min(max(order.cents, self.head.payment.due_cents - self.paid_cents), 0)
+        return order.cents
 
     @property
     def is_ordered_in_part(self) -> bool:
@@ -248,7 +258,7 @@ class Claim:
             due_on=head.due_on,
             due_cents=head.payment.due_cents,
             paid_cents=self.paid_cents,
-            open_cents=self.unpaid_cents - self.paying_out_cents,
+            open_cents=self.open_cents,
             fee_cents=self.fee_cents,
             state=state,
             reason=self.returned.reason if self.returned and state is State.RETURNED else "",
@@ -260,16 +270,14 @@ class Claim:
 
     def _state(self) -> State:
         unpaid_cents, awaited = self.unpaid_cents, self.awaited
-        if not unpaid_cents and self.written_off_cents:
+        if not self.open_cents and self.written_off_cents:
             return State.WRITTEN_OFF
         if self.collecting_cents or (awaited is not None and awaited.cents > 0 and unpaid_cents > 0):
             return State.COLLECTING
-        if not unpaid_cents:
-            return State.PAID
-        if self.paying_out_cents == unpaid_cents:
-            return State.PAYING_OUT
-        if self.returned is not None and self.returned.cents * unpaid_cents < 0:
+        if not self.open_cents:
+            return State.PAYING_OUT if self.paying_out_cents else State.PAID
+        if self.returned is not None and self.returned.cents * self.open_cents < 0:
             return State.RETURNED
-        if unpaid_cents < 0:
+        if self.open_cents < 0:
             return State.REFUND_DUE
         return State.PART_PAID if self.paid_cents > 0 else State.OPEN

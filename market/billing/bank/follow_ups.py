@@ -83,13 +83,13 @@ def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
     """Return the reason why no order may be made for an invoice, if any."""
     item, awaited = claim.item(), claim.awaited
     set_off = f": {money(abs(claim.set_off_cents))} is set off" if claim.set_off_cents else ""
-    if is_debit and claim.unpaid_cents <= 0:
+    if is_debit and claim.open_cents <= 0:
         return f"nothing is left to collect{set_off}"
     if not is_debit and claim.unpaid_cents >= 0:
         return f"the home is owed nothing{set_off}"
-    if awaited is None or (awaited.cents > 0) != is_debit or is_unanswered(item, today):
+    if awaited is None or (awaited.cents > 0 and not is_debit) or is_unanswered(item, today):
         return ""
-    later = f", or wait {STATEMENT_DAYS} days longer" if is_debit else ""
+    later = f", or wait {STATEMENT_DAYS} days longer" if awaited.cents > 0 else ""
     return f"is in {awaited.file} for {awaited.day}; hand in the statement of that day{later}"
 
 

@@ -58,7 +58,7 @@ class PaymentPlan:
     held : those that a fault keeps out
     uncovered : those of `ready` and `unordered` that the ledger has refused before; each run tries again
     set_off : the numbers of those that are set off, wholly or in part
-    resting : the numbers of those of `unordered` that get an order if their set-off ends
+    resting : the numbers of those of `unordered` that get an order if their set-off or write-off ends
     """
 
     ready: list[Instruction] = field(default_factory=list)
@@ -151,7 +151,8 @@ def make_plan(folder: Path, invoices: Sequence[IssuedInvoice], checker: Checker)
         is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
         if each.number in ordered or not is_for_bank or cents * each.payment.due_cents <= 0:
             plan.unordered.append(each)
-            if is_for_bank and claim.set_off_cents and each.number not in ordered:
+            may_reopen = claim.set_off_cents or claim.written_off_cents
+            if is_for_bank and may_reopen and each.number not in ordered:
                 plan.resting.add(each.number)
         else:
             it = checker.instruction(each, cents, each.reference)

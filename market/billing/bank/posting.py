@@ -101,7 +101,7 @@ def _wanted_nano(claims: Sequence[Claim]) -> int:
     """
     asked = [each for each in claims if each.head.payment.due_cents > 0]
     has_begun = any(each.paid_cents > 0 or (each.undone and each.set_off_cents > 0) for each in asked)
-    is_expected = any(each.unpaid_cents > 0 or each.collecting_cents for each in asked)
+    is_expected = any(each.open_cents > 0 or each.collecting_cents for each in asked)
     has_begun |= any(each.written_off_cents for each in asked)
     return 0 if is_expected and not has_begun else sum(map(_paid_nano, claims))
 
@@ -110,7 +110,7 @@ def _paid_nano(claim: Claim) -> int:
     due_cents, ledger_nano = claim.head.payment.due_cents, claim.head.payment.ledger_nano
     if due_cents <= 0:  # no money will come: the invoice sets it off
         return ledger_nano
-    settled_nano = ledger_nano * min(max(due_cents - claim.unpaid_cents, 0), due_cents) // due_cents
+    settled_nano = ledger_nano * min(max(due_cents - claim.open_cents, 0), due_cents) // due_cents
     return max(settled_nano - claim.from_kept_cents * NANO_PER_CENT, 0)  # the account has that part already
 
 

@@ -28,7 +28,7 @@ def set_off(cases: Sequence[Case], *, across_until: int | None) -> None:
     for case in cases:
         kept[case[0].head.party_id] -= _within(case, kept[case[0].head.party_id])
     chosen = [each for each in claims if across_until is None or each.head.number <= across_until]
-    _across(sorted((each for each in chosen if each.unpaid_cents), key=lambda each: each.head.number))
+    _across(sorted((each for each in chosen if each.open_cents), key=lambda each: each.head.number))
 
 
 def _kept_of(case: Case) -> int:
@@ -51,13 +51,13 @@ def _within(case: Case, kept_cents: int) -> int:
     """
     if len(case) > 1:
         _pair(_not_in_files(case), case)
-        _pair([(each, each.unpaid_cents) for each in case], case)
-    taken = list(_shares(min(_kept_of(case), kept_cents), [each.unpaid_cents for each in case]))
+        _pair([(each, each.open_cents) for each in case], case)
+    taken = list(_shares(min(_kept_of(case), kept_cents), [each.open_cents for each in case]))
     is_marked = any(each.by_hand_cents > 0 for each in case)
     for each, cents in zip(case, taken, strict=True):
         each.set_off_cents += cents
         each.from_kept_cents = cents
-        each.written_off_cents = max(min(each.waived_cents, each.unpaid_cents), 0)
+        each.written_off_cents = max(min(each.waived_cents, each.open_cents), 0)
         each.rests_on_mark = is_marked
     return sum(taken)
 
@@ -68,14 +68,14 @@ def _across(claims: Sequence[Claim]) -> None:
 
 
 def _not_in_files(claims: Sequence[Claim]) -> list[tuple[Claim, int]]:
-    return [(each, each.unpaid_cents - each.collecting_cents) for each in claims]
+    return [(each, each.open_cents - each.collecting_cents) for each in claims]
 
 
 def _pair(debts: Sequence[tuple[Claim, int]], creditors: Sequence[Claim]) -> None:
     """Set credits off against debts, the oldest first; but what an order has left out stays set off."""
     debts = sorted(debts, key=lambda each: not each[0].is_ordered_in_part)
     creditors = sorted(creditors, key=lambda each: not each.is_ordered_in_part)
-    free = [max(each.paying_out_cents - each.unpaid_cents, 0) for each in creditors]
+    free = [max(-each.open_cents, 0) for each in creditors]
     cents = min(sum(free), sum(max(owed, 0) for _, owed in debts))
     for (each, _), share in zip(debts, _shares(cents, (owed for _, owed in debts)), strict=True):
         each.set_off_cents += share

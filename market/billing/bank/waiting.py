@@ -29,7 +29,7 @@ class WaitingList(Record, frozen=True, kw_only=True):
     in_doubt : those of them that a lost machine may have put into a file after its backup
     released : those of them that the clerk lets go although an earlier payment has come back, or
         although they rest on `mark-paid`
-    set_off : other invoices, which need no order as long as they are set off
+    set_off : other invoices, which need no order as long as they are set off or written off
     """
 
     numbers: frozenset[int] = frozenset()

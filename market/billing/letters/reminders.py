@@ -17,7 +17,7 @@ from chaincode.api.records import MalformedRecord, decode
 from market.billing.bank.items import OpenItem, Receivables, State
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.rules import banking_day
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice
@@ -146,9 +146,11 @@ def _by_account(books: Receivables, today: date) -> list[list[OpenItem]]:
 
 def _late_or_credit(books: Receivables, today: date) -> Iterator[OpenItem]:
     """Yield by number; a debit that is with the bank or waits for its file is not the customer's delay."""
-    waiting = waiting_numbers(books.folder)
+    waiting = read_waiting(books.folder)
+    listed = waiting.numbers | waiting.set_off
     for item in books.items():
-        is_ours = item.state is State.COLLECTING or item.number in waiting
+        is_waiting = item.number in listed and not books.claims[item.number].orders
+        is_ours = item.state is State.COLLECTING or is_waiting
         if item.open_cents < 0 or (item.open_cents and not is_ours and item.due_on + GRACE < today):
             yield item
 

@@ -18,6 +18,7 @@ from market.office import bank_files
 from market.office.accounts import join
 from market.office.bank import catch_up
 from market.office.customers import customers_of
+from market.office.reminders import preview_reminders
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
 
@@ -235,3 +236,41 @@ async def test_after_a_restore_a_credit_note_that_was_set_off_needs_the_clerks_w
     bank_files.release(office.town, [6])
     await add()
     assert ordered(office) == {"invoice-6": -1_300}
+
+
+async def test_a_refund_in_a_bank_file_counts_although_the_debit_comes_back_before_it_shows(office, add):
+    """Ann has paid twice, and takes the debit back while the clerk refunds her transfer."""
+    await office.book(collected(), transfer(2_600, "Invoice 1", iban=ACCOUNTS["ann"]))
+    await office.desk().order([1], is_debit=False, anyway=False, write=True)
+    await office.book(returned())
+    assert (office.standing(1), account(office, "ann").balance_cents) == (("returned", 2_600, -2_000), 2_600)
+    with pytest.raises(BillingError, match=r"is in refund-1\.xml"):
+        await office.desk().order([1], is_debit=True, anyway=True, write=True)
+    await add(("ann", -1_300, -1_000, 1))
+    assert (ordered(office), office.item(1).open_cents) == ({"invoice-1-2": -2_600}, 1_300)
+
+
+async def test_a_payout_that_is_settled_by_hand_counts_once(office):
+    await office.desk().settle([3], "seen in online banking", book=True)
+    assert (office.item(3).state, account(office, "sun").balance_cents) == ("paid", 0)
+
+
+async def test_a_debt_that_was_written_off_before_its_bank_file_is_collected_once_that_is_undone(
+    office, add, sample
+):
+    issue(office.folder, sample, 6, "ann", 500, 0)
+    await office.desk().write_off([6], "insolvent", book=True)
+    await add()
+    assert ordered(office) == {}
+    await office.desk().write_off([6], "a mistake", book=True, undo=True)
+    await add()
+    assert ordered(office) == {"invoice-6": 500}
+
+
+async def test_a_debit_whose_set_off_has_ended_waits_for_its_file_and_gets_no_reminder(office, add):
+    follow_setting(office.folder, set_off=True)
+    await office.book(collected(), transfer(2_600, "Invoice 1", iban=ACCOUNTS["ann"]))
+    await add(("ann", 1_300, 1_000, None))
+    await office.book(returned())
+    found = preview_reminders(office.town, office.records, date(2026, 4, 9), anyway=True)
+    assert (office.item(6).open_cents, [each.home for each in found.reminders]) == (1_300, ["tom"])
