@@ -21,10 +21,15 @@ def translate(folder: Path, language: str, sentence: str, /, **values: object) -
 @cache
 def read_catalogue(folder: Path, language: str) -> dict[str, str]:
     """Return a language's sentences by the English ones, from all catalogues below a folder."""
-    from babel.messages.pofile import read_po  # loads slowly
-
     found: dict[str, str] = {}
     for file in sorted(folder.rglob(f"*sentences.{language}.po")):
-        with file.open("rb") as lines:
-            found |= {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}
+        found |= read_entries(file)
     return found
+
+
+def read_entries(file: Path) -> dict[str, str]:
+    """Return the translations of one catalogue by their English."""
+    from babel.messages.pofile import read_po  # loads slowly
+
+    with file.open("rb") as lines:
+        return {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}

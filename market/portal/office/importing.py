@@ -17,6 +17,7 @@ from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.access import require_staff
+from market.portal.refusals import translated
 
 bp = Blueprint("importing", __name__)
 bp.before_request(require_staff)
@@ -127,4 +128,6 @@ def column_name(column: str) -> str:
 
 
 def _unreadable(fault: DataError) -> str:
-    return gettext("cannot be read (%(reason)s); save it again as CSV or xlsx", reason=fault.problem)
+    return gettext(
+        "cannot be read (%(reason)s); save it again as CSV or xlsx", reason=translated(fault.problem)
+    )

@@ -24,6 +24,7 @@ from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
+from market.portal.refusals import translated
 
 bp = Blueprint("invoices", __name__)
 bp.before_request(require_staff)
@@ -143,7 +144,7 @@ def _left_of(run: RunReport) -> tuple[list[str], int]:
 
 
 def _reason(reason: str) -> str:
-    """Translate the reason why a home's invoice is held; an unknown reason stays as it is."""
+    """Translate the reason why a home's invoice is held; the usual reasons get a remedy for the console."""
     days, _, what = reason.rpartition(": ")
     usual = {
         NO_BILL: gettext("There is no bill yet. Import the readings; the next morning bills them."),
@@ -152,5 +153,5 @@ def _reason(reason: str) -> str:
         NO_CUSTOMER: gettext("The home has no customer. Enter name and address."),
     }
     if what not in usual:
-        return reason
+        return translated(reason)
     return ": ".join(filter(None, (days.replace(" to ", " \N{EN DASH} "), usual[what])))

@@ -8,6 +8,7 @@ from chaincode.services.records import GridEvent, Service, Terms
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.portal.formats import clock, date_of, energy, money, power, weekday
 from market.portal.language import gettext
+from market.portal.signing import refusal_in_words
 from network.client import ClientError, Refused
 
 
@@ -40,7 +41,7 @@ def skip_problem(error: ClientError) -> str:
         return gettext("It is not known yet whether this was done. Look again in a minute.")
     if error.code == EventTooLate.code:
         return gettext("It is too late to skip this event: promises are firm.")
-    return gettext("The market refuses this: %(code)s.", code=error.code)
+    return refusal_in_words(error.code)
 
 
 def pledge_because(pledge: AgentPromise, at_s: int) -> str:

@@ -131,7 +131,7 @@ def _reason(code: str) -> str:
         "NO_TARIFF": gettext("The market is not open on this day. Try again tomorrow."),
         "NOT_FOUND": gettext("This order is not there any more."),
     }
-    return reasons.get(code, gettext("The market refuses this order: %(code)s.", code=code))
+    return reasons.get(code) or signing.refusal_in_words(code)
 
 
 def _refuse(problem: str) -> ResponseReturnValue:

@@ -3,6 +3,7 @@
 import asyncio
 import io
 import json
+import re
 import socket
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
@@ -206,3 +207,24 @@ def test_rules_1_take_back_a_return_from_the_homes_own_money(request, tmp_path):
     assert json.loads(run(office, "arrears", "--json").stdout)["overdue"] == []
     (file := tmp_path / "may.xml").write_bytes(document(RETURNED))
     assert (run(office, "statement", file, "--book").exit_code, balances(office)) == (0, [0, 11])
+
+
+def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(office):
+    staff = signed_in(office, Role.STAFF)
+    for path, form, words in (
+        ("bank/statement", {"file": (io.BytesIO(b"<a/>"), "mai.xml")}, "mai.xml: ist weder camt.053 noch"),
+        ("bank/set-aside", {"movement": "<b>x"}, "den Umsatz &#39;&lt;b&gt;x&#39; gibt es nicht; entnehmen"),
+        ("bank/collect-again", {"invoice": "1"}, "Rechnung 1 von ann: kein Kontoauszug zeigt ihre"),
+        ("bank/refund", {"invoice": "2"}, "Rechnung 2 von bob: dem Haushalt steht nichts zu"),
+        ("bank/write-off", {"invoice": "9", "note": "x"}, "die Rechnung 9 gibt es nicht; vergleichen Sie"),
+        (
+            "accounts/ann",
+            {"other": "<b>x"},
+            "&lt;b&gt;x&#39; hat keinen Kunden; siehe `wattloom market homes`",
+        ),
+        ("accounts/ann", {"other": "bob"}, "Bestätigen Sie, dass es derselbe Kunde ist</p>"),
+        ("mail", {}, "es gibt keinen Mailserver; nennen Sie einen unter [mail] in market.toml"),
+    ):
+        page = staff.post(f"/office/{path}", data=form, headers={"Accept-Language": "de"})
+        assert (page.status_code, "<b>x" in page.text) == (422, False)
+        assert words in page.text, re.findall('role="alert">(.*)', page.text)

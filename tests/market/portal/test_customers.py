@@ -194,3 +194,8 @@ def test_open_amounts_follow_new_invoices(staff, town, tmp_path):
     page = staff.get("/office/homes/ann").text
     assert f"{2 * issued.payment.due_cents / 100:.2f}" in page
     assert staff.get(re.search(r'href="(.*\.pdf)"', page)[1]).data == b"%PDF"
+
+
+def test_a_german_page_says_in_german_why_a_file_cannot_be_read(staff):
+    page = preview(staff, "PK\3\4 cut off", headers={"Accept-Language": "de"})
+    assert (page.status_code, "(ist nicht lesbar: " in page.text) == (422, True)

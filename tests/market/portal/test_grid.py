@@ -125,3 +125,24 @@ def test_staff_state_a_limit_and_the_page_shows_it(console):
     tomorrow = console.auditor.get("/console/grid.json").json["limits"][-1]
     assert [each["import_kw"] for each in tomorrow["slots"][16:20]] == [None, 7.5, 7.5, None]
     assert "7.5 kW" in console.auditor.get("/console/grid").text.replace("\xa0", " ")
+
+
+@pytest.mark.parametrize(
+    ("changes", "words"),
+    [
+        (
+            {"start": "<b>soon"},
+            "&lt;b&gt;soon&#39; ist keine Zeitangabe; schreiben Sie etwa 2026-01-15T18:00",
+        ),
+        (
+            {"start": "2024-06-07T17:00"},
+            "zu spät: das Programm gibt den Haushalten 240 Minuten Vorlauf; wählen",
+        ),
+    ],
+)
+def test_a_german_page_refuses_in_german(console, changes, words):
+    form = {"programme": "evening", "start": "2024-06-08T18:00", "minutes": "120"} | changes
+    assert (
+        words
+        in console.staff.post("/console/grid/announce", data=form, headers={"Accept-Language": "de"}).text
+    )

@@ -114,3 +114,10 @@ def test_neither_guests_nor_neighbours_revoke_a_key(sign_in):
     asked = KNOWN | {"key": keys(guest)["agents"][0]["client_id"]}
     assert guest.post("/home/keys/revoke", data=asked).status_code == 403
     assert sign_in("home0001").post("/home/keys/revoke", data=asked).status_code == 404
+
+
+def test_the_ledgers_refusal_is_a_sentence_in_the_familys_language(home, order):
+    home.environ_base["HTTP_ACCEPT_LANGUAGE"] = "de"
+    answers = (confirm(home, "/market/orders", order | {"energy_kwh": "0,1"}) for _ in range(40))
+    refused = next(each for each in answers if each.status_code != 303)
+    assert "Ihr Zuhause hat für diese Zeit zu viele Aufträge." in refused.text

@@ -152,3 +152,10 @@ def test_a_published_tariff_is_not_overwritten(town):
     result = command(town, NEW, "--apply")
     assert (result.exit_code, stated(town)) == (2, fixed(20))
     assert "names a published tariff" in result.stderr
+
+
+def test_a_german_page_names_a_mistake_in_german(staff):
+    page = staff.post("/office/tariff", data={"text": fixed("<b>dear")}, headers={"Accept-Language": "de"})
+    assert "<b>dear" not in page.text
+    told = "tariff.yaml, Zeile 9, charges[0].cents_per_kwh: ist '<b>dear'; schreiben Sie eine Zahl wie 15.25"
+    assert told in html.unescape(page.text)

@@ -91,3 +91,13 @@ def test_a_home_sees_which_days_are_estimated(portal, sign_in, day):
     told = portal.records.statements(0, 2**40, home="home0001")
     portal.records.put_statements(changed(each, estimated=True) for each in told)
     assert all("estimated" in home.get(page).text for page in pages)
+
+
+def test_a_files_note_is_german_on_a_german_page_and_english_in_json(sign_in, day):
+    staff, german = sign_in("", Role.STAFF), {"Accept-Language": "de"}
+    rows = "".join(f"{day}T{hour:02d}:00+01:00,<NEW>,0.7\n" for hour in range(11, 24))
+    file = io.BytesIO(f"slot_start,home_id,load_kwh\n{rows}".encode()), "new.csv"
+    refused = staff.post("/office/readings", data={"file": file}, headers=german)
+    for page in (refused, staff.get("/office/readings", headers=german)):
+        assert "kein Haushalt hat den Zähler &lt;NEW&gt;; legen Sie seinen Haushalt an" in page.text
+    assert "no home has the meter" in staff.get("/office/readings.json", headers=german).text

@@ -1,0 +1,158 @@
+"""The catalogue of refusals against the source, and how a message is translated."""
+
+import ast
+import re
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from market.portal.language import PORTAL
+from market.portal.refusals import LONGEST_LINE, VALUE, translate_message
+from market.translation import read_entries
+
+ROOT = Path(__file__).parents[3]
+CATALOGUE = read_entries(PORTAL / "refusals.de.po")
+
+COVERED = (
+    "market/billing/bank/*.py",
+    "market/billing/invoicing/*.py",
+    "market/billing/letters/*.py",
+    "market/billing/customers.py",
+    "market/data/**/*.py",
+    "market/grid/limits.py",
+    "market/grid/operator.py",
+    "market/grid/parsing.py",
+    "market/office/**/*.py",
+    "market/tariffs/*.py",
+    "market/town/mail.py",
+    "market/town/readings/*.py",
+    "wattloom/form.py",
+    "wattloom/form_fields.py",
+    "wattloom/yaml_form.py",
+)
+"""Modules whose refusals reach pages."""
+
+QUOTED = ("chaincode/services/*.py", "chaincode/transactive/grid_limits.py")
+"""Modules of which only some refusals do."""
+
+NOT_COVERED = {
+    "CellProblem",
+    "DocumentRefused",
+    "ChangeRefused",
+    "AssertionError",
+    "TypeError",
+    "RuntimeError",
+}
+"""Refusals that carry their sentence and values, and bugs."""
+
+COMPOSED = (
+    ", its name says X",
+    "the homes' customers are X",
+    "there is no X X",
+    "X X, which no market",
+    "X: X from X",
+)
+"""Parts of raised texts whose templates state what the values hold."""
+
+
+@cache
+def modules(patterns):
+    files = [file for pattern in patterns for file in sorted(ROOT.glob(pattern))]
+    return {file.relative_to(ROOT): ast.parse(file.read_text()) for file in files}
+
+
+def texts_in(node):
+    """Yield the strings below a node, with X for each value."""
+    if isinstance(node, ast.JoinedStr):
+        yield "".join(each.value if isinstance(each, ast.Constant) else "X" for each in node.values)
+    elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+        yield node.value
+    elif not (isinstance(node, ast.Call) and getattr(node.func, "id", "") in NOT_COVERED):
+        for child in ast.iter_child_nodes(node):
+            yield from texts_in(child)
+
+
+def is_refusal(node):
+    if isinstance(node, ast.Assign):
+        return any(getattr(each, "id", "") in ("problem", "remedy") for each in ast.walk(node.targets[0]))
+    return isinstance(node, ast.Raise)
+
+
+def test_every_raised_clause_has_its_german():
+    clauses = {
+        (str(file), clause)
+        for file, tree in modules(COVERED).items()
+        for node in filter(is_refusal, ast.walk(tree))
+        for text in texts_in(node)
+        for clause in re.split("; |\n", text)
+        if len(re.findall(r"(?<![\w-])[a-z]{2,}\b", clause)) >= 3
+        and not any(each in clause for each in COMPOSED)
+    }
+    assert len(clauses) > 300
+    lacking = sorted(each for each in clauses if translate_message(each[1], "de") == each[1])
+    assert not lacking, "add to market/portal/refusals.de.po:\n" + "\n".join(map(": ".join, lacking))
+
+
+def test_no_translation_is_left_over():
+    strings = {
+        node.value
+        for tree in (modules(COVERED) | modules(QUOTED)).values()
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+    }
+    source = "\n".join(strings).lower()
+
+    def is_there(text):
+        """Tell whether a text is in the source, whole or as up to three pieces."""
+        words = re.split(r"(?<=\W)|(?=\W)", text.lower())
+        for _ in range(3):
+            cut = next(n for n in range(len(words), -1, -1) if "".join(words[:n]).strip() in source)
+            words = words[cut:]
+        return not words
+
+    gone = [each for each in CATALOGUE if not all(map(is_there, VALUE.split(each)[::3]))]
+    assert not gone, "remove from market/portal/refusals.de.po:\n" + "\n".join(gone)
+
+
+def test_each_template_gives_its_own_translation_with_all_values():
+    for english, german in CATALOGUE.items():
+        numbers = [number for number, _ in VALUE.findall(english)]
+        assert numbers == [str(each) for each in range(len(numbers))], english
+        assert {number for number, _ in VALUE.findall(german)} == set(numbers), english
+        assert translate_message(VALUE.sub(r"V\1", english), "de") == VALUE.sub(r"V\1", german)
+        assert set(re.findall(r"(?<!-)--[a-z-]+", english)) <= set(re.findall(r"--[a-z-]+", german)), english
+
+
+@pytest.mark.parametrize(
+    ("english", "german"),
+    [
+        (
+            "may.csv, line 3, column Bezug kWh: 'is blank' is not a number; "
+            "write a plain decimal such as 0.25",
+            "may.csv, Zeile 3, Spalte Bezug kWh: 'is blank' ist keine Zahl; "
+            "schreiben Sie eine einfache Dezimalzahl wie 0.25",
+        ),
+        (
+            "invoice 1 of ann: nothing is left to collect: 4.80 is set off\n"
+            "invoice 2 of bob: came back (AC04). "
+            "The account is closed. Enter a new account, or confirm that this is cleared",
+            "Rechnung 1 von ann: es ist nichts mehr einzuziehen: 4.80 ist verrechnet\n"
+            "Rechnung 2 von bob: kam zurück (AC04). Das Konto ist aufgelöst. "
+            "Tragen Sie ein neues Konto ein, oder bestätigen Sie, dass das geklärt ist",
+        ),
+        (
+            "ann: the payment of invoice 7 waits: iban: is missing; enter the customer's account",
+            "ann: die Zahlung der Rechnung 7 wartet: iban: fehlt; tragen Sie das Konto des Kunden ein",
+        ),
+        ("'{1} %(a)s \\1' is not a number", "'{1} %(a)s \\1' ist keine Zahl"),
+        ("is new to us and to you; check the path", "is new to us and to you; prüfen Sie den Pfad"),
+    ],
+)
+def test_clauses_and_places_are_translated_and_values_and_unknown_clauses_stay(english, german):
+    assert (translate_message(english, "de"), translate_message(english, "en")) == (german, english)
+
+
+def test_a_line_beyond_the_limit_stays_as_it_is_and_the_next_is_translated():
+    long = "x" * LONGEST_LINE + " is not a number"
+    assert translate_message(f"{long}\nis blank", "de") == f"{long}\nist leer"
