@@ -70,4 +70,8 @@ def _statement(home: str) -> AccountStatement:
     if not home.replace("-", "").isalnum():  # it becomes part of a file pattern
         abort(404)
     found = statement_of(Receivables(portal.town.invoices, home), home)
-    return found if found.entries or customer_of(portal.town, portal.records, home) else abort(404)
+    if not (
+        found.entries or portal.records.household(home) or customer_of(portal.town, portal.records, home)
+    ):
+        abort(404)
+    return found
