@@ -26,7 +26,7 @@ from market.devices.links import (
     DeviceTraits,
     device_label,
 )
-from market.devices.obedience import Obedience, asking, doing
+from market.devices.obedience import Obedience, describe_power, describe_set_point
 from market.devices.plausibility import Plausibility, too_old
 from market.devices.record import DeviceRecord
 from wattloom.logs import log
@@ -64,9 +64,11 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
         for device, power_w in ((BATTERY, points.battery_w), (CAR, points.car_w)):
             if power_w is not None:
                 does = (
-                    f" (but it {doing(device, self.measured_w[device])})" if device in self.measured_w else ""
+                    f" (but it {describe_power(device, self.measured_w[device])})"
+                    if device in self.measured_w
+                    else ""
                 )
-                parts.append(asking(device, power_w) + does)
+                parts.append(describe_set_point(device, power_w) + does)
         if points.heat_pump_c is not None:
             parts.append(f"heat to {points.heat_pump_c:.1f} °C")
         done = ", ".join(parts) or "leave the devices in their normal mode"

@@ -48,14 +48,14 @@ def allowed_w(
     return low_w, high_w
 
 
-def doing(device: str, power_w: float) -> str:
+def describe_power(device: str, power_w: float) -> str:
     """Say what a measured power means, such as "discharges with 5.0 kW"."""
     if abs(power_w) < 50:
         return "stands still" if device == BATTERY else "draws nothing"
     return f"{'charges' if power_w > 0 else 'discharges'} with {abs(power_w) / 1_000:.1f} kW"
 
 
-def asking(device: str, set_point_w: float) -> str:
+def describe_set_point(device: str, set_point_w: float) -> str:
     """Say what a set point asks for, such as "pause the car"."""
     if not set_point_w:
         return f"{'hold' if device == BATTERY else 'pause'} {device_label(device)}"
@@ -68,12 +68,12 @@ class Obedience:
 
     Attributes
     ----------
-    differing : the measured power of each device that does something else than it was told, W
+    differing : the measured power of each device that differs from its set point, W
     """
 
     def __init__(self, pace: float = 1.0) -> None:
         self._pace, self._doubts = pace, Doubts(pace)
-        self._told: dict[str, list[tuple[float, float | None]]] = {
+        self._history: dict[str, list[tuple[float, float | None]]] = {
             device: [(-math.inf, None)] for device in (BATTERY, CAR)
         }
         self._idle: tuple[int, float] | None = None
@@ -86,57 +86,59 @@ class Obedience:
 
     def note(self, at_s: int, points: SetPoints | None) -> None:
         """Record the set points that are in force from now on."""
-        for device, told in self._told.items():
-            if (value := getattr(points, SET_POINT_OF[device], None)) != told[-1][1]:
-                told.append((at_s, value))
+        for device, history in self._history.items():
+            if (value := getattr(points, SET_POINT_OF[device], None)) != history[-1][1]:
+                history.append((at_s, value))
 
     def judge(
         self, now: Telemetry, household: Household, traits: Mapping[str, DeviceTraits]
     ) -> dict[str, str]:
         """Return a sentence for each device that has missed its set points for too long."""
         faults, self.differing = self._judge_idle_car(now, traits[CAR]), {}
-        for device in self._told:
+        for device in self._history:
             power_w = getattr(now, SET_POINT_OF[device])
-            told_w = self._may_show(device, now, traits[device])
+            recent_w = self._recent_set_points(device, now, traits[device])
             is_off = is_idle = False
-            if told_w and power_w is not None:
-                ranges = [allowed_w(device, each, now, household, traits[device]) for each in told_w]
+            if recent_w and power_w is not None:
+                ranges = [allowed_w(device, each, now, household, traits[device]) for each in recent_w]
                 is_off = not min(low for low, _ in ranges) <= power_w <= max(high for _, high in ranges)
-                is_idle = device == CAR and power_w < NOISE_W < min(told_w)
-                if is_off or min(abs(power_w - each) for each in told_w) > NOISE_W + 0.1 * abs(power_w):
+                is_idle = device == CAR and power_w < NOISE_W < min(recent_w)
+                if is_off or min(abs(power_w - each) for each in recent_w) > NOISE_W + 0.1 * abs(power_w):
                     self.differing[device] = power_w
             if self._doubts.lasts(f"idle {device}", is_idle, now.at_s, LASTS_S):
-                self._idle = now.at_s, told_w[-1]
+                self._idle = now.at_s, recent_w[-1]
             if self._doubts.lasts(device, is_off, now.at_s, LASTS_S):
-                is_against = power_w * told_w[-1] < 0
-                faults[device] = _sentence(device, told_w[-1], doing(device, power_w), is_against=is_against)
+                is_against = power_w * recent_w[-1] < 0
+                faults[device] = _sentence(
+                    device, recent_w[-1], describe_power(device, power_w), is_against=is_against
+                )
         return faults
 
-    def _may_show(self, device: str, now: Telemetry, traits: DeviceTraits) -> list[float]:
+    def _recent_set_points(self, device: str, now: Telemetry, traits: DeviceTraits) -> list[float]:
         """Return the set points that a reading may reflect; nothing if normal mode is among them."""
         # Some sensors report changes only, so a reading that outlasts their interval counts as a new one.
         age_s = min(now.ages_s.get(SET_POINT_OF[device], math.inf), traits.reading_s)
-        told, longest_s = self._told[device], self._pace * (traits.delay_s + traits.reading_s)
-        while len(told) > 1 and told[1][0] <= now.at_s - longest_s:
-            del told[0]
+        history, longest_s = self._history[device], self._pace * (traits.delay_s + traits.reading_s)
+        while len(history) > 1 and history[1][0] <= now.at_s - longest_s:
+            del history[0]
         since_s = now.at_s - self._pace * (traits.delay_s + age_s)
-        first = max((at for at, (at_s, _) in enumerate(told) if at_s <= since_s), default=0)
-        values = [value for _, value in told[first:] if value is not None]
-        return values if len(values) == len(told) - first else []
+        first = max((at for at, (at_s, _) in enumerate(history) if at_s <= since_s), default=0)
+        values = [value for _, value in history[first:] if value is not None]
+        return values if len(values) == len(history) - first else []
 
     def _judge_idle_car(self, now: Telemetry, traits: DeviceTraits) -> dict[str, str]:
         if self._idle is None or (now.car_is_plugged_in and (now.car_w or 0.0) < NOISE_W):
             return {}
-        (since_s, told_w), self._idle = self._idle, None
+        (since_s, set_point_w), self._idle = self._idle, None
         is_prompt = now.at_s - since_s <= self._pace * (traits.delay_s + traits.reading_s + LASTS_S)
         if is_prompt and now.car_is_plugged_in:
-            return {CAR: _sentence(CAR, told_w, "draws nothing, although it charges in normal mode")}
+            return {CAR: _sentence(CAR, set_point_w, "draws nothing, although it charges in normal mode")}
         return {}
 
 
-def _sentence(device: str, told_w: float, does: str, *, is_against: bool = False) -> str:
+def _sentence(device: str, set_point_w: float, does: str, *, is_against: bool = False) -> str:
     remedy = "check the signs of its power and its set point, and" if is_against else "check"
     return (
-        f"{device_label(device)} does not follow: told to {asking(device, told_w)}, it {does};"
-        f" {remedy} that nothing else steers it, then run `wattloom home check`"
+        f"{device_label(device)} does not follow: told to {describe_set_point(device, set_point_w)},"
+        f" it {does}; {remedy} that nothing else steers it, then run `wattloom home check`"
     )

@@ -195,13 +195,13 @@ def _require_same_places(town: Town, tariff: Tariff, shown_as: str) -> None:
 def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermChange]:
     """Yield each difference between the two tariffs once, on the first day that has it."""
     days = {first.toordinal(), *tariff.changes(), *(kept.changes() if kept else ())}
-    told = set()
+    listed = set()
     for day in sorted(day for day in days if first.toordinal() <= day < tariff.end):
         old, new = _terms(kept, day) if kept else {}, _terms(tariff, day)
         for what in {**old, **new}:
             before, after = old.get(what, ""), new.get(what, "")
-            if before != after and (what, before, after) not in told:
-                told.add((what, before, after))
+            if before != after and (what, before, after) not in listed:
+                listed.add((what, before, after))
                 yield TermChange(first=date.fromordinal(day), what=what, before=before, after=after)
 
 
