@@ -8,7 +8,7 @@ from chaincode.services.records import GridEvent, Service, Terms
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.portal.formats import clock, date_of, energy, money, power, weekday
 from market.portal.language import gettext
-from market.portal.signing import refusal_in_words
+from market.portal.ledger_refusals import refusal_in_words
 from network.client import ClientError, Refused
 
 

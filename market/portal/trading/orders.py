@@ -16,6 +16,7 @@ from market.portal.form_fields import KWH, read_number, read_price
 from market.portal.formats import clock, exact_price
 from market.portal.home.custody import custody_of
 from market.portal.language import gettext
+from market.portal.ledger_refusals import refusal_in_words
 from market.portal.money.page import exact_energy
 from market.portal.signing import FormRefused
 from market.portal.trading.books import OpenBooks, open_books, open_slots
@@ -131,7 +132,7 @@ def _reason(code: str) -> str:
         "NO_TARIFF": gettext("The market is not open on this day. Try again tomorrow."),
         "NOT_FOUND": gettext("This order is not there any more."),
     }
-    return reasons.get(code) or signing.refusal_in_words(code)
+    return reasons.get(code) or refusal_in_words(code)
 
 
 def _refuse(problem: str) -> ResponseReturnValue:

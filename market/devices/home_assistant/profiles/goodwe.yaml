@@ -6,7 +6,7 @@ advice: >-
   Charging uses the eco charge mode, which replaces the schedule of the inverter's eco mode.
   Do not use this profile if you keep such a schedule.
 reading_s: 30
-writes_per_day: 24
+writes_per_day: 48
 modes_only: true
 power_positive: discharging
 entities:
