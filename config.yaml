@@ -3,12 +3,13 @@
 name: Wattloom
 slug: wattloom
 version: 0.3.0.dev0
-description: Your home's own agent in an energy community. It plans privately, and steers battery, car and heat pump.
-stage: experimental
+description: Your home's own agent in an energy community. It plans privately, and steers battery, car and heat pump. Experimental.
+# No `stage`: the store may hide all but stable add-ons from users outside of its advanced mode.
 arch: [aarch64, amd64]
 homeassistant_api: true
 ingress: true
 ingress_port: 8099
+panel_admin: false # the whole family gets the page; the set-up asks who is an administrator
 panel_icon: mdi:home-lightning-bolt
 watchdog: tcp://[HOST]:8099
 timeout: 90 # the agent releases the devices before it ends

@@ -51,7 +51,7 @@ class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.before_request
 def require_administrator() -> ResponseReturnValue | None:
-    """Refuse changes by other users: Home Assistant hides the panel from them, but ingress admits them."""
+    """Refuse changes by other users, whom ingress admits too."""
     if request.method in READING or _home().is_administrator(request.headers.get(USER_HEADER, "")):
         return None
     return _page(gettext("Only an administrator of Home Assistant can change this.")), 403
