@@ -258,6 +258,7 @@ class HomeProcess:
             faults=list(dict.fromkeys(sentences)),
             sessions=[each.session for each in self._sessions.days],
             unchecked=devices.status.unchecked if devices else (),
+            measured_w=devices.status.measured_w if devices else {},
             balance=self._balance.status(self._agent, self._link.clock.now_s()),
         )
 

@@ -37,6 +37,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     faults : a sentence for each thing that is wrong now
     sessions : those for today and tomorrow that have ended
     unchecked : the devices that have not passed their check
+    measured_w : the power of each device that does something else than its set point, after its delay
     """
 
     telemetry: Telemetry | None = None
@@ -47,6 +48,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     sessions: list[SessionDay] = []
     balance: BalanceStatus = BalanceStatus.OFF
     unchecked: tuple[str, ...] = ()
+    measured_w: dict[str, float] = {}
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -61,7 +61,16 @@ def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, .
         return gettext("It runs in its normal mode.")
     if figures.agent.dry_run:
         return gettext("It would be set to %(what)s.", what=row.set_point)
-    return gettext("It is set to %(what)s.", what=row.set_point)
+    told, measured_w = gettext("It is set to %(what)s.", what=row.set_point), figures.agent.measured_w
+    return f"{told} {_instead(measured_w[row.device])}" if row.device in measured_w else told
+
+
+def _instead(watts: float) -> str:
+    if abs(watts) < LEAST_W:
+        return gettext("But no power flows.")
+    if watts > 0:
+        return gettext("But it charges with %(power)s.", power=power(round(watts)))
+    return gettext("But it discharges with %(power)s.", power=power(round(-watts)))
 
 
 def car_hint_of(figures: AgentDay) -> str:

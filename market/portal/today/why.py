@@ -23,7 +23,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     ------
     offline_since_s : when it was made, if a newer one is overdue
     low_c : the low end of the comfort band
-    unplanned : devices that it leaves out, because they are new or do not answer
+    unplanned : devices that it leaves out, because they are new or cannot be steered now
     at_once_until_s : until when the car charges at any price, because its people wish it
     faults : sentences that say why it is only a safe plan
     pledges : the home's parts in the grid operator's events that are not over

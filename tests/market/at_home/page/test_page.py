@@ -68,6 +68,16 @@ def test_devices_show_their_set_points_and_a_dry_run_says_that_they_are_not_sent
     assert "keep the rooms" not in page
 
 
+@pytest.mark.parametrize(
+    ("watts", "sentence"),
+    [(-5_000, "But it discharges with 5.0 kW."), (4_100, "But it charges with 4.1 kW."), (0, "But no power")],
+)
+def test_a_device_that_misses_its_set_point_is_shown_with_what_it_does(family, browser, watts, sentence):
+    assert "kW. But " not in browser.get("/today").text
+    family.report(measured_w={"battery": watts})
+    assert f"It is set to charge with 1.0 kW. {sentence}" in browser.get("/today").text
+
+
 def test_a_fault_is_shown_as_text(family, browser):
     family.report(telemetry=None, set_points=None, faults=["sensor.<b>grid</b> does not exist"])
     page = browser.get("/today").text
