@@ -107,6 +107,21 @@ def all_questions(
     return dialogue.asked
 
 
+def answers_of(settings: HomeAssistantSettings) -> dict[str, str]:
+    """Return the answers that have led to these settings, but for first values, which are found anew."""
+    answers = dict.fromkeys(DEVICES, "no")
+    for name, value in msgspec.to_builtins(settings).items():
+        if name in DEVICES:
+            is_custom = any(each in value for each in _CUSTOM[name][1])
+            fields = {"profile": CUSTOM if is_custom else READ_ONLY} | value
+            fields |= {f"entities.{role}": each for role, each in value.get("entities", {}).items()}
+            answers |= {f"{name}.{k}": str(v) for k, v in fields.items() if not isinstance(v, dict)}
+            answers[name] = "yes"
+        elif isinstance(value, str):
+            answers[name] = value
+    return answers
+
+
 def finish(
     found: Survey, answers: Mapping[str, str], known: HomeEquipment, folder: Path, link: Mapping[str, str]
 ) -> tuple[HomeAssistantSettings, HomeEquipment]:

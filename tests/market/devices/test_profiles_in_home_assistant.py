@@ -19,7 +19,7 @@ from market.devices.home_assistant.discovery import survey
 from market.devices.home_assistant.link import HomeAssistantDevices
 from market.devices.home_assistant.profile import shipped_names, shipped_profiles
 from market.devices.home_assistant.release import PACKAGE, package_problems, release_package
-from market.devices.home_assistant.setup import all_questions, next_question
+from market.devices.home_assistant.setup import all_questions, answers_of, finish, next_question
 from market.devices.home_assistant.values import shown
 from market.devices.links import SET_POINT_OF
 from market.devices.settings import HomeAssistantSettings
@@ -371,6 +371,32 @@ def test_set_up_asks_about_a_limit_of_0_and_about_nothing_that_the_integration_s
         next_question(found, answers | {question.name: "5000"}, KNOWN, home.folder).name
         == "battery.capacity_kwh"
     )
+
+
+@pytest.mark.parametrize(
+    "answers",
+    [
+        {"sun": "sensor.i1_dc_power", "car.profile": "easee", "car.phases": "2", "car.device_id": "abc"},
+        {
+            "battery.profile": "read-only",
+            "battery.power": "sensor.sg_power",
+            "battery.power_positive": "charging",
+        },
+        {
+            "heat_pump.thermostat": "climate.room",
+            "heat_pump.normal": "21",
+            "grid_minus": "sensor.grid_export",
+        },
+    ],
+)
+def test_a_form_that_begins_with_the_earlier_answers_gives_the_same_settings(home, answers):
+    home.set_up(**answers)
+    found = survey(home.api)
+    form = {
+        each.name: each.default or ""
+        for each in all_questions(found, answers_of(home.settings), KNOWN, home.folder)
+    }
+    assert finish(found, form, KNOWN, home.folder, {"url": home.settings.url}) == (home.settings, home.model)
 
 
 def test_a_family_writes_its_own_profile(home):

@@ -68,7 +68,8 @@ def refuse(error: WattloomError) -> ResponseReturnValue:
 def next_step() -> ResponseReturnValue:
     """Show the next step; after the last one, the check."""
     if _home().stage is Stage.PICK_DEVICES and not request.path.endswith(".json"):
-        return _page(questions=_questions(_survey(), {}))
+        before = devices.home_assistant if (devices := _draft().devices) else None
+        return _page(questions=_questions(_survey(), setup.answers_of(before) if before else {}))
     return _page()
 
 

@@ -190,6 +190,10 @@ def test_a_family_goes_from_the_first_page_to_a_steered_slot_and_a_kill_leaves_e
         family.goto(family.url)
         press(family, "Pick devices anew")
         assert (settings(), family.inner_text("h1")) == (first, "Step 2 of 3: your devices")
+        assert [family.input_value(f"[name='{each}']") for each in ("grid_positive", "car.phases")] == [
+            "export",
+            "3",
+        ]
         press(family, "Cancel the set-up")
         addon.until(lambda: settings() != first, "a set point after the set-up")
         family.get_by_text("Move back to your utility").click()

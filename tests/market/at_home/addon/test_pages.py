@@ -133,6 +133,10 @@ def test_the_add_ons_files_agree_with_the_command_and_the_release():
 
 
 def test_the_store_and_the_sidebar_hide_the_add_on_from_nobody():
-    defaults = {"stage": "stable", "advanced": False, "panel_admin": True}  # the Supervisor's apps/validate.py
+    defaults = {
+        "stage": "stable",
+        "advanced": False,
+        "panel_admin": True,
+    }  # the Supervisor's apps/validate.py
     config = defaults | yaml.safe_load((ROOT / "config.yaml").read_text())
     assert [config[each] for each in defaults] == ["stable", False, False]
