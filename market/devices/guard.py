@@ -145,7 +145,8 @@ class Guard:
             budgeted = tuple(each for each in self.devices() if self.traits[each].writes_per_day is not None)
             now = replace(now, budgeted=budgeted)
             self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now), left_out=left_out)
-            if len(self._now.notes) > len(before.notes if before else ()):
+            is_news = len(self._now.notes) > len(before.notes if before else ())
+            if is_news and not self._is_checking:  # a check reports by itself
                 log.warning("; ".join(self._now.notes), home=self.household.home)
             if before is None:
                 self._fault = ""

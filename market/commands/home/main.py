@@ -359,6 +359,7 @@ def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
             f"{home.path / PACKAGE}: save it as packages/wattloom.yaml of Home Assistant, and restart that;"
         )
         typer.echo("  it releases your devices if the agent falls silent, and nothing is steered without it")
+    if settings.devices is not None:
         typer.echo(f"try it:     wattloom home run {home.path} --dry-run")
         typer.echo(f"check it:   wattloom home check {home.path}")
     typer.echo(f"then start: wattloom home run {home.path}")

@@ -200,7 +200,8 @@ class Control:
         if self.wiring.device == CAR and normal * watts < 0.9 * rated_w:
             raise DeviceError(
                 f"{self._setting_of(entity)} of the car is {normal:g} {entity.unit}, less than its power"
-                f" of {rated_w / 1_000:g} kW, so it would be late; correct one of them"
+                f" of {rated_w / 1_000:g} kW, so it would be late. That is the usual value of"
+                f" {entity.entity_id}; raise it, or give the charger's power as {normal * watts / 1_000:g} kW"
             )
 
 

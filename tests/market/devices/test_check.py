@@ -3,6 +3,7 @@ import threading
 
 import pytest
 from msgspec.structs import replace
+from structlog.testing import capture_logs
 
 from market.agents.ports import DeviceError, SetPoints
 from market.devices.check import DeviceCheck, check_devices
@@ -121,6 +122,12 @@ def test_the_report_to_share_has_no_private_data(tmp_path):
     shared = report.shareable()
     assert [each for each in ("anna", "example", "637", "feed", str(home.at_s)[:6]) if each in shared] == []
     assert json.loads(shared)["steps"][0]["measured_w"] == 2_000
+
+
+def test_a_check_does_not_tell_the_family_to_run_a_check(tmp_path):
+    with capture_logs() as logged:
+        assert checked(Shaped(described=BY_PROFILE), tmp_path, BATTERY_ALONE).has_passed
+    assert logged == []
 
 
 def test_a_dry_run_starts_no_check():

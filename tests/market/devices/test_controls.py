@@ -50,6 +50,7 @@ def test_a_signed_set_point_has_the_unit_sign_step_and_range_of_its_entity(power
         (battery(), {"unit_of_measurement": "W", "min": 0}, "takes no negative value"),
         (battery(normal="Auto"), {}, "has no option 'Auto'; it has Self-consumption, Manual"),
         (car(phases=1), {"unit_of_measurement": "A"}, "is 16 A, less than its power of 7.4 kW"),
+        (car(phases=1), {"unit_of_measurement": "A"}, "charger_current; raise it, or give .* as 3.68 kW"),
         (thermostat(68), {}, "68 °C, is outside"),
     ],
 )

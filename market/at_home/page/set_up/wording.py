@@ -158,7 +158,7 @@ def step_lines(step: CheckStep) -> list[str]:
         "not_charging": gettext("The car is not charging. Plug it in, and check again while it charges."),
         "limit": gettext("The connection limit or your comfort band leaves no room now. Check again later."),
         "stopped": gettext("The check was stopped."),
-        "error": gettext("Home Assistant could not do this."),
+        "error": gettext("Your agent has found a fault in its readings or settings, or in Home Assistant."),
         "power": gettext("Its power did not follow. Check its make, and that nothing else steers it."),
         "meter": gettext(
             "Its sensor followed, but your meter did not. Check what their positive values mean."

@@ -87,6 +87,7 @@ def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_re
         options = "--portal", url, "--code", code, "--evcc", evcc.url, "--set", "battery.power_kw=4"
         done = wattloom_home("init", folder, *options)
     assert done.exit_code == 0, done.output
+    assert f"wattloom home check {folder}" in done.output
     settings = HomeFolder(folder).settings()
     assert settings.devices.evcc.url == evcc.url
     assert settings.battery == HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
