@@ -19,7 +19,15 @@ from market.devices.home_assistant.release import (
 )
 from market.devices.home_assistant.values import Value, Values, as_text, domain_of, is_same, shown
 from market.devices.home_assistant.wiring import Wiring
-from market.devices.links import BATTERY, MANUAL_OVERRIDE_S, READ_BACK_S, LinkDown, Misbehaves, device_label
+from market.devices.links import (
+    BATTERY,
+    CAR,
+    MANUAL_OVERRIDE_S,
+    READ_BACK_S,
+    LinkDown,
+    Misbehaves,
+    device_label,
+)
 
 if TYPE_CHECKING:
     from market.agents.household import Household
@@ -233,7 +241,7 @@ class Steering:
             not is_same(self._written.get(each), normal[each]) for each in normal.keys() - changed
         )
         self._was_overridden = True
-        if remains and has_ended:
+        if remains and (has_ended or self._device == CAR):  # a pause that we left would make the car late
             self._restore(but=frozenset(changed))
         elif remains:
             self._call_timer("start", duration=MANUAL_OVERRIDE_S)

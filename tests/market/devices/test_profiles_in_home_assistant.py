@@ -286,6 +286,14 @@ def test_a_mode_that_ends_without_us_takes_our_limit_along(home):
     assert home.changed() == {}
 
 
+def test_a_current_that_is_changed_by_hand_ends_our_pause_and_stays(home):
+    steer(link := home.set_up_profile("go-e"), car_w=0)
+    home.set("number.goe_amp", value=20)
+    assert link.read(0).by_hand == ("car",)
+    assert home.changed() == {"number.goe_amp": 20}
+    assert home.api.state("timer.wattloom_car").state == "idle"
+
+
 def test_a_command_is_repeated_before_the_device_drops_it(home, monkeypatch):
     steer(link := home.set_up_profile("solaredge-modbus-multi"), battery_w=300)
     home.writes()
