@@ -61,8 +61,8 @@ def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, .
         return gettext("It runs in its normal mode.")
     if figures.agent.dry_run:
         return gettext("It would be set to %(what)s.", what=row.set_point)
-    told, measured_w = gettext("It is set to %(what)s.", what=row.set_point), figures.agent.measured_w
-    return f"{told} {_instead(measured_w[row.device])}" if row.device in measured_w else told
+    sentence, measured_w = gettext("It is set to %(what)s.", what=row.set_point), figures.agent.measured_w
+    return f"{sentence} {_instead(measured_w[row.device])}" if row.device in measured_w else sentence
 
 
 def _instead(watts: float) -> str:

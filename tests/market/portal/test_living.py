@@ -140,7 +140,7 @@ def test_pages_say_what_is_missing_and_since_when(sign_in, portal, app):
     assert "has made no plan" not in browser.get("/today").text
     replace(portal, now_s=lambda: portal.now_s() + 4 * 3600).attach(app)
     assert "has made no plan since Saturday, 8 June, 10:00" in browser.get("/today").text
-    [kept], prices = portal.town.tariffs.path.iterdir(), tariff.read_text()
+    [kept], prices = portal.town.tariffs.path.glob("*.yaml"), tariff.read_text()
     tariff.write_text(f"{prices}valid_until: 2024-06-07\n")
     assert browser.get("/today.json").status_code == 200  # pages go by the tariff in force
     tariff.replace(kept)
