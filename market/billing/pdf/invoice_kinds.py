@@ -51,7 +51,7 @@ def special_payment(issued: IssuedInvoice, words: Wording) -> list[str]:
             )
         ]
     if (first := issued.extras.copy_of) is None:
-        is_linked = issued.extras.instalments or (issued.corrects and not issued.months)
+        is_linked = issued.extras.instalments or issued.corrects
         if not is_linked or issued.payment.due_cents >= 0:
             return []
         return [

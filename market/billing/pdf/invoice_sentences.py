@@ -34,7 +34,10 @@ def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     if due_cents < 0 and not iban:
         return [words.say("Please tell us your bank account, so that we can pay you.")]
     if due_cents < 0:
-        return [words.say("We transfer %(amount)s to your account %(iban)s by %(day)s.", **values)]
+        return [
+            words.say("We transfer %(amount)s to your account %(iban)s by %(day)s.", **values),
+            words.say("If you still owe us money, we may set that off first."),
+        ]
     if customer.mandate is not None and sepa.can_collect(issued):
         return [
             words.say(

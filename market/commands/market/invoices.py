@@ -11,7 +11,7 @@ import typer
 from market.town.folder import Town
 from market.units import money
 from network.client import ClientError
-from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, warn
+from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
     from market.office.invoice_runs.report import Document, RunReport
@@ -90,6 +90,8 @@ def _show_run(run: "RunReport", town: Town) -> None:
         f"{len(amounts)} invoices: {collected} to collect, {paid} to pay out" if amounts else "nothing is new"
     )
     typer.echo(f"{summary}; nothing is written without --write" if run.is_preview and amounts else summary)
+    if any(each < 0 for each in amounts):
+        tell("these amounts are before set-off; `wattloom market bank-files` shows what the bank moves")
 
 
 def _sentences(run: "RunReport") -> Sequence[str]:

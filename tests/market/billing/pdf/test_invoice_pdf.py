@@ -130,6 +130,15 @@ def test_a_correction_names_the_invoice_and_the_days_that_it_changes(tmp_path):
     )
 
 
+def test_no_payout_is_promised_that_a_set_off_may_take(tmp_path):
+    earnings = sample(tmp_path)
+    earnings = replace(earnings, payment=replace(earnings.payment, due_cents=-547))
+    assert not lacking(printed(earnings), "We transfer 5.47 EUR", "we may set that off first")
+    credit_note = printed(replace(earnings, corrects=9, before_cents=8_000))
+    assert "We pay out what is not set off" in credit_note
+    assert "We transfer" not in credit_note
+
+
 def test_a_month_that_a_move_has_taken_whole_is_drawn_without_days(tmp_path):
     tariff, delivered = march(tmp_path)
     nothing = make_invoice(tariff, Delivered.alone(0, 3_600, delivered.metered_wh[:0]))
