@@ -13,6 +13,7 @@ from market.agents.household import Household
 from market.agents.store import Source
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Receivables
+from market.billing.letters.reminders import pdf_of, read_reminders
 from market.office.customers import customer_of
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
@@ -67,6 +68,9 @@ def export() -> Response:
         for file in portal.town.invoices.glob(f"????-??/{name}-*.*"):
             if file.stem.removeprefix(f"{name}-").isdecimal():  # else it is of another home
                 archive.write(file, f"invoices/{file.name}")
+        for each in read_reminders(portal.town.invoices):
+            if each.home == name:
+                archive.write(pdf_of(portal.town.invoices, each.number), f"reminders/{each.number}.pdf")
     return download(packed.getvalue(), f"{name}.zip", "application/zip")
 
 

@@ -1,6 +1,8 @@
 """The pages Reminders and E-mail and their commands, on a real ledger and a real SMTP server."""
 
+import io
 import json
+import zipfile
 from contextlib import ExitStack
 from datetime import date
 
@@ -9,7 +11,7 @@ from msgspec.structs import replace
 
 from market.portal.people.accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
-from tests.market.portal.conftest import hidden_fields
+from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.test_bank import COLLECTED, RETURNED, confirmed, open_office, run, signed_in, upload
 from tests.market.portal.test_notices import mail_server
 
@@ -27,6 +29,12 @@ def office(tmp_path, monkeypatch):
         confirmed(office.staff, "statement", file=upload(COLLECTED, RETURNED))
         office.inbox = stack.enter_context(mail_server(office.town, tmp_path, invoices_from=date(2024, 5, 1)))
         yield office
+
+
+def exported_reminders(browser):
+    packed = browser.post("/home/data.zip", data={"password": PASSWORD}).data
+    with zipfile.ZipFile(io.BytesIO(packed)) as export:
+        return [each for each in export.namelist() if each.startswith("reminders/")]
 
 
 def test_a_clerk_reminds_and_sends_and_a_second_click_repeats_nothing(office):
@@ -56,10 +64,9 @@ def test_a_clerk_reminds_and_sends_and_a_second_click_repeats_nothing(office):
         "Invoice 1",
     ]
 
-    for browser, status in (
-        (signed_in(office, Role.AUDITOR), 403),
-        (signed_in(office, Role.HOME, "bob"), 404),
-    ):
+    bob = signed_in(office, Role.HOME, "bob")
+    assert exported_reminders(bob) == []
+    for browser, status in ((signed_in(office, Role.AUDITOR), 403), (bob, 404)):
         for path in ("reminders.json", "reminders/1.pdf", "mail.json"):
             assert browser.get(f"/office/{path}").status_code == status
         assert browser.post("/office/mail").status_code == status
@@ -78,6 +85,7 @@ def test_commands_preview_write_and_send(office):
     assert json.loads(run(office, "remind", "--list", "--json").stdout) == []
     assert json.loads(run(office, "remind", "--write", "--json").stdout)["reminders"][0]["cents"] == 2_600
     assert "has had a reminder" in " ".join(run(office, "remind", "ann", "--write").output.split())
+    assert exported_reminders(signed_in(office, Role.HOME, "ann")) == ["reminders/1.pdf"]
     assert ("3 waiting" in run(office, "mail").output, office.inbox) == (True, [])
     office.inbox.answer = "451 4.3.0 Try again"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 1
