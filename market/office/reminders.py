@@ -99,9 +99,7 @@ async def write_reminders(
         due = due_reminders(books, customers, desk.today)
         ready, held = _choose(books, due, homes, fee_cents=fee_cents, anyway=anyway)
         for each in ready:
-            # A charge goes to the home's present customer, who must not pay for a former one.
-            has_fee = each.fee_cents and customers.homes.get(each.home) == each.customer
-            charged = _with_fee(desk, each) if has_fee else replace(each, fee_cents=0)
+            charged = _with_fee(desk, each) if each.fee_cents else each
             written.append(write_reminder(desk.folder, replace(charged, by=desk.by)))
     return ReminderRun(is_written=True, reminders=list(map(listed, written)), held=held)
 
@@ -119,7 +117,8 @@ def _choose(
     due = [each for each, own in owing if not homes or own.intersection(homes)]
     passing = {None, Hindrance.STATEMENTS} if anyway else {None}
     held = [listed(each.reminder, each.hindrance) for each in due if each.hindrance not in passing]
-    return [replace(each.reminder, fee_cents=fee_cents) for each in due if each.hindrance in passing], held
+    ready = (each for each in due if each.hindrance in passing)
+    return [replace(each.reminder, fee_cents=fee_cents if each.takes_fee else 0) for each in ready], held
 
 
 def _with_fee(desk: BankDesk, reminder: Reminder) -> Reminder:

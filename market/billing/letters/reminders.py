@@ -21,6 +21,7 @@ from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import read_gap
 from wattloom.formats import read_stated
 
 REMINDERS: Final = "reminders"
@@ -94,10 +95,15 @@ class Hindrance(StrEnum):
 
 
 class DueReminder(msgspec.Struct, frozen=True):
-    """The reminder that a customer would get today, unless there is a `hindrance`."""
+    """The reminder that a customer would get today, unless there is a `hindrance`.
+
+    It takes no fee if that would be charged to a later tenant, or may be among the invoices that a restore
+    has lost.
+    """
 
     reminder: Reminder
     hindrance: Hindrance | None
+    takes_fee: bool
 
 
 def due_reminders(books: Receivables, customers: Customers, today: date) -> list[DueReminder]:
@@ -107,6 +113,8 @@ def due_reminders(books: Receivables, customers: Customers, today: date) -> list
         for line in reminder.lines:
             earlier[line.number] += [reminder] if line.open_cents > 0 else []
     in_doubt = {number for each in journal.decisions.values() for number in each.suggested}
+    numbers = range(read_gap(books.folder).last_number, 0, -1)
+    last_lost = next((each for each in numbers if each not in books.heads), 0)
     found = []
     for items in _by_account(books, today):
         if sum(each.open_cents for each in items) <= 0:
@@ -132,7 +140,8 @@ def due_reminders(books: Receivables, customers: Customers, today: date) -> list
             currency=first.invoice.currency,
             lines=tuple(_line(books, each) for each in items),
         )
-        found.append(DueReminder(reminder, hindrance))
+        takes_fee = customers.homes.get(first.home) == reminder.customer and first.number > last_lost
+        found.append(DueReminder(reminder, hindrance, takes_fee))
     return found
 
 

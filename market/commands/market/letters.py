@@ -62,6 +62,8 @@ def remind(
     run = at_desk(folder, act)
     for each in run.held:
         warn(f"{each.home} is not reminded. {each.hindrance and each.hindrance.sentence}")
+    if fee_cents and (free := [each.home for each in run.reminders if not each.fee_cents]):
+        warn(f"no fee for {', '.join(free)}: the customer is gone, or a restore may have lost such a fee")
     if as_json:
         show_json(run)
         return

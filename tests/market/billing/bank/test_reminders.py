@@ -5,10 +5,12 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
+from market.backup import lost_invoices
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Receivables, open_cents
 from market.billing.bills.key import BillingError
 from market.billing.customers import Language
+from market.billing.invoicing.numbering import issued_numbers
 from market.billing.letters.reminders import due_reminders, pdf_of, read_reminders
 from market.office.accounts import join
 from market.office.customers import customers_of
@@ -141,3 +143,26 @@ async def test_a_fee_is_charged_once_even_if_the_first_run_ends_before_its_remin
     assert (reminder.total_cents, reminder.fee_cents, reminder.fee_number) == (5_200, 250, 6)
     assert open_cents(office.folder)["tom"] == 5_450
     assert "The fee for this reminder is 2.50 EUR. Invoice 6 asks for it." in printed(office, 1)
+
+
+async def fees(office):
+    """Return the fees of the preview, those of the written reminders, and the numbers of their invoices."""
+    before = issued_numbers(office.folder)
+    shown = preview_reminders(office.town, office.records, APRIL_1, fee_cents=250)
+    written = await write_reminders(office.desk(APRIL_1), fee_cents=250)
+    cents = ({each.home: each.fee_cents for each in run.reminders} for run in (shown, written))
+    return *cents, issued_numbers(office.folder) - before
+
+
+async def test_a_former_tenants_fee_is_neither_shown_nor_charged_to_the_later_one(office):
+    await office.book(collected(), returned(), day="2026-03-31")
+    office_customers(office, tom=replace(CUSTOMERS["tom"], name="New Tenant", since=APRIL_1))
+    assert await fees(office) == ({"ann": 250, "tom": 0}, {"ann": 250, "tom": 0}, {6})
+
+
+@pytest.mark.parametrize(("last_invoice", "cents", "numbers"), [(5, 250, {6}), (6, 0, set())])
+async def test_a_fee_that_a_restore_may_have_lost_is_not_asked_again(office, last_invoice, cents, numbers):
+    await office.book(day="2026-03-31")
+    lost_invoices.hold(office.town, made_at_s=1_775_030_000, now_s=1_775_030_001)
+    lost_invoices.resume(office.town, last_invoice)
+    assert await fees(office) == ({"tom": cents}, {"tom": cents}, numbers)
