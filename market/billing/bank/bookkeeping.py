@@ -11,9 +11,11 @@ from decimal import Decimal
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from chaincode.api.records import split_party
 from market.billing.bank.account import unbacked_cents
+from market.billing.bank.duplicates import shown_twice
 from market.billing.bank.items import Receivables
 from market.billing.bank.journal import Decision, Journal, Movement, MovementSource
 from market.billing.bank.write_offs import changes_in
@@ -61,7 +63,8 @@ class BankRow(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    kind : payment, return, by hand (not through the bank), in doubt, or other (of no invoice)
+    kind : payment, return, by hand (not through the bank), in doubt, other (of no invoice), or repeat (other
+        rows have its money, so it has none)
     """
 
     day: date
@@ -135,8 +138,11 @@ def make_export(
     month, changes = f"{first:%Y-%m}", changes_of(issued)
     written = [each for each in issued if f"{each.issued_on:%Y-%m}" == month]
     invoices = [row for each in written for row in _invoice_rows(each, changes[each.number])]
-    movements = sorted(books.journal.movements.values(), key=lambda each: each.day)
+    repeats, known = shown_twice(books.journal), books.journal.movements.values()
+    movements = [replace(each, cents=0) if each.movement_id in repeats else each for each in known]
+    movements.sort(key=lambda each: each.day)
     rows = [row for each in movements for row in _bank_rows(each, books)]
+    rows = [replace(each, kind="repeat") if each.movement in repeats else each for each in rows]
     bank = [each for each in rows if f"{each.day:%Y-%m}" == month]
     moved = [
         each for each in movements if f"{each.day:%Y-%m}" == month and each.source is not MovementSource.CLERK

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from market.billing.bank.camt import BankStatement
-from market.billing.bank.journal import Journal, Movement, MovementSource
+from market.billing.bank.journal import Decision, Doubt, Journal, Movement, MovementSource
 from market.billing.bank.orders import Order
 
 NEAR_DAYS: Final = 3
@@ -189,6 +189,28 @@ def proven_twice(shown: Iterable[Movement]) -> Iterator[Movement]:
         if (marks := (each.day, each.cents, *_content(each))) in seen:
             yield each
         seen.add(marks)
+
+
+def shown_twice(journal: Journal) -> set[str]:
+    """Return the ids of the movements whose money the journal has under other ids.
+
+    These are lump sums whose details are booked, and possible repeats that the clerk has set aside. An order
+    that the bank carries out again days later is in doubt too, but its money has really moved.
+    """
+    lumps = {journal.repeats[each] for each in journal.movements if each in journal.repeats}
+    ever = (each for step in journal.steps for each in step.decisions)
+    doubted = {each.movement_id for each in ever if each.doubt is Doubt.MAYBE_TWICE}
+    days = defaultdict(list)
+    for name, movement in journal.movements.items():
+        if movement.source is not MovementSource.CLERK:
+            days[movement.cents].append((name, movement.day))
+
+    def is_repeat(it: Movement) -> bool:
+        is_aside = journal.decisions[it.movement_id] == Decision(movement_id=it.movement_id)
+        others = (day for name, day in days[it.cents] if name != it.movement_id)
+        return is_aside and any(abs(day - it.day).days <= NEAR_DAYS for day in others)
+
+    return lumps | {each for each in doubted if is_repeat(journal.movements[each])}
 
 
 def _are_same(one: Movement, other: Movement) -> bool:

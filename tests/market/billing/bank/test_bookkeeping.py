@@ -136,3 +136,32 @@ async def test_text_is_no_formula_and_amounts_are_numbers(months):
     german = tables_of(export, semicolons=True)["invoices"].decode("utf-8-sig").splitlines()[3]
     assert Decimal(sun["gross"]) < 0
     assert german.endswith(f";{sun['gross'].replace('.', ',')}")
+
+
+def banked(office):
+    """Return what March's export says has moved, and the kinds and amounts of its rows."""
+    export = make_export(MARCH, [], Receivables(office.folder), None)
+    sums = sums_of(export, "bank")
+    assert sums["difference"] == 0
+    return sums["moved"], [(each.kind, each.amount_cents) for each in export.bank]
+
+
+async def test_a_repeat_that_is_set_aside_is_no_money_in_the_books(office):
+    await office.book(transfer(5_200, "Invoice 4", bank_ref="A"))
+    [line] = (await office.book(transfer(5_200, "Invoice 4"), name="second download")).lines
+    await office.desk().set_aside([line.movement_id], book=True)
+    assert banked(office) == (5_200, [("payment", 5_200), ("repeat", 0)])
+
+
+async def test_a_debit_that_the_bank_has_collected_twice_stays_in_the_books(office):
+    await office.book(entry(2_600, detail(ref="invoice-1")))
+    [line] = (await office.book(entry(2_600, detail(ref="invoice-1"), day="2026-03-30"), name="S-2")).lines
+    assert line.doubt == "maybe-twice"
+    await office.desk().set_aside([line.movement_id], book=True)
+    assert banked(office) == (5_200, [("payment", 2_600), ("other", 2_600)])
+
+
+async def test_a_batch_and_its_details_are_in_the_books_once(office):
+    await office.book(entry(3_900))
+    await office.book(entry(3_900, detail(2_600, ref="invoice-1"), detail(1_300, ref="invoice-2")), kind=54)
+    assert banked(office) == (3_900, [("repeat", 0), ("payment", 2_600), ("payment", 1_300)])
