@@ -98,8 +98,6 @@ def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool, was_set_o
     item, last = claim.item(), claim.orders[-1] if claim.orders else None
     if is_in_doubt:
         return "a movement in doubt may belong to it; assign that or set it aside"
-    if it.cents < 0 and claim.rests_on_mark:
-        return "it pays back an invoice that was marked as paid by hand; see that this money has really come"
     customer, was_for_bank = it.customer, (can_collect if it.cents > 0 else can_pay_out)(it.invoice)
     if last is None and was_for_bank and not was_set_off:
         return "its first bank file is not in the folder, so the bank may have paid it; put that file back"

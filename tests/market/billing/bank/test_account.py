@@ -173,11 +173,13 @@ async def test_a_payout_that_rests_on_mark_paid_waits_for_the_clerk_and_pays_no_
     assert ordered(office) == {"invoice-6": -3_900}
 
 
-async def test_a_refund_that_rests_on_mark_paid_needs_the_clerks_word(office):
-    await office.desk().settle([4], "written off", book=True)
+async def test_a_payment_after_mark_paid_goes_back_only_by_the_clerks_refund(office, add):
+    await office.desk().settle([4], "cash", book=True)
     await office.book(transfer(1_000, "Invoice 4", **TOM))
-    with pytest.raises(BillingError, match="marked as paid by hand"):
-        await office.desk().order([4], is_debit=False, anyway=False, write=True)
+    await add()
+    assert ordered(office) == {}
+    await office.desk().order([4], is_debit=False, anyway=False, write=True)
+    assert list(ordered(office).values()) == [-1_000]
 
 
 async def test_a_write_off_is_no_payment_shrinks_with_one_and_can_be_taken_back(office):
