@@ -33,6 +33,7 @@ accounts = Table(
     Column("sessions", Integer, nullable=False),  # incremented to end all sessions
     Column("code_key", LargeBinary, nullable=True),  # TOTP secret; null: no code is required
     Column("code_step", BigInteger, nullable=False, server_default="0"),  # of the last code used
+    Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # as in `invitations`
 )
 subscriptions = Table(
     "subscriptions",
@@ -64,6 +65,7 @@ invitations = Table(
     Column("home", String(64), nullable=False),
     Column("until_s", BigInteger, nullable=False),
     Column("account", String(LONGEST_NAME), nullable=False, server_default=""),  # that gets a new password
+    Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # who has seen the link
 )
 passkeys = Table(
     "passkeys",

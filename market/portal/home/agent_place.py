@@ -10,7 +10,7 @@ from market.agents.household import Household
 from market.agents.pairing import HomeEquipment
 from market.portal import signing
 from market.portal.answers import PageResponse, show
-from market.portal.context import own_household, the_portal
+from market.portal.context import own_household, the_account, the_portal
 from market.portal.home import custody, moving
 from market.portal.language import gettext
 from market.portal.people.passwords import require_password
@@ -46,7 +46,7 @@ def new_code() -> ResponseReturnValue:
     """Show a new pairing code, once."""
     home = own_household().home
     require_password()
-    code = moving.begin(the_portal(), home)
+    code = moving.begin(the_portal(), home, the_account())
     return render_template("agent.html", figures=_place(), code=code, url=request.url_root.rstrip("/"))
 
 

@@ -21,6 +21,7 @@ from market.agents.pairing import HomeEquipment, new_code, plain_code
 from market.portal import signing
 from market.portal.context import Portal
 from market.portal.home import custody
+from market.portal.people.accounts import Account
 from market.portal.signing import ContractCall
 from market.service.duties.opening import usual_mandate
 
@@ -40,18 +41,25 @@ class Pairing(msgspec.Struct, frozen=True, kw_only=True):
     ------
     public_key : hexadecimal, once a key has used the code
     is_ready : that key has asked for its mandate
+    account, sessions : who has asked for the code; it ends with that account's sessions
     """
 
     code_sha256: str
     until_s: int
     public_key: str = ""
     is_ready: bool = False
+    account: str = ""
+    sessions: int = 0
 
 
-def begin(portal: Portal, home: str) -> str:
+def begin(portal: Portal, home: str, by: Account) -> str:
     """Return a new pairing code, which invalidates the home's earlier one."""
-    code = new_code()
-    keep(portal, home, Pairing(code_sha256=_digest(code), until_s=int(time.time()) + CODE_S))
+    code, until_s = new_code(), int(time.time()) + CODE_S
+    keep(
+        portal,
+        home,
+        Pairing(code_sha256=_digest(code), until_s=until_s, account=by.name, sessions=by.sessions),
+    )
     return code
 
 
@@ -76,7 +84,10 @@ def pairing_of(portal: Portal, home: str) -> Pairing | None:
         found = msgspec.json.decode(_file(portal, home).read_bytes(), type=Pairing)
     except (FileNotFoundError, msgspec.DecodeError):
         return None
-    return found if time.time() < found.until_s else None
+    if time.time() >= found.until_s:
+        return None
+    by = portal.accounts.account(found.account)
+    return found if not found.account or (by is not None and by.sessions == found.sessions) else None
 
 
 def keep(portal: Portal, home: str, pairing: Pairing) -> None:

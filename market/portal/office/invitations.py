@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import separator
 from market.portal.people.access import require_staff
@@ -41,7 +41,7 @@ def invitations() -> PageResponse[InvitationsPage]:
 def invite() -> ResponseReturnValue:
     """Send the e-mails, or return the file for letters."""
     if request.form.get("way") == InvitationMethod.LETTER:
-        homes, letters = _inviting().letters(separator=separator())
+        homes, letters = _inviting().letters(separator=separator(), by=the_account().name)
         if not homes:
             raise ConsoleError(
                 gettext("These homes have been invited already. To repeat it, invite them again."), 409

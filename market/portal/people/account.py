@@ -125,7 +125,8 @@ def invite_guest() -> ResponseReturnValue:
     require_password()
     if the_account().role is not Role.HOME:
         abort(403)
-    code = the_portal().accounts.invite(Role.GUEST, the_account().home, now_s=int(time.time()))
+    account = the_account()
+    code = the_portal().accounts.invite(Role.GUEST, account.home, now_s=int(time.time()), by=account.name)
     return _page(link=url_for("sign_in.welcome", code=code, _external=True))
 
 

@@ -8,10 +8,22 @@ AccountError  something that a person typed cannot be used; the sentence is for 
 import hashlib
 import secrets
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
 import msgspec
-from sqlalchemy import ColumnElement, Connection, RowMapping, Table, bindparam, delete, insert, select, update
+from sqlalchemy import (
+    ColumnElement,
+    Connection,
+    Row,
+    RowMapping,
+    Table,
+    bindparam,
+    delete,
+    func,
+    insert,
+    select,
+    update,
+)
 from werkzeug.security import check_password_hash, generate_password_hash
 
 from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
@@ -25,8 +37,9 @@ from wattloom.errors import WattloomError
 
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
-SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest", "visitor"})
-"""Columns left out of every export; `visitor` is a staff member's sign-in name."""
+LINK_ID_DIGITS: Final = 12
+SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest", "visitor", "invited_by"})
+"""Columns left out of every export; the last two may hold a staff member's sign-in name."""
 
 
 class Role(StrEnum):
@@ -75,6 +88,32 @@ class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
     account: str = ""
 
 
+class OpenLink(msgspec.Struct, frozen=True, kw_only=True):
+    """An invitation that can still be used.
+
+    Fields
+    ------
+    link_id : names the link, and opens nothing
+    account : whose password it resets; empty if it makes a new account
+    invited_by : the account that has seen the link; empty if a command made it, or it went by e-mail
+    """
+
+    link_id: str
+    role: Role
+    home: str
+    account: str
+    invited_by: str
+    until_s: int
+
+
+class Removal(msgspec.Struct, frozen=True, kw_only=True):
+    """An account that is removed, and the guests and open links that end with it."""
+
+    account: Account
+    guests: list[str]
+    links: list[OpenLink]
+
+
 class Accounts:
     """The database of portal accounts and invitations; `url` is as in `wattloom.databases`."""
 
@@ -90,20 +129,23 @@ class Accounts:
         """Close the database."""
         self._database.close()
 
-    def invite(self, role: Role, home: str, *, now_s: int, account: str = "") -> str:
+    def invite(self, role: Role, home: str, *, now_s: int, account: str = "", by: str = "") -> str:
         """Create an invitation, and return its code, with which one person makes an account within two weeks.
 
-        With `account`, the code resets that account's password instead.
+        With `account`, the code resets that account's password instead, and its earlier codes end. The code
+        ends with the account `by`, which gets to see it.
         """
         with self._database.writing() as connection:
             first = _FOR_A_HOME & invitations.c.home.not_in(_HOMES_WITH_ACCOUNTS)  # tells who was invited
             connection.execute(delete(invitations).where(invitations.c.until_s <= now_s, ~first))
-            return _invite(connection, AccountInvitation(role=role, home=home, account=account), now_s)
+            if account:
+                connection.execute(delete(invitations).where(invitations.c.account == account))
+            return _invite(connection, AccountInvitation(role=role, home=home, account=account), now_s, by)
 
-    def invite_once(self, home: str, *, now_s: int, again_before_s: int = 0) -> str | None:
+    def invite_once(self, home: str, *, now_s: int, again_before_s: int = 0, by: str = "") -> str | None:
         """Return a code for a home's first account; None if it has one, or was invited.
 
-        Invitations from before `again_before_s` do not count, and end.
+        Invitations from before `again_before_s` do not count, and end. `by` is as in `invite`.
         """
         own = _FOR_A_HOME & (invitations.c.home == home)
         recent = select(invitations).where(own, invitations.c.until_s >= again_before_s + INVITED_S)
@@ -112,12 +154,24 @@ class Accounts:
                 if connection.execute(asked).first():
                     return None
             connection.execute(delete(invitations).where(own))
-            return _invite(connection, AccountInvitation(role=Role.HOME, home=home), now_s)
+            return _invite(connection, AccountInvitation(role=Role.HOME, home=home), now_s, by)
 
     def withdraw_invitation(self, code: str) -> None:
         """Delete the invitation with this code, as when its e-mail could not be sent."""
         with self._database.writing() as connection:
             connection.execute(delete(invitations).where(invitations.c.digest == _digest(code)))
+
+    def open_links(self, *, now_s: int) -> list[OpenLink]:
+        """Return the invitations that can still be used, by home."""
+        return list(map(_link, self._database.rows(_LINKS.where(invitations.c.until_s > now_s))))
+
+    def withdraw_link(self, link_id: str) -> OpenLink | None:
+        """End the invitation with this ID, and return it; None if there is none."""
+        same = func.substr(invitations.c.digest, 1, LINK_ID_DIGITS) == (link_id if link_id.isalnum() else "")
+        with self._database.writing() as connection:
+            row = connection.execute(_LINKS.where(same)).first()
+            connection.execute(delete(invitations).where(same))
+        return None if row is None else _link(row)
 
     def invited_homes(self) -> dict[str, int]:
         """Return when homes got their last invitation that is unused, Unix seconds."""
@@ -142,7 +196,8 @@ class Accounts:
     def accept(self, code: str, name: str, password: str, *, now_s: int) -> Account:
         """Make the account that a code is for, or give it a new password, and use up the code.
 
-        A new password ends all sessions, and removes codes, passkeys and the address for notices.
+        A new password ends all sessions and open links, and removes codes, passkeys and the address for
+        notices.
 
         Raises
         ------
@@ -153,18 +208,23 @@ class Accounts:
         name = _checked(invitation.account if invitation and returns else name, password)
         hashed = generate_password_hash(password)
         with self._database.writing() as connection:
-            used = connection.execute(delete(invitations).where(invitations.c.digest == _digest(code)))
-            if invitation is None or not used.rowcount:
+            same = invitations.c.digest == _digest(code)
+            invited_by = connection.execute(select(invitations.c.invited_by).where(same)).scalar()
+            known = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
+            if invitation is None or invited_by is None or (returns and not known):
                 raise AccountError("This invitation was used or is too old. Ask your utility for a new one.")
-            known = connection.execute(select(accounts).where(accounts.c.name == name)).mappings().first()
             if known and not returns:
                 raise AccountError("This name is taken. Choose another one.")
             sessions = known["sessions"] + 1 if known else secrets.randbits(30)  # the name may be an old one
             account = Account(name=name, role=invitation.role, home=invitation.home, sessions=sessions)
+            connection.execute(delete(invitations).where(same))
+            if known:
+                invited_by = known["invited_by"]
+                connection.execute(delete(invitations).where(_own_links(account)))
             connection.execute(delete(accounts).where(accounts.c.name == name))
             self.passkeys.forget(connection, name)
             row = {"name": name, "role": account.role.value, "home": account.home, "sessions": sessions}
-            connection.execute(insert(accounts), row | {"password": hashed})
+            connection.execute(insert(accounts), row | {"password": hashed, "invited_by": invited_by})
         return account
 
     def account(self, name: str) -> Account | None:
@@ -179,7 +239,7 @@ class Accounts:
         return _account(row) if row is not None and right else None
 
     def change_password(self, name: str, old: str, new: str) -> Account:
-        """Change a password, which ends all sessions; return the account as it is then.
+        """Change a password, which ends all sessions and open links; return the account as it is then.
 
         Raises
         ------
@@ -189,7 +249,7 @@ class Accounts:
         if known is None:
             raise AccountError("Your old password is wrong.")
         _checked(name, new)
-        self._change(name, password=generate_password_hash(new), sessions=accounts.c.sessions + 1)
+        self._end_sessions(name, password=generate_password_hash(new))
         return self.account(name) or known
 
     def of_home(self, home: str) -> list[Account]:
@@ -200,13 +260,51 @@ class Accounts:
             )
             return [_account(row) for row in rows.mappings()]
 
+    def everybody(self) -> list[Account]:
+        """Return all accounts: the utility's people first, then by home."""
+        rows = self._database.rows(select(accounts).order_by(accounts.c.home, accounts.c.name))
+        return [_account(row._mapping) for row in rows]  # noqa: SLF001 - public in SQLAlchemy
+
     def remove_guest(self, home: str, name: str) -> None:
-        """Delete a home's guest account with its passkeys and reset links; do nothing if there is none."""
-        guest = accounts.c.name == name, accounts.c.home == home, accounts.c.role == Role.GUEST.value
+        """Remove a guest of this home; do nothing if there is none."""
+        found = self.account(name)
+        if found is not None and (found.role, found.home) == (Role.GUEST, home):
+            self.remove(name, now_s=0)
+
+    def remove(self, name: str, *, now_s: int, fewest_staff: int = 0, save: bool = True) -> Removal:
+        """Remove an account with its sessions, passkeys and notices, and every link that it has seen.
+
+        A resident takes along the guests whom they invited; the last one takes all, since nobody could
+        remove them. Without `save`, only tell what would end.
+
+        Raises
+        ------
+        AccountError : there is no such account, or fewer than `fewest_staff` staff accounts would stay
+        """
         with self._database.writing() as connection:
-            if connection.execute(delete(accounts).where(*guest)).rowcount:
-                self.passkeys.forget(connection, name)
-                connection.execute(delete(invitations).where(invitations.c.account == name))
+            name = _plain(name) if name.isprintable() else ""
+            row = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
+            if row is None:
+                raise AccountError("There is no such account. It may have been removed already.")
+            account = _account(row)
+            same = accounts.c.role == row["role"], accounts.c.home == account.home, accounts.c.name != name
+            peers = connection.execute(select(func.count()).where(*same)).scalar_one()
+            if account.role is Role.STAFF and peers < fewest_staff:
+                raise AccountError("Too few staff would stay. Ask the operator to remove this account.")
+            is_last = account.role is Role.HOME and not peers
+            asked = select(accounts.c.name).where(_guests(accounts, account.home)).order_by(accounts.c.name)
+            guests = list(
+                connection.scalars(asked if is_last else asked.where(accounts.c.invited_by == name))
+            )
+            ending = _own_links(account) | (invitations.c.invited_by == name)
+            ending |= _guests(invitations, account.home) if is_last else invitations.c.account.in_(guests)
+            links = list(map(_link, connection.execute(_LINKS.where(ending, invitations.c.until_s > now_s))))
+            if save:
+                connection.execute(delete(invitations).where(ending))
+                for each in (name, *guests):
+                    connection.execute(delete(accounts).where(accounts.c.name == each))
+                    self.passkeys.forget(connection, each)
+        return Removal(account=account, guests=guests, links=links)
 
     def export(self, home: str) -> dict[str, list[dict[str, object]]]:
         """Return the rows about a home's people, by table, without their secrets."""
@@ -239,8 +337,15 @@ class Accounts:
         self._change(name, code_key=key)
 
     def end_sessions(self, name: str) -> None:
-        """Sign an account out on all devices."""
-        self._change(name, sessions=accounts.c.sessions + 1)
+        """Sign an account out on all devices, and end its recovery link and its open links for guests."""
+        self._end_sessions(name)
+
+    def _end_sessions(self, name: str, **values: object) -> None:
+        own = update(accounts).where(accounts.c.name == name)
+        with self._database.writing() as connection:
+            connection.execute(own.values(sessions=accounts.c.sessions + 1, **values))
+            if row := connection.execute(_ACCOUNT, {"name": name}).mappings().first():
+                connection.execute(delete(invitations).where(_own_links(_account(row))))
 
     def _change(self, name: str, **values: object) -> None:
         with self._database.writing() as connection:
@@ -257,12 +362,37 @@ _ACCOUNT: Final = select(accounts).where(accounts.c.name == bindparam("name"))
 _NOBODY: Final = generate_password_hash(secrets.token_hex())
 _HOMES_WITH_ACCOUNTS: Final = select(accounts.c.home).where(accounts.c.role == Role.HOME.value)
 _FOR_A_HOME: Final = (invitations.c.role == Role.HOME.value) & (invitations.c.account == "")
+_LINKS: Final = select(invitations).order_by(invitations.c.home, invitations.c.until_s, invitations.c.digest)
 
 
-def _invite(connection: Connection, invitation: AccountInvitation, now_s: int) -> str:
+def _guests(table: Table, home: str) -> ColumnElement[bool]:
+    return (table.c.role == Role.GUEST.value) & (table.c.home == home)
+
+
+def _own_links(account: Account) -> ColumnElement[bool]:
+    """Return the condition for an account's recovery links, and the guests' links that it may have made."""
+    recovery = invitations.c.account == account.name
+    if account.role is not Role.HOME:
+        return recovery
+    is_new, is_own = invitations.c.account == "", invitations.c.invited_by.in_((account.name, ""))
+    return recovery | (_guests(invitations, account.home) & is_new & is_own)
+
+
+def _link(row: Row[Any]) -> OpenLink:
+    return OpenLink(
+        link_id=row.digest[:LINK_ID_DIGITS],
+        role=Role(row.role),
+        home=row.home,
+        account=row.account,
+        invited_by=row.invited_by,
+        until_s=row.until_s,
+    )
+
+
+def _invite(connection: Connection, invitation: AccountInvitation, now_s: int, by: str) -> str:
     code = secrets.token_urlsafe(16)
     row = msgspec.to_builtins(invitation) | {"digest": _digest(code), "until_s": now_s + INVITED_S}
-    connection.execute(insert(invitations), row)
+    connection.execute(insert(invitations), row | {"invited_by": by})
     return code
 
 

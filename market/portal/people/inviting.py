@@ -130,19 +130,19 @@ class Inviting:
             return Mailed(sent, failed, str(error))
         return Mailed(sent, failed)
 
-    def letters(self, *, separator: str = ",") -> tuple[list[str], bytes]:
-        """Invite the homes that get letters; return them, and a CSV file for a mail merge."""
+    def letters(self, *, separator: str = ",", by: str = "") -> tuple[list[str], bytes]:
+        """Invite the homes that get letters; return them, and a CSV file for the account `by` to print."""
         rows = [
             {f"address_{number}": line for number, line in enumerate(customer.address, 1)}
             | {"home": home, "name": customer.name, "language": customer.language.value}
             | {"link": link, "valid_until": str(self._last_day())}
             for home in self.ways[InvitationMethod.LETTER]
-            if (customer := self._customers[home]) and (link := self._link(home))
+            if (customer := self._customers[home]) and (link := self._link(home, by))
         ]
         return [row["home"] for row in rows], write_table(LETTER_COLUMNS, rows, separator=separator)
 
-    def _link(self, home: str) -> str | None:
-        code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s)
+    def _link(self, home: str, by: str = "") -> str | None:
+        code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s, by=by)
         return code and f"{self._url}/welcome/{code}"
 
     def _last_day(self) -> date:

@@ -45,6 +45,7 @@ def sign_in() -> ResponseReturnValue:
     if account.needs_code:
         clear_session()
         session[WAITS] = [account.name, int(time.time()) + WAITS_S]
+        session["number"] = account.sessions
         return redirect(url_for("sign_in.code", next=_next()), code=303)
     start_session(account)
     return redirect(_next(), code=303)
@@ -138,9 +139,13 @@ def accept(code: str) -> ResponseReturnValue:
 
 
 def _waiting() -> str | None:
-    """Return the account that has just given its password and still owes its code."""
+    """Return the account that has just given its password and still owes its code.
+
+    Whatever ends the account's sessions ends this half of a sign-in too.
+    """
     name, until_s = session.get(WAITS, (None, 0))
-    return name if time.time() < until_s else None
+    account = the_portal().accounts.account(name) if time.time() < until_s else None
+    return account.name if account is not None and account.sessions == session.get("number") else None
 
 
 def _next() -> str:
