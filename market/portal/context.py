@@ -13,6 +13,7 @@ from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.portal.formats import EXTENSION
 from market.portal.home.live_reports import LiveReports
+from market.portal.home.mandates import KnownMandates
 from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
@@ -48,6 +49,7 @@ class Portal:
     guesses: Throttle = field(default_factory=lambda: Throttle(most=10, within_s=300))
     by_name: Throttle = field(default_factory=lambda: Throttle(most=50, within_s=300))
     by_address: Throttle = field(default_factory=lambda: Throttle(most=30, within_s=300))
+    mandates: KnownMandates = field(default_factory=KnownMandates)
 
     @cached_property
     def health(self) -> Health:

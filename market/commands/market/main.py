@@ -18,6 +18,7 @@ from market.commands.market import customers as customer_commands
 from market.commands.market import documents as document_commands
 from market.commands.market import portal as portal_commands
 from market.commands.market import practice as practice_commands
+from market.commands.market import users as user_commands
 from market.commands.market.bank_files import bank_files, bookkeeping
 from market.commands.market.homes import change_home, readings, require_connection
 from market.commands.market.invoices import invoices
@@ -59,7 +60,7 @@ app = Commands(
         ),
         "Homes and people": (
             *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
-            *("move", "change-meter", "invite", "invite-homes"),
+            *("move", "change-meter", "invite", "invite-homes", "users", "remove-user", "withdraw-link"),
         ),
         "Invoices and the bank": ("invoices", "bank-files", "bookkeeping"),
         "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
@@ -80,6 +81,7 @@ app = Commands(
 
 portal_commands.add_to(app)
 customer_commands.add_to(app)
+user_commands.add_to(app)
 practice_commands.add_to(app)
 backup_commands.add_to(app)
 bank_commands.add_to(app)

@@ -1,7 +1,7 @@
 """The API for agents at home: pairing, market facts, bills, baselines, and moving back.
 
 The records are those of `market.agents.pairing`. No request has a cookie: a pairing code or the agent's
-signature admits it.
+signature admits it, the latter only while the key has its mandate on the ledger.
 """
 
 import time
@@ -13,6 +13,7 @@ import msgspec
 from flask import Blueprint, Response, abort, request
 from msgspec.structs import replace
 
+from chaincode.registry.homes import NO_CERTIFICATE
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
@@ -35,7 +36,7 @@ from market.portal.home import custody, moving
 from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, vat_rates
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
-from network.client import ClientError
+from network.client import ClientError, Refused
 from wattloom import DAY_S
 
 bp = Blueprint("agent_api", __name__)
@@ -47,6 +48,10 @@ SPOT_DAYS: Final = range(-1, 8)
 
 UNKNOWN_KEY: Final = (
     "this key is not the home's agent: the home has moved back or to another computer, or is not paired"
+)
+NO_MANDATE: Final = (
+    "this key is revoked or has expired, or the home has left the market; "
+    "to let it trade again, open Home, Keys in the portal"
 )
 
 
@@ -101,8 +106,13 @@ def start() -> Response:
 @public
 def leave() -> Response:
     """Let the utility host the home's agent again, with the model that the home hands over."""
-    portal, (household, model) = the_portal(), signed(HomeEquipment)
-    keys = custody.custody_of(portal, household.home)
+    portal, (household, model) = the_portal(), _signed_by_agent(HomeEquipment)  # the ledger is asked next
+    try:
+        keys = custody.custody_of(portal, household.home)
+    except Refused as refusal:
+        if refusal.details.get("client_id") == NO_CERTIFICATE:
+            _refuse(403, "the home has left the market, so its utility runs no agent for it")
+        raise
     if keys.browser is not None:
         _refuse(409, "a browser keeps your home's key; move back there, under Home, Where your agent runs")
     if keys.agent is None and keys.hosted is None:
@@ -179,15 +189,23 @@ def explain(error: ClientError) -> Response:
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
     """Return the home whose agent signed the request, and the request's record; otherwise refuse it."""
-    household = _named_home()
-    if not _has_signed(household.own_agent):
-        _refuse(403, UNKNOWN_KEY)
-    return household, _read(kind)
+    household, record = _signed_by_agent(kind)
+    if not custody.has_mandate(the_portal(), household):
+        # Not final: the agent goes on steering its home, which can give the mandate again.
+        abort(answer(PortalProblem(error=NO_MANDATE), 403))
+    return household, record
 
 
 def answer(record: msgspec.Struct, status: int = 200) -> Response:
     """Return a record as JSON."""
     return Response(msgspec.json.encode(record), status, mimetype="application/json")
+
+
+def _signed_by_agent(kind: type[RecordT]) -> tuple[Household, RecordT]:
+    household = _named_home()
+    if not _has_signed(household.own_agent):
+        _refuse(403, UNKNOWN_KEY)
+    return household, _read(kind)
 
 
 def _named_home() -> Household:

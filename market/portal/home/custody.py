@@ -4,13 +4,14 @@ The ledger binds a home to one certificate, and refuses all others with the agen
 So the ledger alone says who has custody. The town's folder only holds the certificates of browsers.
 """
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from chaincode.api import Page
 from chaincode.api.context import Mandate
 from chaincode.registry.errors import CertificateExpired, ClientRevoked, PartyBound
-from chaincode.registry.records import AgentKey, Binding, Client, PageOfAgents
+from chaincode.registry.records import AgentIds, AgentKey, Binding, Client, Mandates, PageOfAgents
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.digests import agent_id
@@ -68,16 +69,36 @@ def custody_of(portal: Portal, home: str) -> Custody:
         listed = _agents_unless_ended(agent) or _agents_as_seen(portal, household, browser)
     client_id = (browser or member).client_id
     agents = [each for each in listed if each.authorised_by == client_id]
-    by_id, own_id = (
-        {each.client_id: each for each in agents},
-        agent_id(agent.party_id, agent_key(portal, household)),
-    )
+    by_id, own_id = {each.client_id: each for each in agents}, agent_client_id(portal, household)
     return Custody(client_id, browser, agents, by_id.get(agent.client_id), by_id.get(own_id))
 
 
 def agent_key(portal: Portal, household: Household) -> bytes:
     """Return the public key of a home's agent, wherever that runs."""
     return bytes.fromhex(household.own_agent) or portal.town.agent(household.home).key.public_key.spki
+
+
+def agent_client_id(portal: Portal, household: Household) -> str:
+    """Return the ledger's ID of the key of a home's agent."""
+    return agent_id(portal.town.party(household.home), agent_key(portal, household))
+
+
+def has_mandate(portal: Portal, household: Household) -> bool:
+    """Tell whether the ledger takes the key of a home's agent: it is not revoked, expired or moved out."""
+    client_id = agent_client_id(portal, household)
+
+    def ask(client_ids: Sequence[str]) -> list[bool]:
+        with client_of(portal.town.member("utility")) as client:
+            found = client.evaluate("registry:read_mandates", AgentIds(client_ids=list(client_ids)), Mandates)
+        return [each is not None for each in found.mandates]
+
+    def is_in_read_model() -> bool:
+        party_id = portal.town.party(household.home)
+        home, agents = portal.views.home(party_id), portal.views.agents(party_id)
+        is_known = any(each.client_id == client_id and portal.now_s() <= each.until_s for each in agents)
+        return is_known and home is not None and home.closed is None
+
+    return portal.mandates.holds(client_id, ask, is_in_read_model)
 
 
 def certify(portal: Portal, home: str, public_key: VerifyingKey) -> BrowserKey:

@@ -18,7 +18,7 @@ from market.office.customers import customer_of
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
-from market.portal.people.access import guests_too
+from market.portal.people.access import guests_too, sees_customer
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
@@ -65,7 +65,7 @@ def export() -> Response:
         archive.writestr("README.txt", _explanation())
         for title, record in data.items():
             archive.writestr(f"{title}.json", msgspec.json.format(msgspec.json.encode(record, enc_hook=list)))
-        for file in portal.town.invoices.glob(f"????-??/{name}-*.*"):
+        for file in portal.town.invoices.glob(f"????-??/{name}-*.*") if sees_customer() else ():
             if file.stem.removeprefix(f"{name}-").isdecimal():  # else it is of another home
                 archive.write(file, f"invoices/{file.name}")
         for each in read_reminders(portal.town.invoices):

@@ -1,6 +1,8 @@
 """Keys: a home sees which keys act for it, limits and revokes them, and may keep its own in a browser."""
 
+from collections.abc import Callable
 from enum import StrEnum
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -82,10 +84,11 @@ def keys() -> PageResponse[HomeKeys]:
 @bp.post("/home/keys/limits")
 def authorise() -> ResponseReturnValue:
     """Let the home's agent trade within limits."""
-    portal, home, mandate = the_portal(), own_household().home, _read_mandate()
+    portal, household, mandate = the_portal(), own_household(), _read_mandate()
     return _as_home(
-        custody.authorisation(portal, home, mandate),
-        custody.custody_of(portal, home),
+        custody.authorisation(portal, household.home, mandate),
+        custody.custody_of(portal, household.home),
+        partial(portal.mandates.note, custody.agent_client_id(portal, household), holds=True),
         gettext("Let your agent trade"),
         limits_of(mandate),
         **{name: request.form[name] for name in LIMITS},
@@ -101,6 +104,7 @@ def revoke() -> ResponseReturnValue:
     return _as_home(
         ContractCall("registry:revoke_agent", ClientId(client_id=client_id)),
         found,
+        partial(the_portal().mandates.note, client_id, holds=False),
         gettext("Revoke the key"),
         gettext(
             "It can make no new trades. Agreed trades hold, and open orders stay until you withdraw them."
@@ -167,9 +171,17 @@ def limits_of(mandate: Mandate) -> str:
 
 
 def _as_home(
-    call: ContractCall, found: custody.Custody, title: str, sentence: str, **fields: str
+    call: ContractCall,
+    found: custody.Custody,
+    then: Callable[[], None],
+    title: str,
+    sentence: str,
+    **fields: str,
 ) -> ResponseReturnValue:
-    """Ask for confirmation, then make a call under the home's own key, wherever that is kept."""
+    """Ask for confirmation, then make a call under the home's own key, wherever that is kept.
+
+    `then` is called once the ledger has done it.
+    """
     if "confirmed" not in request.form:
         return signing.ask_to_confirm(call, found.browser, title, [sentence], **fields)
     if found.browser is not None:
@@ -177,6 +189,7 @@ def _as_home(
     else:
         require_password()
         signing.send(signing.signed_by_portal(call, the_portal().town.member(own_household().home)))
+    then()
     return _done()
 
 

@@ -114,6 +114,7 @@ def record_move(portal: Portal, home: str, own_agent: str, model: HomeEquipment)
     household = portal.records.change_household(home, own_agent=own_agent, car_wish=None, **asdict(model))
     if own_agent:
         portal.records.forget_plan(home)
+        portal.mandates.note(custody.agent_client_id(portal, household), holds=True)
     return household
 
 

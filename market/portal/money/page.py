@@ -14,6 +14,7 @@ from babel.dates import format_date, format_skeleton
 from babel.numbers import format_decimal
 from flask import Blueprint, Response, abort
 from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from market.billing.bank.account import WORDS, AccountEntry, AccountStatement, statement_of
@@ -37,6 +38,7 @@ from market.portal.money.home_bills import (
     with_rebate,
 )
 from market.portal.money.savings import Saved, Savings, saved_in, savings_of
+from market.portal.people.access import sees_customer
 from market.store.records import AccountMovement, Fact, MovementKind
 from market.units import NANO, WH_PER_KWH
 
@@ -139,7 +141,8 @@ def money() -> PageResponse[Money]:
 def account() -> PageResponse[AccountStatement]:
     """Show the customer's statement of account: invoices, credit notes, payments and the balance."""
     home = own_household().home
-    return show("money_account.html", statement_of(Receivables(_folder(), home), home))
+    found = statement_of(Receivables(_folder(), home), home)
+    return show("money_account.html", found if sees_customer() else replace(found, name=""))
 
 
 @bp.get("/money/savings", endpoint="savings")
@@ -197,7 +200,9 @@ def statement(day: str) -> ResponseReturnValue:
 
 @bp.get("/money/invoice/<int:number>.pdf")
 def invoice(number: int) -> ResponseReturnValue:
-    """Return an invoice as it was sent."""
+    """Return an invoice as it was sent, with the customer's name, address and bank account."""
+    if not sees_customer():
+        abort(403)
     home = own_household().home
     file = next(_folder().glob(f"????-??/{home}-{number}.pdf"), None)
     return abort(404) if file is None else Response(file.read_bytes(), mimetype="application/pdf")

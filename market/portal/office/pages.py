@@ -25,6 +25,7 @@ from market.portal.office import (
     moves,
     readings,
     tariff,
+    users,
 )
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
@@ -45,6 +46,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     tariff.bp,
     letters.bp,
     accounts.bp,
+    users.bp,
 )
 
 bp = Blueprint("office", __name__, template_folder="templates")

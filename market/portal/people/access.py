@@ -35,6 +35,7 @@ def protect(app: Flask) -> None:
     """Install the cross-site check, the sign-in and role check, and security headers on the application."""
     keep_other_sites_out(app)
     app.before_request(_require_account)
+    app.add_template_global(sees_customer)
 
 
 def start_session(account: Account) -> None:
@@ -55,6 +56,11 @@ def require_staff() -> None:
     """Refuse all but staff with a 403; for pages with customers' names, addresses or bank accounts."""
     if the_account().role is not Role.STAFF:
         abort(403)
+
+
+def sees_customer() -> bool:
+    """Tell whether the account may see the name, address and bank account of its home's customer."""
+    return the_account().role is not Role.AUDITOR
 
 
 def first_page(account: Account) -> str:

@@ -204,15 +204,18 @@ class Accounts:
         AccountError : name or password cannot be used, the name is taken, or the code has been used
         """
         invitation = self.invitation(code, now_s=now_s)
-        returns = invitation is not None and bool(invitation.account)
-        name = _checked(invitation.account if invitation and returns else name, password)
+        ended = AccountError("This invitation was used or is too old. Ask your utility for a new one.")
+        if invitation is None:
+            raise ended
+        returns = bool(invitation.account)
+        name = _checked(invitation.account or name, password)
         hashed = generate_password_hash(password)
         with self._database.writing() as connection:
             same = invitations.c.digest == _digest(code)
             invited_by = connection.execute(select(invitations.c.invited_by).where(same)).scalar()
             known = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
-            if invitation is None or invited_by is None or (returns and not known):
-                raise AccountError("This invitation was used or is too old. Ask your utility for a new one.")
+            if invited_by is None or (returns and not known):
+                raise ended
             if known and not returns:
                 raise AccountError("This name is taken. Choose another one.")
             sessions = known["sessions"] + 1 if known else secrets.randbits(30)  # the name may be an old one

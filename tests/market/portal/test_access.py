@@ -1,5 +1,9 @@
+import dataclasses
+
+import msgspec
 import pytest
 
+from market.portal.home.custody import has_mandate
 from market.portal.people.accounts import Role
 from market.portal.people.throttle import Throttle, network_of
 
@@ -77,3 +81,11 @@ def test_guests_may_look_and_sign_out(sign_in):
 )
 def test_signing_in_never_leads_to_another_site(sign_in, wanted):
     assert sign_in("home0001").get("/sign-in", query_string={"next": wanted}).location == "/today"
+
+
+def test_without_a_ledger_an_agents_key_needs_a_mandate_in_the_read_model(app, portal):
+    hosted = portal.records.household("home0001")
+    with app.app_context():
+        assert has_mandate(portal, hosted)
+        assert not has_mandate(portal, msgspec.structs.replace(hosted, own_agent="ab"))
+        assert not has_mandate(dataclasses.replace(portal, now_s=lambda: 2**40), hosted)

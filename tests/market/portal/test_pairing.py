@@ -21,7 +21,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from network.client import Client as LedgerClient
 from network.client import Refused
 from tests.market.portal.conftest import hidden_fields
-from tests.market.portal.test_keys import KNOWN, LIMITS, confirm, keys, take_over, town  # noqa: F401 - fixtures
+from tests.market.portal.test_keys import KNOWN, LIMITS, confirm, keys, revoke, take_over, town  # noqa: F401 - fixtures
 from tests.market.portal.test_orders import portal  # noqa: F401 - a fixture
 
 HOME = "home0001"
@@ -164,3 +164,14 @@ def test_an_agent_gets_its_own_bills_and_prices_by_fresh_signatures_alone(app, p
     assert msgspec.json.decode(told.data, type=MarketFacts).expected(today)[5] == 5_000
     computer.home = "home0002"
     assert computer.call(pairing.BILLS).status_code == 403
+
+
+def test_a_revoked_agent_is_told_how_to_go_on_and_reads_again_with_a_new_mandate(app, family):
+    computer = Computer(app)
+    computer.join(family)
+    revoke(family, **KNOWN)
+    refused = computer.call(pairing.BILLS)
+    assert (refused.status_code, refused.json["is_final"]) == (403, False)  # so it goes on steering
+    assert "Home, Keys" in refused.json["error"]
+    confirm(family, "/home/keys/limits", LIMITS, **KNOWN)
+    assert computer.call(pairing.BILLS).json["days"]

@@ -174,7 +174,7 @@ def test_news_pass_nginx_at_once(site):
 
 @pytest.mark.long
 def test_an_agents_signature_holds_through_nginx(site):
-    key = SigningKey.generate()
+    key = site.town.agent("home0002").key  # it has a mandate
     with closing(site.town.records()) as records:
         records.change_household("home0002", own_agent=key.public_key.spki.hex())
     agent = PortalClient(site.url, key, home="home0002", ca=site.root)

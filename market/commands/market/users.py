@@ -1,0 +1,106 @@
+"""Commands of `wattloom market` that list who has access to the portal, and end it."""
+
+import time
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from market.local_time import local_time
+from market.town.folder import Town
+from wattloom.terminal import AsJson, Commands, fail, show_json, show_table, tell, warn
+
+if TYPE_CHECKING:
+    from market.portal.people.accounts import Accounts, OpenLink
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
+
+def add_to(app: Commands) -> None:
+    """Add these commands to `wattloom market`."""
+    app.command()(users)
+    app.command("remove-user")(remove_user)
+    app.command("withdraw-link")(withdraw_link)
+
+
+def users(
+    folder: Folder,
+    search: Annotated[
+        str, typer.Argument(help="Part of a name, a home or a role, such as staff. Default: list all.")
+    ] = "",
+    as_json: AsJson = False,
+) -> None:
+    """List who can sign in to the portal, and the invitation links that are still open."""
+    from market.portal.people.users import users_of
+
+    with _accounts(town := Town(folder)) as accounts:
+        found = users_of(accounts, search, now_s=int(time.time()))
+    if as_json:
+        show_json(found)
+        return
+    if found.users:
+        show_table(("name", "role", "home"), [(e.name, e.role.value, e.home) for e in found.users])
+    else:
+        typer.echo("no user is found; `wattloom market invite` makes a link for one")
+    _show_links(town, found.links, "open links")
+
+
+def remove_user(
+    folder: Folder,
+    name: Annotated[
+        str, typer.Argument(help="Sign-in name of a resident, guest, clerk or auditor, such as ann.")
+    ],
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would end.")] = False,
+) -> None:
+    """Remove a portal account at once, with its sessions, passkeys, guests and open links.
+
+    The home, its invoices and the logs stay.
+    """
+    from market.portal.people.accounts import AccountError
+    from market.portal.people.users import keeps_keys
+
+    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+        try:
+            removal = accounts.remove(name, now_s=int(time.time()), save=not dry_run)
+        except AccountError:
+            fail(f"{name[:100]!r}: there is no such account; see `wattloom market users {folder}`")
+        has_keys = keeps_keys(town, records, removal.account)
+    account, done = removal.account, "would remove" if dry_run else "removed"
+    typer.echo(f"{done} {account.name} ({', '.join(filter(None, (account.role.value, account.home)))})")
+    for guest in removal.guests:
+        typer.echo(f"{done} {guest} (guest, {account.home})")
+    _show_links(town, removal.links, "links that end with it; invite these people again")
+    if has_keys:
+        warn(
+            f"{account.home} has a key on a computer or in a browser, which goes on working; "
+            "if this person has it, another resident must end it under Home, Keys"
+        )
+
+
+def withdraw_link(
+    folder: Folder,
+    link: Annotated[str, typer.Argument(help="ID from `wattloom market users`, such as 3f9a1c07be52.")],
+) -> None:
+    """End an invitation or recovery link that nobody has used yet."""
+    with _accounts(Town(folder)) as accounts:
+        if accounts.withdraw_link(link) is None:
+            fail(f"{link[:40]!r}: no open link has this ID; see `wattloom market users {folder}`")
+    tell(f"the link {link} is withdrawn")
+
+
+def _accounts(town: Town) -> "closing[Accounts]":
+    from market.portal.people.accounts import Accounts  # loads slowly
+
+    return closing(Accounts(town.accounts_url))
+
+
+def _show_links(town: Town, links: Sequence["OpenLink"], title: str) -> None:
+    zone = town.settings.zone
+    rows = [
+        (e.link_id, e.role.value, e.home, e.account, e.invited_by, local_time(e.until_s, zone).date())
+        for e in links
+    ]
+    if rows:
+        show_table(("ID", "role", "home", "resets", "made by", "until"), rows, title=title)

@@ -1,0 +1,74 @@
+"""The page Users: who can sign in, and which links are open. Staff remove the one and withdraw the other."""
+
+import time
+from typing import Final
+
+from flask import Blueprint, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.portal.answers import PageResponse, show
+from market.portal.console.words import ConsoleError
+from market.portal.context import the_account, the_portal
+from market.portal.language import gettext
+from market.portal.people.access import require_staff
+from market.portal.people.accounts import AccountError, Role
+from market.portal.people.passwords import require_password
+from market.portal.people.users import Users, keeps_keys, users_of
+from wattloom.logs import log
+
+bp = Blueprint("users", __name__)
+bp.before_request(require_staff)
+
+SHOWN: Final = 200
+"""Rows of each table on the page; the JSON has all."""
+
+FEWEST_STAFF: Final = 2
+"""The console leaves this many staff accounts, so that no clerk can get rid of all who check them."""
+
+
+@bp.get("/office/users", endpoint="show")
+@bp.get("/office/users.json", endpoint="as_json")
+def users() -> PageResponse[Users]:
+    """Show all users and open links, or those with `q` in their name, home or role."""
+    found = users_of(the_portal().accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
+    return show("users.html", found, shown=SHOWN)
+
+
+@bp.post("/office/users/remove")
+def remove() -> ResponseReturnValue:
+    """Show what ends with the account `user`; with `confirmed` and the clerk's password, remove it."""
+    portal, is_confirmed = the_portal(), "confirmed" in request.form
+    if is_confirmed:
+        require_password()
+    try:
+        removal = portal.accounts.remove(
+            request.form.get("user", ""), now_s=int(time.time()), fewest_staff=FEWEST_STAFF, save=is_confirmed
+        )
+    except AccountError as error:
+        raise ConsoleError(gettext(str(error)), 409) from None
+    if not is_confirmed:
+        has_keys = keeps_keys(portal.town, portal.records, removal.account)
+        return render_template("user_removal.html", removal=removal, has_keys=has_keys)
+    log.info("an account is removed", removed=removal.account.name, account=the_account().name)
+    return redirect(url_for(".show", q=removal.account.home or None, done="removed"), 303)
+
+
+@bp.post("/office/users/withdraw")
+def withdraw() -> ResponseReturnValue:
+    """End the open link with the ID `link`."""
+    link = the_portal().accounts.withdraw_link(request.form.get("link", ""))
+    if link is None:
+        raise ConsoleError(gettext("This link is used or withdrawn already. Look who has an account."), 409)
+    log.info("a link is withdrawn", link=link.link_id, account=the_account().name)
+    return redirect(url_for(".show", q=link.home or None, done="withdrawn"), 303)
+
+
+@bp.app_template_global()
+def role_name(role: Role) -> str:
+    """Return the display name of a role."""
+    return {
+        Role.HOME: gettext("resident"),
+        Role.GUEST: gettext("guest"),
+        Role.STAFF: gettext("staff"),
+        Role.AUDITOR: gettext("auditor"),
+    }[role]

@@ -1,0 +1,197 @@
+"""Who may use each route of the portal. `test_routes.py` asks every route as everybody.
+
+A route that is missing here fails that test. `[.json]` stands for a page and its figures.
+"""
+
+STRANGER, GUEST, RESIDENT, AUDITOR, STAFF = "stranger", "guest", "home", "auditor", "staff"
+AGENT, CODE, LINK = "an agent's key", "a pairing code", "an invitation link"
+ACCOUNTS = (GUEST, RESIDENT, AUDITOR, STAFF)
+EVERYBODY = (STRANGER, *ACCOUNTS, AGENT, CODE, LINK)
+
+TABLE = {
+    EVERYBODY: """
+        GET /healthz
+        GET /openapi.json
+        GET /static/<path:filename>
+        GET /sign-in
+        GET,POST /sign-in/code
+        POST /sign-in/passkey/begin
+    """,
+    (): """
+        POST /sign-in/passkey
+    """,  # nobody here has a passkey: see test_browser.py
+    (LINK,): """
+        GET,POST /welcome/<code>
+    """,
+    (CODE,): """
+        POST /agent/pair
+    """,
+    (AGENT,): """
+        POST /agent/start
+        POST /agent/market
+        POST /agent/bills
+        POST /agent/baseline
+        POST /agent/balance
+        POST /agent/leave
+    """,
+    ACCOUNTS: """
+        POST /sign-in
+        POST /sign-out
+        GET /unsent
+        GET /account[.json]
+        GET,POST /account/codes
+        POST /account/codes/stop
+        POST /account/passkeys
+        POST /account/passkeys/begin
+        POST /account/passkeys/remove
+        POST /account/password
+        GET /
+        GET /today[.json]
+        GET /history[.json]
+        GET /home[.json]
+        GET /home/agent[.json]
+        GET /home/devices[.json]
+        GET /home/erasure[.json]
+        GET /home/keys[.json]
+        GET /home/meter[.json]
+        GET /home/services[.json]
+        GET /home/visits[.json]
+        GET /market[.json]
+        GET /market/orders[.json]
+        GET /market/private[.json]
+        GET /money[.json]
+        GET /money/account[.json]
+        GET /money/day/<day>[.json]
+        GET /money/day/<day>.csv
+        GET /money/day/<day>.pdf
+        GET /money/day/<day>/check[.json]
+        GET /money/day/<day>/statement
+        GET /money/month/<month>[.json]
+        GET /money/month/<month>.csv
+        GET /money/month/<month>/check[.json]
+        GET /money/proof/<period>
+        GET /money/savings[.json]
+    """,
+    (GUEST, RESIDENT, STAFF): """
+        GET /money/invoice/<int:number>.pdf
+    """,
+    (RESIDENT, AUDITOR, STAFF): """
+        POST /home/data.zip
+    """,
+    (GUEST, RESIDENT): """
+        GET /account/notices[.json]
+        POST /account/notices
+        POST /account/notices/confirm
+        POST /account/notices/stop
+    """,
+    (RESIDENT,): """
+        POST /account/guests
+        POST /account/guests/remove
+        POST /home/agent-admit
+        POST /home/agent-back
+        POST /home/agent-code
+        POST /home/away
+        POST /home/consent
+        POST /home/devices/<name>
+        POST /home/erasure
+        POST /home/keys/hand-back
+        POST /home/keys/limits
+        POST /home/keys/revoke
+        POST /home/keys/take
+        POST /home/orders
+        POST /home/services
+        POST /home/skip-event
+        POST /market/orders
+        POST /market/orders/withdraw
+        POST /today/car
+    """,
+    (AUDITOR, STAFF): """
+        GET /console[.json]
+        GET /console/blocks/<int:height>[.json]
+        GET /console/blocks/<int:height>/<int:place>[.json]
+        GET /console/day.csv
+        GET /console/debts.csv
+        GET /console/explorer[.json]
+        GET /console/explorer.csv
+        GET /console/grid[.json]
+        GET /console/members[.json]
+        GET /console/network[.json]
+        GET /console/proposals[.json]
+        GET /console/proposals.csv
+        GET /homes[.json]
+        POST /homes
+        GET /homes/visits.csv
+        GET /office/homes/<name>/meter[.json]
+        GET /office/homes/<name>/move[.json]
+        GET /office/readings[.json]
+    """,
+    (STAFF,): """
+        POST /console/grid/announce
+        POST /console/grid/call
+        POST /console/grid/cancel
+        POST /console/grid/limit
+        GET /office/accounts[.json]
+        GET /office/accounts/<name>[.json]
+        POST /office/accounts/<name>
+        GET /office/bank[.json]
+        POST /office/bank/assign
+        POST /office/bank/collect-again
+        POST /office/bank/mark-paid
+        GET /office/bank/movements[.json]
+        POST /office/bank/refund
+        POST /office/bank/set-aside
+        POST /office/bank/statement
+        POST /office/bank/write-off
+        GET /office/bank-files[.json]
+        POST /office/bank-files
+        GET /office/bank-files/<name>.xml
+        GET,POST /office/bank-files/<name>/renew
+        GET /office/bookkeeping[.json]
+        GET /office/bookkeeping/<any(invoices, bank, sums, 'write-offs'):table>.csv
+        GET /office/homes.csv
+        GET /office/homes/<name>[.json]
+        POST /office/homes/<name>
+        GET /office/homes/<name>/invoices[.json]
+        POST /office/homes/<name>/invoices/cancel
+        POST /office/homes/<name>/invoices/charge
+        POST /office/homes/<name>/invoices/reissue
+        POST /office/homes/<name>/invoices/terms
+        POST /office/homes/<name>/meter
+        POST /office/homes/<name>/move
+        GET /office/import[.json]
+        POST /office/import
+        GET /office/import/template.csv
+        GET /office/invitations[.json]
+        POST /office/invitations
+        GET /office/invoices[.json]
+        POST /office/invoices
+        GET /office/invoices.zip
+        GET /office/invoices/<int:number>.csv
+        GET /office/invoices/<int:number>.pdf
+        GET /office/mail[.json]
+        POST /office/mail
+        POST /office/readings
+        GET /office/reminders[.json]
+        POST /office/reminders
+        GET /office/reminders/<int:number>.pdf
+        GET /office/tariff[.json]
+        POST /office/tariff
+        GET /office/users[.json]
+        POST /office/users/remove
+        POST /office/users/withdraw
+    """,
+}
+
+
+def _rows():
+    for admitted, lines in TABLE.items():
+        for line in lines.strip().splitlines():
+            methods, rule = line.strip().split(" ", 1)
+            page = rule.removesuffix("[.json]")
+            for method in methods.split(","):
+                for each in (page,) if page == rule else (page, f"{page}.json"):
+                    yield f"{method} {each}", admitted
+
+
+ROWS = list(_rows())
+"""Each route as `METHOD rule`, with those whom it admits."""

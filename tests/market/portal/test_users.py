@@ -1,0 +1,198 @@
+"""Removing accounts and ending links: what goes, what stays, and the page and commands for it."""
+
+import json
+import time
+from types import SimpleNamespace
+
+import pytest
+from sqlalchemy import insert
+from typer.testing import CliRunner
+
+from market.agents.household import Household
+from market.commands.market.main import app as commands
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.database import passkeys
+from market.portal.home.mandates import ASKED_AT_ONCE, FRESH_S, KnownMandates
+from market.portal.notices.subscriptions import Subscription
+from market.portal.people import codes
+from market.portal.people.accounts import AccountError, Accounts, Role
+from network.client import NotAnswered
+from tests.market.billing.bank.office import CUSTOMERS, UTILITY
+from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
+from tests.market.service.town import make_town
+
+
+@pytest.fixture
+def office(tmp_path, monkeypatch):
+    """A market without a ledger, whose homes are ann and bob."""
+    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    town = make_town(tmp_path / "town")
+    records, accounts = town.records(), Accounts(town.accounts_url)
+    app = create_app(Portal(town, records, None, accounts, time.time, None))
+
+    def link(role, home="", **more):
+        return accounts.invite(role, home, now_s=int(time.time()), **more)
+
+    def person(name, role, home="", **more):
+        browser = app.test_client()
+        made = browser.post(f"/welcome/{link(role, home, **more)}", data={"name": name, "password": PASSWORD})
+        assert made.status_code == 303
+        return browser
+
+    yield SimpleNamespace(
+        town=town,
+        records=records,
+        accounts=accounts,
+        app=app,
+        link=link,
+        person=person,
+        names=lambda: {each.name for each in accounts.everybody()},
+        is_open=lambda code: accounts.invitation(code, now_s=int(time.time())) is not None,
+        run=lambda verb, *more: CliRunner().invoke(commands, [verb, str(town.path), *more]),
+    )
+    records.close()
+    accounts.close()
+
+
+def test_only_the_newest_recovery_link_works(office):
+    office.person("eva", Role.HOME, "ann")
+    old, new = (office.link(Role.HOME, "ann", account="eva") for _ in range(2))
+    assert (office.is_open(old), office.is_open(new)) == (False, True)
+    office.accounts.accept(new, "", "four other plain words", now_s=0)
+    with pytest.raises(AccountError, match="was used"):
+        office.accounts.accept(old, "", "words of a thief", now_s=0)
+
+
+def test_a_recovery_link_makes_no_account(office):
+    with pytest.raises(AccountError, match="was used"):
+        office.accounts.accept(office.link(Role.STAFF, account="gone"), "", PASSWORD, now_s=0)
+
+
+def test_a_resident_takes_their_own_guests_and_links_along_and_the_last_one_all(office):
+    for name, home in (("eva", "ann"), ("max", "ann"), ("tom", "bob")):
+        office.person(name, Role.HOME, home)
+        office.person(f"{name}'s guest", Role.GUEST, home, by=name)
+    office.person("old guest", Role.GUEST, "ann")
+    office.accounts.accept(office.link(Role.GUEST, "ann", account="eva's guest"), "", PASSWORD, now_s=0)
+    links = [office.link(Role.GUEST, "ann", by=name) for name in ("eva", "max")]
+    links += [office.link(Role.GUEST, "ann", account="eva's guest"), office.link(Role.HOME, "ann")]
+    assert office.accounts.remove("Eva ", now_s=0).guests == ["eva's guest"]
+    assert list(map(office.is_open, links)) == [False, True, False, True]
+    assert office.accounts.remove("max", now_s=0).guests == ["max's guest", "old guest"]
+    assert list(map(office.is_open, links)) == [False, False, False, True]
+    assert office.names() == {"tom", "tom's guest"}
+
+
+def test_the_next_owner_of_a_name_inherits_no_passkey_and_no_notices(office):
+    accounts = office.accounts
+    office.person("eva", Role.HOME, "ann")
+    key = {"credential_id": "a", "account": "eva", "public_key": b"", "uses": 0, "device": "", "made_s": 0}
+    with accounts._database.writing() as connection:
+        connection.execute(insert(passkeys), key)
+    chosen = {
+        "address": "eva@example.org",
+        "language": "en",
+        "topics": [],
+        "since_s": 0,
+        "is_confirmed": True,
+    }
+    accounts.notices.choose(Subscription(account="eva", home="ann", **chosen), code=None, now_s=0)
+    accounts.remove("eva", now_s=0)
+    assert (accounts.passkeys.of("eva"), accounts.notices.confirmed()) == ([], [])
+
+
+def test_a_sign_in_that_waits_for_its_code_ends_with_the_sessions(office):
+    owner, thief = office.person("eva", Role.HOME, "ann"), office.app.test_client()
+    office.accounts.ask_for_codes("eva", codes.new_key())
+    thief.post("/sign-in", data={"name": "eva", "password": PASSWORD})
+    assert thief.get("/sign-in/code").status_code == 200
+    owner.post("/sign-out", data={"everywhere": 1})
+    assert thief.post("/sign-in/code", data={"code": "123456"}).location == "/sign-in"
+
+
+def test_a_clerk_is_removed_after_a_preview_with_the_letters_they_printed_and_two_clerks_stay(office):
+    (office.town.path / "customers.yaml").write_text(UTILITY)
+    office.records.put_households((), customers={"ann": CUSTOMERS["ann"]})
+    boss, leaver, _ = (office.person(name, Role.STAFF) for name in ("boss", "<b>leaver", "third"))
+    letter = leaver.post("/office/invitations", data={"way": "letter"}).text.split("/welcome/")[1][:22]
+    leaver.post("/sign-out", data={"everywhere": 1})
+    assert "leaver" not in str(office.accounts.export("ann"))
+    assert "&lt;b&gt;leaver" in boss.get("/office/users").text
+    asked = boss.post("/office/users/remove", data={"user": "<b>leaver"})
+    assert "Open links that end too: 1." in asked.text
+    form = hidden_fields(asked) | {"user": "<b>leaver"}
+    assert boss.post("/office/users/remove", data=form | {"password": "a wrong one"}).status_code == 403
+    assert (len(office.names()), office.is_open(letter)) == (3, True)
+    form["password"] = PASSWORD
+    assert (
+        "The account is removed." in boss.post("/office/users/remove", data=form, follow_redirects=True).text
+    )
+    assert not office.is_open(letter)
+    assert boss.get("/office/invitations.json").json["ways"]["letter"] == ["ann"]
+    for user, sentence in (("third", "Too few staff"), ("<b>leaver", "no such account"), ("\0", "no such")):
+        refused = boss.post("/office/users/remove", data=form | {"user": user})
+        assert (refused.status_code, sentence in refused.text) == (409, True)
+    assert office.names() == {"boss", "third"}
+
+
+def test_staff_find_and_withdraw_a_link_whose_id_opens_nothing(office):
+    clerk, wrong, other = (
+        office.person("boss", Role.STAFF),
+        office.link(Role.AUDITOR),
+        office.link(Role.STAFF),
+    )
+    found = clerk.get("/office/users.json?q=Auditor").json
+    [link_id] = (each["link_id"] for each in found["links"])
+    assert (found["users"], office.is_open(link_id)) == ([], False)
+    statuses = [
+        clerk.post("/office/users/withdraw", data={"link": e}).status_code for e in ("", link_id, link_id)
+    ]
+    assert (statuses, office.is_open(wrong), office.is_open(other)) == ([409, 303, 409], False, True)
+
+
+def test_commands_list_remove_and_withdraw(office):
+    office.person("boss", Role.STAFF)
+    office.person("eva", Role.HOME, "ann")
+    office.person("gran", Role.GUEST, "ann", by="eva")
+    code = office.link(Role.AUDITOR)
+    found = json.loads(office.run("users", "--json").stdout)
+    assert [each["name"] for each in found["users"]] == ["boss", "eva", "gran"]
+    link_id = found["links"][0]["link_id"]
+    assert link_id in office.run("users").stdout
+    assert [office.run("withdraw-link", link_id).exit_code for _ in range(2)] == [0, 2]
+    assert not office.is_open(code)
+
+    office.records.put_households([Household(home="ann", meter="ann", own_agent="ab")])
+    shown = office.run("remove-user", "eva", "--dry-run")
+    assert shown.stdout == "would remove eva (home, ann)\nwould remove gran (guest, ann)\n"
+    assert "ann has a key on a computer" in shown.stderr
+    assert len(office.names()) == 3
+    assert [office.run("remove-user", name).exit_code for name in ("eva", "boss")] == [0, 0]
+    assert office.names() == set()
+    assert "there is no such account" in office.run("remove-user", "eva").stderr
+
+
+def test_the_ledger_is_asked_for_all_keys_at_once_and_not_again_while_it_is_away(monkeypatch):
+    clock, asked, ended = SimpleNamespace(s=0, is_away=False), [], set()
+    monkeypatch.setattr("market.portal.home.mandates.time", SimpleNamespace(monotonic=lambda: clock.s))
+    known, keys = KnownMandates(), [str(number) for number in range(ASKED_AT_ONCE + 1)]
+
+    def ask(some):
+        asked.append(len(some))
+        if clock.is_away:
+            raise NotAnswered("no gateway answers")
+        return [each not in ended for each in some]
+
+    def holds(key, *, in_read_model=True):
+        return known.holds(key, ask, lambda: in_read_model)
+
+    assert all(holds(each, in_read_model=False) for each in keys * 2)
+    assert asked == [1] * len(keys)
+    asked.clear()
+    ended.add("0")
+    clock.s += FRESH_S
+    assert (holds("1"), holds("0"), asked) == (True, False, [ASKED_AT_ONCE, 1])
+    clock.s, clock.is_away = 2 * FRESH_S, True
+    assert [holds("0"), holds("1"), holds("1", in_read_model=False)] == [False, True, False]
+    assert [holds("new"), holds("newer", in_read_model=False), len(asked)] == [True, False, 3]
