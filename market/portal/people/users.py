@@ -7,7 +7,7 @@ from market.town.folder import Town
 from market.town.records import Records
 
 
-class User(msgspec.Struct, frozen=True, kw_only=True):
+class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
     """Somebody who can sign in; `home` is empty for staff and auditors."""
 
     name: str
@@ -18,7 +18,7 @@ class User(msgspec.Struct, frozen=True, kw_only=True):
 class Users(msgspec.Struct, frozen=True, kw_only=True):
     """The accounts, and the links that can still make one or reset its password."""
 
-    users: list[User]
+    users: list[PortalUser]
     links: list[OpenLink]
 
 
@@ -31,7 +31,9 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
     everybody, links = accounts.everybody(), accounts.open_links(now_s=now_s)
     return Users(
         users=[
-            User(name=e.name, role=e.role, home=e.home) for e in everybody if fits(e.name, e.role, e.home)
+            PortalUser(name=e.name, role=e.role, home=e.home)
+            for e in everybody
+            if fits(e.name, e.role, e.home)
         ],
         links=[each for each in links if fits(each.account, each.invited_by, each.role, each.home)],
     )
