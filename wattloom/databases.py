@@ -203,13 +203,24 @@ class Database:
 
 def require_reachable(url: str) -> None:
     """Raise `DatabaseUnusable` unless a database answers; an SQLite file that is not made yet passes."""
+    read_once(url, text("SELECT 1"))
+
+
+def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
+    """Ask another program's database without migrating it; one that is not made yet has no rows.
+
+    Raises
+    ------
+    DatabaseUnusable : it does not answer
+    """
     url = _normal(url)
     if url.startswith("sqlite") and not Path(make_url(url).database or "").exists():
-        return
+        return []
     engine = create_engine(url, connect_args=_connect_args(url))
     try:
         with engine.connect() as connection:
-            inspect(connection).has_table("alembic_version")
+            is_made = inspect(connection).has_table("alembic_version")
+            return connection.execute(question).all() if is_made else []
     except SQLAlchemyError as error:
         raise DatabaseUnusable(url=url, reason=_first_line(error)) from error
     finally:

@@ -149,6 +149,12 @@ class Customers(Record, frozen=True, kw_only=True):
     homes: dict[str, Customer] = {}  # noqa: RUF012 - msgspec copies it
 
 
+class MarketCustomers(Customers, frozen=True, kw_only=True):
+    """A market's customers; `unapproved` has the IBANs that get no payout yet, by home."""
+
+    unapproved: dict[str, list[str]] = {}  # noqa: RUF012 - msgspec copies it
+
+
 def read_customers(file: Path) -> Customers:
     """Read a YAML file of customers; raise `BillingError`, which names file, line, field and remedy."""
     try:

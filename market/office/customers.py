@@ -11,7 +11,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from market.billing.bills.key import BillingError
-from market.billing.customers import Customer, Customers, read_customers
+from market.billing.customers import Customer, Customers, MarketCustomers, read_customers
+from market.office.second_person import unapproved_ibans
 from market.town.folder import Town
 from market.town.records import Records
 
@@ -19,7 +20,7 @@ CUSTOMERS: Final = "customers.yaml"
 """The file with the utility's invoice details and hand-kept customers; no invoice is written without it."""
 
 
-def customers_of(town: Town, records: Records) -> Customers:
+def customers_of(town: Town, records: Records) -> MarketCustomers:
     """Return the utility and its customers; a customer's days are limited by both its home and the file.
 
     Raises
@@ -31,14 +32,18 @@ def customers_of(town: Town, records: Records) -> Customers:
         raise BillingError(
             f"{town.path / CUSTOMERS}: does not exist; write the utility's name, address and IBAN into it"
         )
-    homes = written.homes | records.customers()
+    stored = records.customers()
+    homes, in_file = written.homes | stored, {}
     for each in records.households():
         if customer := homes.get(each.home):
+            if each.home not in stored:
+                in_file[each.home] = customer
             by_hand = written.homes.get(each.home, customer)  # the records keep days in households alone
             since = max(filter(None, (by_hand.since, each.since)), default=None)
             until = min(filter(None, (by_hand.until, each.until)), default=None)
             homes[each.home] = replace(customer, since=since, until=until)
-    return replace(written, homes=homes)
+    unapproved = unapproved_ibans(town, records, in_file)
+    return MarketCustomers(utility=written.utility, homes=homes, unapproved=unapproved)
 
 
 def homes_customers(town: Town, records: Records) -> dict[str, Customer]:

@@ -7,6 +7,7 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -16,6 +17,7 @@ from identity import files
 from market.agents.household import Household
 from market.billing.customers import Customer
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
+from market.office.change_log import command_user, follow_files, log_homes
 from market.office.customer_cells import cells_of, customer_from
 from market.office.customers import CUSTOMERS, homes_customers
 from market.office.damage import PADDED
@@ -26,6 +28,7 @@ from market.office.roster import ImportRoster
 from market.town.folder import Town
 from market.town.periods import NameTaken, named
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, FieldChange
 
 HOME_COLUMNS: Final = tuple(home_cells(Household(home="", meter="")))
 COLUMNS: Final = (*HOME_COLUMNS, *cells_of(None))
@@ -44,14 +47,6 @@ class Remark(msgspec.Struct, frozen=True):
     line: int
     column: str
     sentence: str
-
-
-class FieldChange(msgspec.Struct, frozen=True):
-    """A column's text before and after; empty for none."""
-
-    column: str
-    before: str
-    after: str
 
 
 class HomeChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -99,6 +94,7 @@ def import_homes(
     skip_bad_rows: bool = False,
     digest: str | None = None,
     say: Say = in_english,
+    by: ChangeAuthor | None = None,
 ) -> ImportResult:
     """Return a table's changes, and with `apply` store them, all in one transaction.
 
@@ -108,6 +104,7 @@ def import_homes(
     skip_bad_rows : take the good rows of a table with faults; else such a table changes nothing
     digest : the hash from a preview; nothing is stored if the changes now differ from it
     say : translates remarks
+    by : for the log of changes; None: the user of this process
 
     Raises
     ------
@@ -116,9 +113,14 @@ def import_homes(
     if not apply:
         return _ImportPlan(town, records, table, today, say).result
     with files.lock(town.path / "import.lock", wait=True):
+        follow_files(town, records)  # else a file's edit would vanish behind this change
         plan = _ImportPlan(town, records, table, today, say)
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
-            town.change_periods(records, plan.homes, today=today, now_s=now_s, customers=plan.customers)
+            people = {name: (plan.customers_before[name], each) for name, each in plan.customers.items()}
+            log = partial(log_homes, town, by or command_user(), people)
+            town.change_periods(
+                records, plan.homes, today=today, now_s=now_s, customers=plan.customers, log=log
+            )
             plan.result.is_applied = True
     return plan.result
 
@@ -163,6 +165,7 @@ class _ImportPlan:
     def __init__(self, town: Town, records: Records, table: HomeTable, today: date, say: Say) -> None:
         self.result = ImportResult()
         self.customers: dict[str, Customer] = {}
+        self.customers_before: dict[str, Customer | None] = {}
         self._added: list[Household] = []
         self._changes: dict[str, dict[str, object]] = {}
         self._table, self._today, self._say = table, today, say
@@ -246,6 +249,7 @@ class _ImportPlan:
             self._changes[name] = changed
         if customer is not None and customer != row.customer_before:
             self.customers[name] = replace(customer, since=None, until=None)
+            self.customers_before[name] = row.customer_before
 
     def _doubts(self, row: _GoodRow) -> Iterator[CellProblem]:
         if row.before is None and self._roster.is_billed_afterwards(row.home):

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import date, datetime, timedelta
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -11,12 +12,14 @@ from msgspec.structs import replace
 from chaincode.api.records import PartyId
 from market.agents.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
+from market.office.change_log import command_user, log_homes
 from market.office.customers import customers_in_file
 from market.office.today import market_now_s
 from market.town.folder import Town
 from market.town.periods import HomesEdit, earliest_day, named, own_meters, with_days
 from market.town.readings.inbox import take_again
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor
 from market.town.refusals import ChangeRefused, ChangeTooLate, NameTaken, RefusalReason
 
 DAY: Final = timedelta(days=1)
@@ -94,7 +97,15 @@ class ChangeResult(msgspec.Struct, frozen=True, kw_only=True):
     files: list[str]
 
 
-def move(town: Town, records: Records, reported: Move, *, today: date, save: bool = True) -> ChangeResult:
+def move(
+    town: Town,
+    records: Records,
+    reported: Move,
+    *,
+    today: date,
+    save: bool = True,
+    by: ChangeAuthor | None = None,
+) -> ChangeResult:
     """Enter a move-out, a move-in or both; raise `ChangeRefused`, and change nothing then."""
     for day in filter(None, (reported.first_day, reported.last_day, reported.next_first_day)):
         _require_plausible(day, today)
@@ -114,7 +125,7 @@ def move(town: Town, records: Records, reported: Move, *, today: date, save: boo
             require_invoiced(town, known.get(each.home), each)
         return homes
 
-    return _change(town, records, plan, today=today, save=save)
+    return _change(town, records, plan, today=today, save=save, by=by)
 
 
 def require_invoiced(town: Town, before: Household | None, after: Household) -> None:
@@ -131,7 +142,13 @@ def require_invoiced(town: Town, before: Household | None, after: Household) -> 
 
 
 def change_meter(
-    town: Town, records: Records, change: MeterChange, *, today: date, save: bool = True
+    town: Town,
+    records: Records,
+    change: MeterChange,
+    *,
+    today: date,
+    save: bool = True,
+    by: ChangeAuthor | None = None,
 ) -> ChangeResult:
     """Enter a new meter, also for later tenants; raise `ChangeRefused`, and change nothing then.
 
@@ -156,7 +173,7 @@ def change_meter(
             raise ChangeRefused(RefusalReason.HAS_LEFT, home=home.home, until=homes[-1].until)
         return [_with_meter(each, meter, at_s, feed_in=change.feed_in) for each in there]
 
-    outcome = _change(town, records, plan, today=today, save=save)
+    outcome = _change(town, records, plan, today=today, save=save, by=by)
     return replace(outcome, files=take_again(town, records, has_new_meters=True)) if save else outcome
 
 
@@ -259,9 +276,12 @@ def _with_meter(home: Household, meter: str, at_s: int, *, feed_in: bool) -> Hou
     return replace(home, feed_in_meter=kept[-1][1]) if feed_in else replace(home, meter=kept[-1][1])
 
 
-def _change(town: Town, records: Records, plan: HomesEdit, *, today: date, save: bool) -> ChangeResult:
+def _change(
+    town: Town, records: Records, plan: HomesEdit, *, today: date, save: bool, by: ChangeAuthor | None
+) -> ChangeResult:
     now_s = min(market_now_s(town, records), town.settings.slots_of(today).start)
-    change = town.change_periods(records, plan, today=today, now_s=now_s, save=save)
+    log = partial(log_homes, town, by or command_user(), {})
+    change = town.change_periods(records, plan, today=today, now_s=now_s, save=save, log=log)
     changed: Sequence[Household] = [each for each in change.homes if each != change.before.get(each.home)]
     return ChangeResult(
         is_saved=save,

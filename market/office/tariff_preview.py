@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bills.key import make_period
+from market.office.change_log import changing_tariff, command_user
 from market.office.invoice_runs.months import MorePrices
 from market.office.tariff_entry import first_day, follow_tariff_file, read_next
 from market.office.today import market_today
@@ -27,6 +28,7 @@ from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.town.agenda import AHEAD
 from market.town.folder import SETTINGS, Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor
 
 RECENT_DAYS, MOST_HOMES = 30, 200
 """The comparison takes so many days before today, and of a larger market so many homes, evenly spread."""
@@ -99,6 +101,7 @@ def enter_tariff(
     apply: bool = False,
     digest: str | None = None,
     keeps_places: bool = False,
+    by: ChangeAuthor | None = None,
 ) -> TariffPreview:
     """Return what a tariff file's text changes; with `apply`, make it the market's tariff file.
 
@@ -106,6 +109,7 @@ def enter_tariff(
     ----------
     shown_as : the text's name in messages
     keeps_places : refuse other `PLACES`: who may name them can have the service send a file to any server
+    by : for the log of changes; None: the user of this process
 
     Raises
     ------
@@ -146,7 +150,8 @@ def enter_tariff(
     )
     if not apply or digest not in (None, preview.digest):
         return preview
-    files.replace(file, text, mode=file.stat().st_mode & 0o777 if file.exists() else files.PUBLIC)
+    with changing_tariff(town, records, by or command_user()):
+        files.replace(file, text, mode=file.stat().st_mode & 0o777 if file.exists() else files.PUBLIC)
     follow_tariff_file(town, today)
     return replace(preview, is_applied=True)
 

@@ -22,6 +22,7 @@ from market.store.views import Views
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeWay
 from wattloom.supervision import Supervisor
 
 
@@ -127,6 +128,11 @@ def the_portal() -> Portal:
 def the_account() -> Account:
     """Return the signed-in account; every page that is not `public` has one."""
     return cast("Account", g.account)
+
+
+def the_author() -> ChangeAuthor:
+    """Return the signed-in account as the log of changes names it."""
+    return ChangeAuthor(ChangeWay.PORTAL, the_account().name)
 
 
 def own_household() -> Household:

@@ -1,12 +1,15 @@
-"""The service's task that e-mails new invoices and reminders."""
+"""The service's tasks that e-mail new invoices and reminders, and the notices of changes."""
 
 import asyncio
 import threading
+import time
 from contextlib import suppress
 from typing import Final
 
 from market.billing.invoicing.numbering import InvoicesHeld
 from market.billing.letters.outbox import MailBusy, MailState
+from market.office.change_log import follow_files
+from market.office.change_notices import send_notices
 from market.office.mailing import RETRY_AFTER_S, PostRoom
 from market.service.market import Market
 from wattloom.health import Part, State
@@ -23,6 +26,28 @@ MAILING: Final = Task(
     does="e-mails new invoices and reminders",
     fails_as=State.WARNING,
 )
+
+CHANGES_S: Final = 60
+
+CHANGES: Final = Task(
+    Part.MARKET,
+    "changes",
+    "Customers: they are not told of a new IBAN or a first sign-in, and edits of files are logged late.",
+    "Remove the cause that the check names; see the server under [mail] in market.toml.",
+    does="logs changed files, and e-mails the notices of changes",
+    fails_as=State.WARNING,
+)
+
+
+async def keep_logging(market: Market, tasks: Supervisor) -> None:
+    """Log edits of files and send the notices of changes, every `CHANGES_S` until cancelled."""
+
+    def look() -> None:
+        follow_files(market.town, market.records)
+        send_notices(market.town, market.records, now_s=int(time.time()))
+
+    await asyncio.sleep(CHANGES_S)  # a start has more urgent work
+    await tasks.repeat(CHANGES, lambda: asyncio.to_thread(look), every_s=CHANGES_S)
 
 
 async def keep_mailing(market: Market, tasks: Supervisor) -> None:

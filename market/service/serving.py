@@ -15,7 +15,7 @@ from market.service.health.checks import Health
 from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
 from market.service.hosting import Houses
 from market.service.live_balance import open_transformer
-from market.service.mailing import keep_mailing
+from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
 from market.service.run import AGENDA, run
 from market.service.views import keeping_views
@@ -86,6 +86,10 @@ async def serve_market(
 
         started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over
         async with running(
-            market.hosting.keep_ticking(market.homes), watch(), declare(), keep_mailing(market, tasks)
+            market.hosting.keep_ticking(market.homes),
+            watch(),
+            declare(),
+            keep_mailing(market, tasks),
+            keep_logging(market, tasks),
         ):
             await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))

@@ -29,6 +29,7 @@ from market.town import periods
 from market.town.membership import GATEWAY_CA, Membership
 from market.town.periods import HomesEdit, NameTaken, PeriodChange
 from market.town.records import Records
+from market.town.records.changes import Transaction
 from market.town.settings import SettingsError, parse_settings, read_settings
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
@@ -287,6 +288,7 @@ class Town:
         now_s: int = 0,
         customers: Mapping[str, Customer] | None = None,
         save: bool = True,
+        log: Callable[[Transaction, PeriodChange], None] = lambda *_: None,
     ) -> PeriodChange:
         """Add homes, or change their days and meters; readings follow at once, and bills the next morning.
 
@@ -295,6 +297,7 @@ class Town:
         plan : is given all homes by name, and returns those that are new or changed
         now_s : start of validity of the new homes' certificates
         save : False only checks, and tells what would change
+        log : is called in the transaction that stores the change
 
         Raises
         ------
@@ -309,6 +312,7 @@ class Town:
         with records.transaction() as transaction:
             change = self._checked(transaction.households(), plan, today)
             transaction.put_households(change.homes, customers)
+            log(transaction, change)
             for day, homes in change.days.items():
                 periods.reassign(transaction, change.before, homes, day, self.settings.slots_of(day))
         return change

@@ -98,9 +98,16 @@ class DaySettings(_Section, frozen=True, kw_only=True):
 
 
 class AccountsSettings(_Section, frozen=True, kw_only=True):
-    """The `[accounts]` section; with `set_off`, a customer's credits pay any of the customer's invoices."""
+    """The `[accounts]` section.
+
+    Fields
+    ------
+    set_off : whether a customer's credits pay any of the customer's invoices
+    second_person : whether payouts to a new IBAN wait for an approval, once there are two staff accounts
+    """
 
     set_off: bool = False
+    second_person: bool = False
 
 
 class TradingSettings(_Section, frozen=True, kw_only=True):
@@ -270,6 +277,7 @@ invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/
 
 [accounts]                    # see docs/reference/accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
+second_person = true          # with two staff accounts, payouts to a new IBAN wait for a colleague's approval
 
 [trading]
 coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share

@@ -19,7 +19,7 @@ from market.billing.bank.orders import read_orders
 from market.billing.bank.pain import Instruction, faults_of, last_collections
 from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import BillingError
-from market.billing.customers import Customer, Customers
+from market.billing.customers import Customer, Customers, MarketCustomers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import ISSUED, issued_numbers, last_banked
 
@@ -32,6 +32,9 @@ IN_DOUBT: Final = FieldFault(
 MARKED: Final = FieldFault(
     "mark-paid",
     "it pays back an invoice that was marked as paid by hand; release it if that money has really come",
+)
+UNAPPROVED: Final = FieldFault(
+    "iban.new", "is not approved yet; ask a colleague to approve it on the page Changes"
 )
 
 
@@ -81,6 +84,7 @@ class Checker:
         self.customers, self.today, self.orders = customers, today, read_orders(folder)
         self.earlier = last_collections(self.orders)
         self._shared = shared_mandates(customers.homes)
+        self._unapproved = customers.unapproved if isinstance(customers, MarketCustomers) else {}
 
     def instruction(self, invoice: IssuedInvoice, cents: int, reference: str) -> Instruction:
         """Return a payment dated as its invoice announces, or else on the earliest possible day.
@@ -106,6 +110,10 @@ class Checker:
             last = self.earlier.get(it.customer.mandate.reference.upper())
             if last is None or last.iban != stdnum.iban.compact(it.customer.iban):
                 found.append(self._shared[it.invoice.home])
+        if it.cents < 0 and stdnum.iban.compact(it.customer.iban) in self._unapproved.get(
+            it.invoice.home, ()
+        ):
+            found.append(UNAPPROVED)
         return found
 
     def _customer(self, invoice: IssuedInvoice) -> Customer:

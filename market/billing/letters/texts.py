@@ -1,4 +1,7 @@
-"""The title of a reminder, and the e-mail that carries a document. Amounts stand only in the PDF."""
+"""The title of a reminder, and e-mails to customers. Amounts stand only in the PDF."""
+
+from collections.abc import Sequence
+from datetime import date
 
 from market.billing.customers import Customer, Utility
 from market.billing.letters.reminders import Reminder
@@ -20,6 +23,29 @@ def mail_text(title: str, customer: Customer, utility: Utility, words: Wording) 
         "\n".join(filter(None, (utility.name, *utility.address, utility.contact))),
     )
     return "\n\n".join(paragraphs) + "\n"
+
+
+def change_text(
+    name: str, day: date, iban_end: str, sender: Sequence[str], words: Wording
+) -> tuple[str, str]:
+    """Return subject and body of the notice of a new IBAN; without `iban_end`, of a first sign-in."""
+    if iban_end:
+        title = words.say("Your bank account was changed")
+        what = words.say(
+            "On %(day)s we noted a new bank account for you. Its IBAN ends in %(end)s.",
+            day=words.day(day),
+            end=iban_end,
+        )
+        advice = words.say("If you did not ask for this, tell us at once.")
+    else:
+        title = words.say("First sign-in to your portal")
+        what = words.say(
+            "On %(day)s somebody used your invitation, and signed in to the portal for your home.",
+            day=words.day(day),
+        )
+        advice = words.say("If that was nobody of your household, tell us at once.")
+    paragraphs = (words.say("Hello %(name)s,", name=name), what, advice, "\n".join(filter(None, sender)))
+    return " ".join(f"{sender[0]}: {title}".split()), "\n\n".join(paragraphs) + "\n"
 
 
 def fee_text(reminder: Reminder) -> str:

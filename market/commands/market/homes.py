@@ -12,6 +12,7 @@ from market.data.curves.plausibility import LARGEST_CONNECTION_KW
 from market.data.curves.quality import Quality
 from market.data.meter_table.layouts import described_in
 from market.data.tables.table import DataError
+from market.office.change_log import log_home
 from market.office.moves import require_invoiced
 from market.office.today import market_today
 from market.town.folder import Town
@@ -68,13 +69,15 @@ def change_home(
     town = Town(folder)
     records = town.records()
     last = None if until is None else until.date()
-    if last is not None and (before := records.household(name)) is not None:
+    before = records.household(name)
+    if last is not None and before is not None:
         require_invoiced(town, before, msgspec.structs.replace(before, until=last))
     home = town.change_home(records, name, until=last, meter=meter, today=market_today(town, records))
     if connection_kw is not None:
-        records.change_household(name, connection_kw=connection_kw)
+        home = records.change_household(name, connection_kw=connection_kw)
     if agent_orders is not None:
         home = records.change_household(name, agent_orders=agent_orders)
+    log_home(town, records, before, home)
     records.close()
     typer.echo(f"{name}: takes part until {home.until or 'further notice'}, with the meter {home.meter}")
     if agent_orders is not None:

@@ -20,6 +20,7 @@ from market.commands.market import portal as portal_commands
 from market.commands.market import practice as practice_commands
 from market.commands.market import users as user_commands
 from market.commands.market.bank_files import bank_files, bookkeeping
+from market.commands.market.changes import changes
 from market.commands.market.homes import change_home, readings, require_connection
 from market.commands.market.invoices import invoices
 from market.commands.market.letters import mail, remind
@@ -30,6 +31,7 @@ from market.commands.market.status import bills, status
 from market.commands.market.tariff import change_tariff
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
+from market.office.change_log import log_home
 from market.replay.practice import PRACTICE
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.files import read_tariff, tariff_file
@@ -61,6 +63,7 @@ app = Commands(
         "Homes and people": (
             *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
             *("move", "change-meter", "invite", "invite-homes", "users", "remove-user", "withdraw-link"),
+            "changes",
         ),
         "Invoices and the bank": ("invoices", "bank-files", "bookkeeping"),
         "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
@@ -88,6 +91,7 @@ bank_commands.add_to(app)
 account_commands.add_to(app)
 app.command()(remind)
 app.command()(mail)
+app.command()(changes)
 document_commands.add_to(app)
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -232,6 +236,8 @@ def add_home(
         since=tomorrow if since is None else since.date(),
     )
     town.add_homes([home], now_s=now_s)
+    with closing(town.records()) as records:
+        log_home(town, records, None, home)
     typer.echo(f"{name}: takes part from {home.since} on; its keys are in {folder / 'keys' / name}")
     if since is not None and since.date() < tomorrow:
         warn(

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
@@ -135,6 +135,7 @@ def invite(
     ] = "",
 ) -> None:
     """Print an invitation link for one portal account, valid for two weeks."""
+    from market.office.change_log import command_user, log_invitations
     from market.portal.people.accounts import OFFICE, Accounts, Role
 
     town, becomes = Town(folder), Role(role)
@@ -152,6 +153,9 @@ def invite(
     elif household.wants_erasure:
         fail(f"{home}: has asked for erasure; add the home under a new name")
     code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
+    if home:
+        with closing(town.records()) as records:
+            log_invitations(records, command_user(), [home], "command")
     typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
 
 

@@ -17,6 +17,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import require_resumed, writing
 from market.endpoint import Endpoint
+from market.office.change_log import follow_files
 from market.office.customers import customers_of
 from market.office.invoice_runs.months import (
     Office,
@@ -72,6 +73,7 @@ async def write_run(
     from market.billing.invoicing.documents import remove_unsent, write_document, write_invoice
 
     town, folder = office.town, office.town.invoices
+    await asyncio.to_thread(follow_files, town, office.records)  # the service may be away
     customers = await asyncio.to_thread(customers_of, town, office.records)
     with writing(folder):
         require_resumed(folder)

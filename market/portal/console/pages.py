@@ -37,6 +37,7 @@ def console_navigation() -> list[tuple[str, str]]:
         ("office.tariff.show", gettext("Tariff")),
         ("office.invoices.show", gettext("Invoices")),
         ("office.bank.show", gettext("Bank")),
+        ("office.changes.show", gettext("Changes")),
         ("account.show", gettext("Account")),
     ]
 

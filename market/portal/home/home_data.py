@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from flask import Blueprint, Response, abort, g, render_template, request, session
 from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
 
 from market.agents.household import Household
 from market.agents.store import Source
@@ -24,6 +25,7 @@ from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
 from market.store.records import TradesBySource
+from market.town.records.change_log import ChangeAuthor
 from market.town.records.plans import DAY_PLANS_KEPT_S
 from wattloom import DAY_S
 
@@ -149,8 +151,11 @@ def _trades(portal: Portal, party: str, since_s: int) -> dict[date, TradesBySour
 
 def _of_people(portal: Portal, home: str) -> dict[str, object]:
     books = Receivables(portal.town.invoices, home)
+    with portal.records.change_log() as log:  # as with visits, only the utility knows who it was
+        changes = [replace(each, by=ChangeAuthor(each.by.way)) for each in log.entries(home=home)]
     return {
         "customer": customer_of(portal.town, portal.records, home),
+        "changes": changes,
         "bank": [
             each for each in lines_of(books) if each.shares and each.shares.keys() <= books.claims.keys()
         ],

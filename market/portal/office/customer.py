@@ -14,6 +14,7 @@ from market.office.customer_cells import cells_of
 from market.office.customers import customer_of
 from market.office.homes import HomeState, state_of
 from market.office.importing import one_row
+from market.office.second_person import waiting_for_approval
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
@@ -55,7 +56,9 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
 def customer(name: str) -> PageResponse[CustomerPage]:
     """Show a home's customer; the home sees this as a visit."""
     figures = _figures(_opened(name))
-    return show("customer.html", figures, cells=_form_of(figures.customer))
+    portal, own = the_portal(), {name: figures.customer} if figures.customer else {}
+    is_unapproved = bool(waiting_for_approval(portal.town, portal.records, own))
+    return show("customer.html", figures, cells=_form_of(figures.customer), is_unapproved=is_unapproved)
 
 
 @bp.post("/office/homes/<name>")

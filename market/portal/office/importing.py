@@ -12,7 +12,7 @@ from market.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_t
 from market.office.importing import ImportResult, export_homes, import_homes, template
 from market.office.today import market_now_s
 from market.portal.answers import PageResponse, download, show
-from market.portal.context import the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.office.uploads import LARGEST_MB, uploaded
@@ -84,6 +84,7 @@ def preview_or_apply(table: HomeTable) -> ImportResult:
         skip_bad_rows="skip_bad_rows" in request.form,
         digest=request.form.get("digest"),
         say=gettext,
+        by=the_author(),
     )
 
 
@@ -123,6 +124,8 @@ def column_name(column: str) -> str:
         "vat_id": gettext("VAT ID"),
         "owes_vat": gettext("Owes VAT on sold energy"),
         "vat_since": gettext("VAT status since"),
+        "former_meters": gettext("Former meter"),
+        "way": gettext("Sent by"),
     }
     return names.get(column, column)
 

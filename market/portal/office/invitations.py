@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import separator
 from market.portal.people.access import require_staff
@@ -70,4 +70,5 @@ def _inviting() -> Inviting:
         now_s=now_s,
         again_before_s=min(request.args.get("again", 0, type=int), now_s),
         only=request.args.getlist("home"),
+        by=the_author(),
     )

@@ -11,7 +11,7 @@ from market.office import moves
 from market.office.moves import ChangeResult, MeterChange, Move, Tenancy, next_tenant, tenancy_of
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
-from market.portal.context import the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.town.periods import earliest_day
 from market.town.refusals import ChangeRefused
@@ -60,7 +60,9 @@ def enter_move(name: str) -> ResponseReturnValue:
             next_home=form.get("next_home", "").strip(),
             next_first_day=next_first_day,
         )
-        return moves.move(portal.town, portal.records, entered, today=portal.today(), save=save)
+        return moves.move(
+            portal.town, portal.records, entered, today=portal.today(), save=save, by=the_author()
+        )
 
     return _answer("move.html", name, enter)
 
@@ -83,7 +85,9 @@ def enter_meter(name: str) -> ResponseReturnValue:
         except ValueError:
             raise ConsoleError(gettext("Write the time as 2026-05-04 11:00.")) from None
         entered = MeterChange(home=name, meter=form.get("meter", ""), at=at, feed_in="feed_in" in form)
-        return moves.change_meter(portal.town, portal.records, entered, today=portal.today(), save=save)
+        return moves.change_meter(
+            portal.town, portal.records, entered, today=portal.today(), save=save, by=the_author()
+        )
 
     return _answer("change_meter.html", name, enter)
 

@@ -16,6 +16,7 @@ from market.portal.office import (
     accounts,
     bank,
     bank_files,
+    changes,
     customer,
     documents,
     importing,
@@ -47,6 +48,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     letters.bp,
     accounts.bp,
     users.bp,
+    changes.bp,
 )
 
 bp = Blueprint("office", __name__, template_folder="templates")

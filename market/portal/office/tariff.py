@@ -11,7 +11,7 @@ from market.billing.bills.key import BillingError
 from market.office.tariff_entry import read_next
 from market.office.tariff_preview import enter_tariff
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.people.access import require_staff
 from market.tariffs.errors import TariffError
 from market.tariffs.files import published_names, tariff_file
@@ -58,6 +58,7 @@ def enter() -> ResponseReturnValue:
             apply=digest is not None,
             digest=digest,
             keeps_places=True,
+            by=the_author(),
         )
     except (TariffError, BillingError) as error:
         return render_template("tariff.html", figures=_page(), text=text, problem=str(error)), 422

@@ -12,6 +12,7 @@ import msgspec
 
 from market.billing.customers import Customer
 from market.local_time import local_time
+from market.office.change_log import command_user, log_invitations
 from market.office.customers import customers_in_file, homes_customers
 from market.office.home_table import write_table
 from market.office.homes import HomeState, state_of
@@ -20,6 +21,7 @@ from market.portal.people.accounts import INVITED_S, Accounts
 from market.town.folder import Town
 from market.town.mail import MailError, NoMailServer, NotSent, connected, send
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor
 from market.translation import translate
 
 LETTER_COLUMNS = (
@@ -59,6 +61,7 @@ class Inviting:
     now_s : the real time, by which links expire
     again_before_s : homes without an account whose invitation is older are invited again
     only : names of homes; empty: all
+    by : for the log of changes; None: the user of this process
     """
 
     def __init__(
@@ -72,7 +75,9 @@ class Inviting:
         now_s: int,
         again_before_s: int = 0,
         only: Collection[str] = (),
+        by: ChangeAuthor | None = None,
     ) -> None:
+        self._records, self._by = records, by or command_user()
         self._town, self._accounts, self._url = town, accounts, url.rstrip("/")
         self._now_s, self._again_before_s = now_s, again_before_s
         self._customers = homes_customers(town, records)
@@ -114,6 +119,7 @@ class Inviting:
                 with connected(settings, self._town.path) as server:
                     if (link := self._link(home)) is None:
                         continue
+                    log_invitations(self._records, self._by, [home], InvitationMethod.MAIL.value)
                     subject, text = self._words(customer := self._customers[home], utility, link)
                     try:
                         send(server, sender=settings.sender, to=customer.email, subject=subject, text=text)
@@ -139,7 +145,9 @@ class Inviting:
             for home in self.ways[InvitationMethod.LETTER]
             if (customer := self._customers[home]) and (link := self._link(home, by))
         ]
-        return [row["home"] for row in rows], write_table(LETTER_COLUMNS, rows, separator=separator)
+        homes = [row["home"] for row in rows]
+        log_invitations(self._records, self._by, homes, InvitationMethod.LETTER.value)
+        return homes, write_table(LETTER_COLUMNS, rows, separator=separator)
 
     def _link(self, home: str, by: str = "") -> str | None:
         code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s, by=by)

@@ -6,10 +6,11 @@ from typing import Final
 from flask import Blueprint, abort, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
 
+from market.office.change_log import log_first_sign_in
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
-from market.portal.people.accounts import AccountError
+from market.portal.people.accounts import AccountError, Role
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.passkeys import ask
 from market.portal.people.passwords import may_try, network_may_try
@@ -129,11 +130,14 @@ def accept(code: str) -> ResponseReturnValue:
         abort(429)
     now_s = int(time.time())
     name, password = (request.form.get(field, "") for field in ("name", "password"))
+    used = accounts.invitation(code, now_s=now_s)
     try:
         account = accounts.accept(code, name, password, now_s=now_s)
     except AccountError as error:
         invitation = accounts.invitation(code, now_s=now_s)
         return render_template("welcome.html", invitation=invitation, problem=gettext(str(error))), 400
+    if used is not None and used.role is Role.HOME and not used.account:
+        log_first_sign_in(the_portal().town, the_portal().records, account.home)
     start_session(account)
     return redirect(first_page(account), code=303)
 

@@ -9,7 +9,7 @@ from typing import Final
 from chaincode.api.records import decode, encode
 from market.billing.bank.planning import preview
 from market.billing.bank.waiting import WAITING
-from market.billing.customers import Customers
+from market.billing.customers import MarketCustomers
 from market.billing.invoicing.numbering import BANK
 from market.office.customers import customers_of
 from market.service.health.moment import NAMED, CheckMoment, some_of
@@ -41,7 +41,7 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
 @lru_cache(maxsize=1)
 def _waiting(folder: Path, today: date, customers: bytes, _changed_ns: int) -> Check:
     """Check waiting payments; cached, because anybody may ask and years of invoices are slow to read."""
-    plan = preview(folder, today=today, customers=decode(customers, Customers))
+    plan = preview(folder, today=today, customers=decode(customers, MarketCustomers))
     problems = [str(each) for each in plan.waiting[:NAMED]]
     if (more := len(plan.waiting) - NAMED) > 0:
         problems.append(f"{more} more payments wait")

@@ -15,6 +15,7 @@ from sqlalchemy import bindparam, delete, select
 from market.agents.household import Household
 from market.billing.customers import Customer
 from market.town.records.bills import BillRecords
+from market.town.records.change_log import ChangeLog
 from market.town.records.changes import Transaction, put_homes, read_households
 from market.town.records.journal import JournalRecords
 from market.town.records.plans import PlanRecords
@@ -49,6 +50,12 @@ class Records(BillRecords, PlanRecords, JournalRecords):
         """Open a transaction for changing homes and readings together; an exception rolls it back."""
         with self._database.writing() as connection:
             yield Transaction(connection)
+
+    @contextmanager
+    def change_log(self) -> Iterator[ChangeLog]:
+        """Open the log of changes for reading; a `transaction` writes to it."""
+        with self._database.reading() as connection:
+            yield ChangeLog(connection)
 
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""

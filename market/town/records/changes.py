@@ -10,6 +10,7 @@ from sqlalchemy import Connection, Table, bindparam, delete, func, select
 from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer
+from market.town.records.change_log import ChangeLog
 from market.town.records.tables import (
     customers,
     due_days,
@@ -44,6 +45,7 @@ class Transaction:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self.changed_days: set[int] = set()
+        self.log: Final = ChangeLog(connection)
 
     def households(self) -> dict[str, Household]:
         """Return all homes, by name."""

@@ -128,6 +128,30 @@ journal = Table(
     Column("outcome", String(16), nullable=False),
     Column("note", String(1000), nullable=False),
 )
+change_log = Table(
+    "change_log",
+    metadata,
+    Column("number", BigInteger, primary_key=True, autoincrement=False),
+    Column("home", String(64), nullable=False),
+    Column("entry", LargeBinary, nullable=False),
+    Column("unapproved_iban", String(64), nullable=False),  # emptied by an approval; nothing else changes
+    Index(None, "home"),
+)
+seen_in_files = Table(
+    "seen_in_files",
+    metadata,
+    Column("subject", String(16), primary_key=True),
+    Column("home", String(64), primary_key=True),
+    Column("cells", LargeBinary, nullable=False),
+)
+change_notices = Table(
+    "change_notices",
+    metadata,
+    Column("number", BigInteger, primary_key=True, autoincrement=False),
+    Column("home", String(64), nullable=False),
+    Column("state", String(16), nullable=False),
+    Column("notice", LargeBinary, nullable=False),
+)
 
 
 def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]]) -> None:

@@ -1,0 +1,260 @@
+"""The log of changes: who changed a customer, the utility's details or the tariff, from what to what.
+
+A change by portal or command is logged in its own transaction. A file is compared with what it said at the
+last look; the first look is the starting point, and logs nothing.
+"""
+
+import getpass
+import hashlib
+import os
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from market.agents.household import Household
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer
+from market.local_time import local_time
+from market.office import change_notices, second_person
+from market.office.customer_cells import cells_of
+from market.office.customers import CUSTOMERS, customers_in_file
+from market.office.home_cells import home_cells
+from market.tariffs.tariff import LINES, Tariff, TariffError
+from market.town.folder import Town
+from market.town.periods import PeriodChange
+from market.town.records import Records
+from market.town.records.change_log import (
+    ChangeAuthor,
+    ChangeLog,
+    ChangeSubject,
+    ChangeWay,
+    FieldChange,
+    LoggedChange,
+)
+from market.town.records.changes import Transaction
+
+Texts = Mapping[str, str]
+
+DAYS: Final = ("since", "until")
+"""The fields of `customers.yaml` that also count for a customer of the records."""
+
+LINE_NAMES: Final = ("name", "valid_from", "months", "days", "hours")
+"""The fields that tell a tariff's lines apart."""
+
+
+def command_user() -> ChangeAuthor:
+    """Return the author of a command's changes: the user of the machine, or the one behind `sudo`."""
+    try:
+        name = os.environ.get("SUDO_USER") or getpass.getuser()
+    except (KeyError, OSError):  # a container's user may have no name
+        name = f"uid {os.getuid()}"
+    return ChangeAuthor(ChangeWay.COMMAND, name.encode(errors="replace").decode())
+
+
+def differences(before: Texts, after: Texts) -> tuple[FieldChange, ...]:
+    """Return the fields that differ; a missing one is blank."""
+    found = (FieldChange(name, before.get(name, ""), after.get(name, "")) for name in {**before, **after})
+    return tuple(each for each in found if each.before != each.after)
+
+
+def log_homes(
+    town: Town,
+    by: ChangeAuthor,
+    people: Mapping[str, tuple[Customer | None, Customer]],
+    transaction: Transaction,
+    change: PeriodChange,
+) -> None:
+    """Log changed homes, and their customers (before, after), in the transaction that stores them."""
+    homes = {each.home: each for each in change.homes}
+    changes = {}
+    for name in {**homes, **people}:
+        old, new = people.get(name, (None, None))
+        before, after = cells_of(old), cells_of(new)
+        if name in homes:
+            before |= _home_texts(town, change.before.get(name))
+            after |= _home_texts(town, homes[name])
+        changes[name] = before, after
+    _log_customers(town, transaction.log, by, changes)
+
+
+def log_home(town: Town, records: Records, before: Household | None, after: Household) -> None:
+    """Log a command's change of one home."""
+    with records.transaction() as transaction:
+        changes = {after.home: (_home_texts(town, before), _home_texts(town, after))}
+        _log_customers(town, transaction.log, command_user(), changes)
+
+
+def log_invitations(records: Records, by: ChangeAuthor, homes: Iterable[str], way: str) -> None:
+    """Log who has invited homes, and so may have seen their links."""
+    entry = LoggedChange(
+        at_s=int(time.time()), by=by, subject=ChangeSubject.INVITATION, fields=(FieldChange("way", "", way),)
+    )
+    with records.transaction() as transaction:
+        transaction.log.add([replace(entry, home=home) for home in homes])
+
+
+def log_first_sign_in(town: Town, records: Records, home: str) -> None:
+    """Log that an invitation has made an account for a home, and have its customer told."""
+    follow_files(town, records)
+    stored, by = records.customers(home).get(home), ChangeAuthor(ChangeWay.LINK)
+    with records.transaction() as transaction:
+        log = transaction.log
+        [entry] = log.add(
+            [LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.SIGN_IN, home=home)]
+        )
+        # What was last seen also serves while the file has a mistake.
+        customer = cells_of(stored) if stored else log.seen(ChangeSubject.CUSTOMER).get(home, {})
+        change_notices.plan_notices(town, log, entry, customer)
+
+
+def follow_files(town: Town, records: Records) -> None:
+    """Log what has changed in `customers.yaml` and the tariff file; a file with a mistake waits."""
+    with records.change_log() as log:
+        if not _unseen_customers(town, records, log) and not _unseen_tariff(town, log):
+            return
+    with records.transaction() as transaction:  # looks again, now that nobody else writes
+        _follow_customers(town, records, transaction.log)
+        _follow_tariff(town, transaction.log, None)
+
+
+@contextmanager
+def changing_tariff(town: Town, records: Records, by: ChangeAuthor) -> Iterator[None]:
+    """Log what the block changes in the tariff file as an author's work."""
+    with records.transaction() as transaction:
+        _follow_tariff(town, transaction.log, None)
+        yield
+        _follow_tariff(town, transaction.log, by)
+
+
+def _log_customers(
+    town: Town, log: ChangeLog, by: ChangeAuthor, changes: Mapping[str, tuple[Texts, Texts]]
+) -> None:
+    """Log customers' texts (before, after) by home; a new IBAN may need a second person, and a notice."""
+    new_ibans = {
+        home: iban
+        for home, (old, new) in changes.items()
+        if (iban := new.get("iban")) and iban != old.get("iban")
+    }
+    unapproved = new_ibans if new_ibans and second_person.is_needed(town) else {}
+    entry = LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.CUSTOMER)
+    entries = [
+        replace(entry, home=home, fields=fields, unapproved_iban=unapproved.get(home, ""))
+        for home, texts in changes.items()
+        if (fields := differences(*texts))
+    ]
+    for each in log.add(entries):
+        before, after = changes[each.home]
+        if each.home in new_ibans and before.get("name"):  # a new customer has only just named the account
+            change_notices.plan_notices(town, log, each, after)
+
+
+def _unseen_customers(town: Town, records: Records, log: ChangeLog) -> dict[ChangeSubject, dict[str, Texts]]:
+    """Return the parts of `customers.yaml` that differ from the last look, by subject and home."""
+    try:
+        written = customers_in_file(town)
+    except BillingError:
+        return {}
+    if written is None:
+        return {}
+    seen = log.seen(ChangeSubject.CUSTOMER)
+    named = records.households_of({name for name in (*written.homes, *seen) if name.isprintable()})
+    now: dict[ChangeSubject, Mapping[str, Texts]] = {
+        ChangeSubject.UTILITY: {"": _texts(msgspec.to_builtins(written.utility))},
+        ChangeSubject.CUSTOMER: {home: _file_texts(written.homes.get(home)) for home in sorted(named)},
+    }
+    last = {ChangeSubject.UTILITY: log.seen(ChangeSubject.UTILITY), ChangeSubject.CUSTOMER: seen}
+    found = {
+        subject: {home: texts for home, texts in homes.items() if texts != last[subject].get(home)}
+        for subject, homes in now.items()
+    }
+    return found if any(found.values()) else {}
+
+
+def _follow_customers(town: Town, records: Records, log: ChangeLog) -> None:
+    if not (unseen := _unseen_customers(town, records, log)):
+        return
+    by, seen = ChangeAuthor(ChangeWay.FILE, CUSTOMERS), log.seen(ChangeSubject.CUSTOMER)
+    if (utility := log.seen(ChangeSubject.UTILITY).get("")) is not None:  # else this is the first look
+        _log_whole(log, by, ChangeSubject.UTILITY, utility, unseen[ChangeSubject.UTILITY].get("", utility))
+        stored, changes = records.customers(), dict[str, tuple[Texts, Texts]]()
+        for home, after in unseen[ChangeSubject.CUSTOMER].items():
+            before: Texts = seen.get(home, {})
+            if home in stored:
+                changes[home] = _days_of(before), _days_of(after)
+            else:
+                changes[home] = before, after
+        _log_customers(town, log, by, changes)
+    for subject, homes in unseen.items():
+        log.put_seen(subject, homes)
+
+
+def _unseen_tariff(town: Town, log: ChangeLog) -> Texts | None:
+    with suppress(TariffError):
+        if (texts := _tariff_texts(town.stated_tariff())) != log.seen(ChangeSubject.TARIFF).get(""):
+            return texts
+    return None
+
+
+def _follow_tariff(town: Town, log: ChangeLog, by: ChangeAuthor | None) -> None:
+    """Log a changed tariff file; without `by`, as an edit of the file."""
+    if (after := _unseen_tariff(town, log)) is None:
+        return
+    if (before := log.seen(ChangeSubject.TARIFF).get("")) is not None or by is not None:
+        author = by or ChangeAuthor(ChangeWay.FILE, town.settings.tariff)
+        _log_whole(log, author, ChangeSubject.TARIFF, before or {}, after)
+    log.put_seen(ChangeSubject.TARIFF, {"": after})
+
+
+def _log_whole(log: ChangeLog, by: ChangeAuthor, subject: ChangeSubject, before: Texts, after: Texts) -> None:
+    if fields := differences(before, after):
+        log.add([LoggedChange(at_s=int(time.time()), by=by, subject=subject, fields=fields)])
+
+
+def _home_texts(town: Town, home: Household | None) -> dict[str, str]:
+    if home is None:
+        return {}
+    zone = town.settings.zone
+    former = (f"{it.meter} ({local_time(it.until_s, zone):%Y-%m-%d %H:%M})" for it in home.former_meters)
+    texts = home_cells(home) | {"former_meters": ", ".join(former)}
+    del texts["home"]
+    return texts
+
+
+def _file_texts(customer: Customer | None) -> dict[str, str]:
+    if customer is None:
+        return {}
+    return cells_of(customer) | {name: str(getattr(customer, name) or "") for name in DAYS}
+
+
+def _days_of(texts: Texts) -> dict[str, str]:
+    return {name: texts.get(name, "") for name in DAYS}
+
+
+def _tariff_texts(tariff: Tariff) -> dict[str, str]:
+    """Return every field and line of a tariff by its name."""
+    fields = msgspec.to_builtins(tariff)
+    lines = [(part, _texts(line)) for part in LINES for line in fields.pop(part)]
+    spot = {f"spot.{name}": _without_secret(it) for name, it in _texts(fields.pop("spot") or {}).items()}
+    texts = _texts(fields) | spot
+    for part, line in lines:
+        what = " ".join([part, *(line.pop(name) for name in LINE_NAMES if name in line)])
+        written = ", ".join(f"{name}: {value}" for name, value in line.items())
+        texts[what] = f"{texts[what]}; {written}" if what in texts else written
+    return texts
+
+
+def _without_secret(text: str) -> str:
+    """Return a hash in place of a URL, which may hold a token."""
+    return f"URL {hashlib.sha256(text.encode()).hexdigest()[:6]}" if "://" in text else text
+
+
+def _texts(fields: Mapping[str, object]) -> dict[str, str]:
+    return {
+        name: ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+        for name, value in fields.items()
+        if value is not None
+    }

@@ -1,0 +1,134 @@
+"""Notices that tell a customer of a new IBAN, and of the first sign-in: by e-mail, or else by letter.
+
+Whoever changes an IBAN can first change where the notice goes. So it also goes to each address that the
+customer has had lately. It is stored with the change, and a crash may send it twice but never loses it.
+"""
+
+import re
+import time
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from typing import Final
+
+from market.billing.bills.key import BillingError
+from market.billing.customers import Language
+from market.billing.letters.texts import change_text
+from market.billing.wording import Wording
+from market.office.customers import customers_in_file
+from market.office.home_table import write_table
+from market.town.folder import Town
+from market.town.mail import MailError, NoMailServer, NotSent, connected, send
+from market.town.records import Records
+from market.town.records.change_log import (
+    ChangeAuthor,
+    ChangeLog,
+    ChangeNotice,
+    ChangeSubject,
+    FieldChange,
+    LoggedChange,
+    NoticeState,
+)
+from market.town.settings import MAIL_ADDRESS
+from wattloom import DAY_S
+
+FORMER_S: Final = 90 * DAY_S
+"""For so long a former address still gets notices, s."""
+
+GIVE_UP_S: Final = 3 * DAY_S
+"""An e-mail that has not left after so long becomes a letter, s."""
+
+SHOWN_DIGITS: Final = 4
+"""Of an IBAN, which a former address must not learn."""
+
+LETTER_COLUMNS: Final = ("notice", "home", "name", "address", "language", "subject", "text")
+
+
+def plan_notices(town: Town, log: ChangeLog, entry: LoggedChange, customer: Mapping[str, str]) -> None:
+    """Store the notices of a logged change; `customer` has the cells after it."""
+    iban = next((each.after for each in entry.fields if each.column == "iban"), "")
+    notices: dict[str, ChangeNotice] = {}
+    for each in _recent_forms(log, entry, customer):
+        email = each["email"] if town.settings.mail and re.match(MAIL_ADDRESS, each["email"]) else ""
+        notices[email.casefold() or each["address"]] = ChangeNotice(
+            home=entry.home,
+            state=NoticeState.TO_MAIL if email else NoticeState.TO_POST,
+            change=entry.number,
+            at_s=entry.at_s,
+            iban_end=iban[-SHOWN_DIGITS:],
+            name=each["name"],
+            address=each["address"],
+            email=email,
+            language=each["language"],
+        )
+    log.add_notices(notices.values())
+
+
+def _recent_forms(log: ChangeLog, entry: LoggedChange, now: Mapping[str, str]) -> Iterator[Mapping[str, str]]:
+    """Yield a customer's cells as they are, then as they were before each recent change."""
+    if now.get("name"):
+        yield now
+    for each in log.entries(home=entry.home):
+        if each.subject is ChangeSubject.CUSTOMER and each.at_s >= entry.at_s - FORMER_S:
+            now = {"address": "", "email": "", **now} | {it.column: it.before for it in each.fields}
+            if now.get("name"):
+                yield now
+
+
+def send_notices(town: Town, records: Records, *, now_s: int) -> None:
+    """E-mail the notices that wait; one that fails for good becomes a letter. Raise `NoMailServer`."""
+    with records.change_log() as log:
+        waiting = log.notices([NoticeState.TO_MAIL])
+    for each in waiting:
+        if (state := _send(town, each, now_s)) is not each.state:
+            with records.transaction() as transaction:
+                transaction.log.set_state(each, state)
+
+
+def _send(town: Town, notice: ChangeNotice, now_s: int) -> NoticeState:
+    if (settings := town.settings.mail) is None:
+        return NoticeState.TO_POST
+    subject, text = _words(town, notice)
+    try:
+        with connected(settings, town.path) as server:
+            send(server, sender=settings.sender, to=notice.email, subject=subject, text=text)
+    except NotSent as error:
+        if now_s - notice.at_s > GIVE_UP_S:
+            return NoticeState.TO_POST
+        if isinstance(error, NoMailServer):
+            raise
+        return NoticeState.TO_MAIL
+    except MailError:
+        return NoticeState.TO_POST
+    return NoticeState.MAILED
+
+
+def letters_table(town: Town, records: Records, *, separator: str = ",") -> bytes:
+    """Return the notices that wait for a letter, as a CSV file for a mail merge."""
+    with records.change_log() as log:
+        waiting = log.notices([NoticeState.TO_POST])
+    cells = ((str(it.number), it.home, it.name, it.address, it.language, *_words(town, it)) for it in waiting)
+    rows = (dict(zip(LETTER_COLUMNS, each, strict=True)) for each in cells)
+    return write_table(LETTER_COLUMNS, rows, separator=separator)
+
+
+def mark_posted(records: Records, numbers: Collection[int], by: ChangeAuthor) -> None:
+    """Log that the letters of notices have been posted, all or none; raise `BillingError`."""
+    with records.transaction() as transaction:
+        log = transaction.log
+        waiting = {each.number: each for each in log.notices([NoticeState.TO_POST])}
+        for number in sorted(set(numbers)):
+            if (notice := waiting.get(number)) is None:
+                raise BillingError(f"notice {number}: waits for no letter; look at the list again")
+            log.set_state(notice, NoticeState.POSTED)
+            fields = (FieldChange("address", "", notice.address),)
+            subject, now_s = ChangeSubject.LETTER, int(time.time())
+            log.add([LoggedChange(at_s=now_s, by=by, subject=subject, home=notice.home, fields=fields)])
+
+
+def _words(town: Town, notice: ChangeNotice) -> tuple[str, str]:
+    sender = [town.settings.organisation]
+    with suppress(BillingError):  # a mistake in the file must not hold a warning up
+        if written := customers_in_file(town):
+            sender = [written.utility.name, *written.utility.address, written.utility.contact]
+    words, day = Wording(Language(notice.language), "EUR"), town.settings.calendar.day(notice.at_s)
+    return change_text(notice.name, day, notice.iban_end, sender, words)

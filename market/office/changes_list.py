@@ -1,0 +1,52 @@
+"""What page and command show of the log of changes."""
+
+import msgspec
+
+from market.billing.bills.key import BillingError
+from market.office.change_log import follow_files
+from market.office.customers import homes_customers
+from market.office.second_person import waiting_for_approval
+from market.town.folder import Town
+from market.town.records import Records
+from market.town.records.change_log import ChangeNotice, LoggedChange
+
+LAST_NUMBER = 2**63 - 1
+"""The largest number that a database compares."""
+
+
+class ChangesList(msgspec.Struct, frozen=True, kw_only=True):
+    """A part of the log of changes, and what waits.
+
+    Fields
+    ------
+    changes : the newest first
+    unapproved : changes to an IBAN that gets no payout until a second person approves it, the oldest first
+    notices : those that have not left, the oldest first
+    problem : why changes of `customers.yaml` cannot be logged now; empty if they can
+    """
+
+    changes: list[LoggedChange]
+    unapproved: list[LoggedChange]
+    notices: list[ChangeNotice]
+    problem: str
+
+
+def list_changes(
+    town: Town, records: Records, *, home: str | None, before: int | None, most: int
+) -> ChangesList:
+    """Look at the files, then return at most `most` rows of each list: of one home, or of all."""
+    follow_files(town, records)
+    try:
+        customers, problem = homes_customers(town, records), ""
+    except BillingError as error:
+        customers, problem = records.customers(), str(error)
+    before = None if before is None else max(0, min(before, LAST_NUMBER))
+    with records.change_log() as log:
+        changes, notices = log.entries(home=home, before=before, most=most), log.notices()
+    unapproved = waiting_for_approval(town, records, customers)
+    return ChangesList(
+        changes=changes,
+        unapproved=[each for each in unapproved if home in (None, each.home)][:most],
+        notices=[each for each in notices if home in (None, each.home)][:most],
+        problem=problem,
+    )

@@ -1,0 +1,93 @@
+"""The second person: payouts to a new IBAN wait until somebody other than its author has approved it."""
+
+import time
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from typing import Final
+
+import stdnum.iban
+from sqlalchemy import column, func, select, table
+
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer
+from market.town.folder import Town
+from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
+from wattloom.databases import DatabaseUnusable, read_once
+
+_STAFF: Final = select(func.count()).select_from(table("accounts")).where(column("role") == "staff")
+"""Counts the portal's staff accounts; the service asks too, and it runs without the portal's code."""
+
+
+def is_needed(town: Town) -> bool:
+    """Tell whether an IBAN that is entered now needs an approval; it does if staff cannot be counted."""
+    if not town.settings.accounts.second_person:
+        return False
+    try:
+        return any(count >= 2 for (count,) in read_once(town.accounts_url, _STAFF))
+    except DatabaseUnusable:
+        return True
+
+
+def unapproved_ibans(town: Town, records: Records, in_file: Mapping[str, Customer]) -> dict[str, list[str]]:
+    """Return the IBANs that get no payout yet, by home; `in_file` are the customers of the file alone."""
+    if not town.settings.accounts.second_person:
+        return {}
+    found: dict[str, list[str]] = defaultdict(list)
+    with records.change_log() as log:
+        # This comes first: an IBAN that somebody logs meanwhile is then in one of the two.
+        seen = log.seen(ChangeSubject.CUSTOMER) if log.seen(ChangeSubject.UTILITY) else None
+        for each in log.unapproved():
+            found[each.home].append(each.unapproved_iban)
+    not_logged = {
+        home: iban
+        for home, each in in_file.items()
+        if seen is not None and (iban := stdnum.iban.compact(each.iban)) != seen.get(home, {}).get("iban", "")
+    }
+    for home, iban in not_logged.items() if not_logged and is_needed(town) else ():
+        found[home].append(iban)
+    return dict(found)
+
+
+def waiting_for_approval(
+    town: Town, records: Records, customers: Mapping[str, Customer]
+) -> list[LoggedChange]:
+    """Return the entries of customers' present IBANs that lack an approval, the oldest first."""
+    if not town.settings.accounts.second_person:
+        return []
+    with records.change_log() as log:
+        present = {
+            each.home: each
+            for each in log.unapproved()
+            if each.home in customers
+            and stdnum.iban.compact(customers[each.home].iban) == each.unapproved_iban
+        }
+    return sorted(present.values(), key=lambda each: each.number)
+
+
+def approve(records: Records, numbers: Collection[int], by: ChangeAuthor) -> list[LoggedChange]:
+    """Approve the IBANs of entries, all or none, and return the new entries that say so.
+
+    Raises
+    ------
+    BillingError : an entry needs no approval, or is the approver's own
+    """
+    with records.transaction() as transaction:
+        log, approvals = transaction.log, []
+        waiting = {each.number: each for each in log.unapproved()}
+        for number in sorted(set(numbers)):
+            if (entry := waiting.get(number)) is None:
+                raise BillingError(f"change {number}: waits for no approval; look at the list again")
+            if entry.by == by:
+                raise BillingError(f"change {number}: is your own; ask a colleague to approve it")
+            log.mark_approved(entry)
+            approvals.append(
+                LoggedChange(
+                    at_s=int(time.time()),
+                    by=by,
+                    subject=ChangeSubject.APPROVAL,
+                    home=entry.home,
+                    fields=(FieldChange("iban", "", entry.unapproved_iban),),
+                )
+            )
+        return log.add(approvals)

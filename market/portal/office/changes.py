@@ -1,0 +1,93 @@
+"""The log of changes, the IBANs that wait for a second person, and the notices that wait for a letter."""
+
+from typing import Final
+
+from flask import Blueprint, Response, redirect, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.office import change_notices, second_person
+from market.office.changes_list import ChangesList, list_changes
+from market.portal.answers import PageResponse, download, show
+from market.portal.console.words import ConsoleError
+from market.portal.context import the_author, the_portal
+from market.portal.home.visits import CUSTOMER, note_visits
+from market.portal.language import gettext
+from market.portal.office.importing import separator
+from market.portal.people.access import require_staff
+from market.town.records.change_log import ChangeSubject, ChangeWay, NoticeState
+
+bp = Blueprint("changes", __name__)
+bp.before_request(require_staff)
+
+SHOWN: Final = 100
+"""Rows of each list on a page."""
+
+
+@bp.get("/office/changes", endpoint="show")
+@bp.get("/office/changes.json", endpoint="as_json")
+def changes() -> PageResponse[ChangesList]:
+    """Show the newest changes: all or those of a `home`, and with `before` those before that number."""
+    portal, home = the_portal(), request.args.get("home", "").strip() or None
+    if home is not None and not (home.isprintable() and portal.records.household(home)):
+        raise ConsoleError(gettext("There is no home of this name."), 404)
+    before = request.args.get("before", type=int)
+    found = list_changes(portal.town, portal.records, home=home, before=before, most=SHOWN)
+    shown = {each.home for each in found.changes} | {each.home for each in found.unapproved}
+    note_visits((shown | {each.home for each in found.notices}) - {""}, CUSTOMER)
+    return show(
+        "changes.html", found, home=home, most=SHOWN, me=the_author(), subjects=_subjects(), ways=_ways()
+    )
+
+
+@bp.post("/office/changes/approve")
+def approve() -> ResponseReturnValue:
+    """Approve the IBAN of each `change`, by its number."""
+    second_person.approve(the_portal().records, _chosen("change"), the_author())
+    return redirect(url_for(".show", approved=1), 303)
+
+
+@bp.get("/office/changes/letters.csv")
+def letters() -> Response:
+    """Return the notices that wait for a letter, for a mail merge."""
+    portal = the_portal()
+    with portal.records.change_log() as log:
+        note_visits({each.home for each in log.notices([NoticeState.TO_POST])}, CUSTOMER)
+    table = change_notices.letters_table(portal.town, portal.records, separator=separator())
+    return download(table, "notices.csv", "text/csv")
+
+
+@bp.post("/office/changes/posted")
+def posted() -> ResponseReturnValue:
+    """Log that the letter of each `notice` has been posted."""
+    change_notices.mark_posted(the_portal().records, _chosen("notice"), the_author())
+    return redirect(url_for(".show"), 303)
+
+
+def _chosen(field: str) -> list[int]:
+    """Return the numbers that are ticked, or with the button `all` those that the page has offered."""
+    numbers = request.form.getlist("offered" if "all" in request.form else field, type=int)
+    if not numbers:
+        raise ConsoleError(gettext("Tick at least one line."))
+    return numbers
+
+
+def _subjects() -> dict[ChangeSubject, str]:
+    return {
+        ChangeSubject.CUSTOMER: gettext("Customer"),
+        ChangeSubject.UTILITY: gettext("The utility's details"),
+        ChangeSubject.TARIFF: gettext("Tariff"),
+        ChangeSubject.INVITATION: gettext("Invited to the portal"),
+        ChangeSubject.SIGN_IN: gettext("First sign-in"),
+        ChangeSubject.LETTER: gettext("Letter posted"),
+        ChangeSubject.APPROVAL: gettext("IBAN approved"),
+        ChangeSubject.KEY: gettext("Key replaced"),
+    }
+
+
+def _ways() -> dict[ChangeWay, str]:
+    return {
+        ChangeWay.PORTAL: gettext("in the portal"),
+        ChangeWay.COMMAND: gettext("by command"),
+        ChangeWay.FILE: gettext("by file"),
+        ChangeWay.LINK: gettext("by an invitation's link"),
+    }

@@ -1,0 +1,176 @@
+"""The log of changes in the records: entries are only added, and leave with their home's erasure."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+from sqlalchemy import Connection, Table, func, insert, select, update
+
+from market.town.records.tables import change_log, change_notices, put_rows, seen_in_files
+
+_encode, _decode = msgspec.json.encode, msgspec.json.decode
+
+
+class ChangeWay(StrEnum):
+    """How a change came in."""
+
+    PORTAL = "portal"
+    COMMAND = "command"
+    FILE = "file"
+    LINK = "link"
+    """By whoever holds a home's invitation."""
+
+
+class ChangeSubject(StrEnum):
+    """What an entry is about; `CUSTOMER` includes the bank account, and the home's days and meters."""
+
+    CUSTOMER = "customer"
+    UTILITY = "utility"
+    TARIFF = "tariff"
+    INVITATION = "invitation"
+    SIGN_IN = "sign-in"
+    LETTER = "letter"
+    APPROVAL = "approval"
+    KEY = "key"
+
+
+class ChangeAuthor(msgspec.Struct, frozen=True):
+    """Who made a change; `name` is that of a portal account, of a user of the machine, or of the file."""
+
+    way: ChangeWay
+    name: str = ""
+
+
+class FieldChange(msgspec.Struct, frozen=True):
+    """A column's text before and after; empty for none."""
+
+    column: str
+    before: str
+    after: str
+
+
+class LoggedChange(msgspec.Struct, frozen=True, kw_only=True):
+    """An entry of the log.
+
+    Fields
+    ------
+    at_s : the machine's time; for a file, when the change was first seen
+    home : empty if it concerns none
+    unapproved_iban : the new IBAN, as long as it lacks a second person's approval
+    """
+
+    number: int = 0
+    at_s: int
+    by: ChangeAuthor
+    subject: ChangeSubject
+    home: str = ""
+    fields: tuple[FieldChange, ...] = ()
+    unapproved_iban: str = ""
+
+
+class NoticeState(StrEnum):
+    """Whether a notice waits for the mail server or for a letter, or has left."""
+
+    TO_MAIL = "to-mail"
+    TO_POST = "to-post"
+    MAILED = "mailed"
+    POSTED = "posted"
+
+
+class ChangeNotice(msgspec.Struct, frozen=True, kw_only=True):
+    """A message that tells a customer of a change; without `iban_end`, of the first sign-in."""
+
+    number: int = 0
+    home: str
+    state: NoticeState
+    change: int
+    at_s: int
+    iban_end: str
+    name: str
+    address: str
+    email: str
+    language: str
+
+
+UNSENT: Final = (NoticeState.TO_MAIL, NoticeState.TO_POST)
+
+
+class ChangeLog:
+    """The log's tables within one transaction."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+
+    def add(self, entries: Sequence[LoggedChange]) -> list[LoggedChange]:
+        """Append entries, and return them with their numbers."""
+        numbered = [replace(each, number=n) for n, each in enumerate(entries, self._next(change_log))]
+        rows = [
+            {"number": it.number, "home": it.home, "unapproved_iban": it.unapproved_iban}
+            | {"entry": _encode(it)}
+            for it in numbered
+        ]
+        if rows:
+            self._connection.execute(insert(change_log), rows)
+        return numbered
+
+    def entries(
+        self, *, home: str | None = None, before: int | None = None, most: int | None = None
+    ) -> list[LoggedChange]:
+        """Return entries, the newest first: those of a home, and those before a number."""
+        asked = select(change_log).order_by(change_log.c.number.desc()).limit(most)
+        if home is not None:
+            asked = asked.where(change_log.c.home == home)
+        if before is not None:
+            asked = asked.where(change_log.c.number < before)
+        rows = self._connection.execute(asked)
+        return [_entry(row.entry, row.unapproved_iban) for row in rows]
+
+    def unapproved(self) -> list[LoggedChange]:
+        """Return the entries whose IBAN lacks an approval, the oldest first."""
+        asked = select(change_log).where(change_log.c.unapproved_iban != "").order_by(change_log.c.number)
+        return [_entry(row.entry, row.unapproved_iban) for row in self._connection.execute(asked)]
+
+    def mark_approved(self, entry: LoggedChange) -> None:
+        """Clear an entry's IBAN, also where earlier entries of its home have it."""
+        same = change_log.c.home == entry.home, change_log.c.unapproved_iban == entry.unapproved_iban
+        earlier = update(change_log).where(*same, change_log.c.number <= entry.number)
+        self._connection.execute(earlier.values(unapproved_iban=""))
+
+    def seen(self, subject: ChangeSubject) -> dict[str, dict[str, str]]:
+        """Return what a file said at the last look, by home; utility and tariff have the empty name."""
+        rows = self._connection.execute(select(seen_in_files).where(seen_in_files.c.subject == subject.value))
+        return {row.home: _decode(row.cells, type=dict[str, str]) for row in rows}
+
+    def put_seen(self, subject: ChangeSubject, cells: Mapping[str, Mapping[str, str]]) -> None:
+        """Store what a file says now, by home."""
+        rows = [{"subject": subject.value, "home": home, "cells": _encode(it)} for home, it in cells.items()]
+        put_rows(self._connection, seen_in_files, rows)
+
+    def notices(self, states: Collection[NoticeState] = UNSENT) -> list[ChangeNotice]:
+        """Return the notices in some states, the oldest first."""
+        asked = select(change_notices).where(change_notices.c.state.in_([each.value for each in states]))
+        rows = self._connection.execute(asked.order_by(change_notices.c.number))
+        return [replace(_decode(row.notice, type=ChangeNotice), state=NoticeState(row.state)) for row in rows]
+
+    def add_notices(self, notices: Iterable[ChangeNotice]) -> None:
+        """Append notices."""
+        numbered = (replace(each, number=n) for n, each in enumerate(notices, self._next(change_notices)))
+        rows = [
+            {"number": it.number, "home": it.home, "state": it.state.value, "notice": _encode(it)}
+            for it in numbered
+        ]
+        put_rows(self._connection, change_notices, rows)
+
+    def set_state(self, notice: ChangeNotice, state: NoticeState) -> None:
+        """Change the state of a notice."""
+        own = update(change_notices).where(change_notices.c.number == notice.number)
+        self._connection.execute(own.values(state=state.value))
+
+    def _next(self, table: Table) -> int:
+        return int(self._connection.execute(select(func.max(table.c.number))).scalar() or 0) + 1
+
+
+def _entry(stored: bytes, unapproved_iban: str) -> LoggedChange:
+    return replace(_decode(stored, type=LoggedChange), unapproved_iban=unapproved_iban)

@@ -1,0 +1,305 @@
+"""Staff can be held to account: the log of changes, notices to customers, and the second person."""
+
+import csv
+import io
+import json
+import re
+import time
+from contextlib import closing
+from dataclasses import replace
+from datetime import date
+from unittest.mock import patch
+
+import pytest
+from msgspec import structs
+
+from market.billing.bank.orders import read_orders
+from market.billing.bills.key import BillingError
+from market.office import bank_files, second_person
+from market.office.bank import BankDesk
+from market.office.change_log import follow_files
+from market.office.change_notices import GIVE_UP_S, send_notices
+from market.office.customers import customers_of
+from market.office.importing import import_homes, one_row
+from market.portal.people.accounts import Accounts, Role
+from market.town.agenda import events_of
+from market.town.folder import Town
+from market.town.mail import NoMailServer
+from market.town.records.change_log import ChangeAuthor, ChangeWay
+from tests.market.backup.towns import june_town, live
+from tests.market.portal.conftest import PASSWORD, QUICK_HASH
+from tests.market.portal.test_customers import confirm
+from tests.market.portal.test_home_data import exported, files_with
+from tests.market.portal.test_notices import mail_server
+from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
+from tests.market.service.town import OPENS, make_town, opened
+from tests.releases.shell import ask, attempt
+
+PAGE = "/office/changes"
+OLD, NEW, THIRD = "DE89370400440532013000", "AT611904300234573201", "AT483200000012345864"
+CUSTOMERS = f"""utility: {{name: Town Power, address: [Main Square 1], iban: {THIRD}, contact: call 555}}
+homes:
+  ann: {{name: Ann Huber, address: [Weg 1], email: ann@example.org, iban: {OLD}, language: de}}
+  bob: {{name: Bob Maier, address: [Weg 2]}}
+"""
+
+
+@pytest.fixture
+def town(tmp_path, monkeypatch):
+    monkeypatch.setenv("SUDO_USER", "olga")
+    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    made = make_town(tmp_path / "town")
+    (made.path / "customers.yaml").write_text(CUSTOMERS)
+    with closing(made.records()) as records:
+        records.note(next(iter(events_of(made.settings, OPENS))), "done")
+        follow_files(made, records)
+    return made
+
+
+@pytest.fixture
+def portal(portal):
+    """With the market's own accounts, whose staff count."""
+    with closing(Accounts(portal.town.accounts_url)) as accounts:
+        yield replace(portal, accounts=accounts)
+
+
+@pytest.fixture
+def staff(app, portal):
+    """Return a function that gives the browser of a new member of staff."""
+
+    def staff(name):
+        browser, code = app.test_client(), portal.accounts.invite(Role.STAFF, "", now_s=int(time.time()))
+        assert browser.post(f"/welcome/{code}", data={"name": name, "password": PASSWORD}).status_code == 303
+        return browser
+
+    return staff
+
+
+def change(browser, home, **cells):
+    assert confirm(browser, browser.post(f"/office/homes/{home}", data=cells)).status_code == 303
+
+
+def edit(town, name, old, new):
+    text = (town.path / name).read_text()
+    assert old in text
+    (town.path / name).write_text(text.replace(old, new))
+
+
+def logged(found):
+    """Return the entries of a page or command, the oldest first."""
+    return [
+        (*each["by"].values(), each["subject"], each["home"], [tuple(it.values()) for it in each["fields"]])
+        for each in reversed(found["changes"])
+    ]
+
+
+@pytest.mark.long
+def test_the_log_says_who_changed_what_by_portal_command_and_file(staff, town):
+    carl = staff("carl")
+    edit(town, "customers.yaml", "Weg 1", "Weg 11")  # nobody has looked since
+    change(carl, "ann", iban=NEW)
+    assert attempt("market customer", town.path, "bob", "--set", "name=<b>Bob", "--apply").exit_code == 0
+    carl.post("/office/homes/bob/move", data={"last_day": "2024-06-20", "save": "1"})
+    assert attempt("market change-home", town.path, "ann", "--connection-kw", "80").exit_code == 0
+    edit(town, "customers.yaml", THIRD, OLD)
+    edit(town, "customers.yaml", "Ann Huber", "Without Effect")  # the records have Ann by now
+    found = carl.get(f"{PAGE}.json").json
+    assert logged(found) == [
+        ("file", "customers.yaml", "customer", "ann", [("address", "Weg 1", "Weg 11")]),
+        ("portal", "carl", "customer", "ann", [("iban", OLD, NEW)]),
+        ("command", "olga", "customer", "bob", [("name", "Bob Maier", "<b>Bob")]),
+        ("portal", "carl", "customer", "bob", [("until", "", "2024-06-20")]),
+        ("command", "olga", "customer", "ann", [("connection_kw", "14", "80")]),
+        ("file", "customers.yaml", "utility", "", [("iban", THIRD, OLD)]),
+    ]
+    assert ask("market changes", town.path) == found
+    assert logged(carl.get(f"{PAGE}.json?home=ann&before=5").json) == logged(found)[:2]
+    page = carl.get(PAGE, headers={"Accept-Language": "de"}).text
+    assert all(each in page for each in (f"<del>{OLD}</del>", "&lt;b&gt;Bob", "per Datei", "per Befehl"))
+    assert re.search(
+        f"portal carl +customer ann +iban +{OLD} +{NEW}", attempt("market changes", town.path).output
+    )
+    assert [carl.get(f"{PAGE}?{each}").status_code for each in ("home=%00", f"before={10**30}")] == [404, 200]
+
+
+@pytest.mark.long
+def test_a_tariff_is_logged_line_by_line_and_a_file_with_a_mistake_waits(staff, town):
+    carl = staff("carl")
+    edit(town, "tariff.yaml", "name: Test", "name: By hand")
+    text = (town.path / "tariff.yaml").read_text().replace("cents_per_kwh: 35", "cents_per_kwh: 36")
+    assert (
+        "The tariff is entered"
+        in confirm(carl, carl.post("/office/tariff", data={"text": text}), text=text).text
+    )
+    edit(town, "tariff.yaml", "cents_per_kwh: 36", "cents: [")
+    edit(town, "customers.yaml", OLD, "DE00")
+    found = carl.get(f"{PAGE}.json").json
+    by_hand, by_carl = logged(found)
+    assert by_hand == ("file", "tariff.yaml", "tariff", "", [("name", "Test", "By hand")])
+    [(line, before, after)] = by_carl[-1]
+    assert by_carl[:3] == ("portal", "carl", "tariff")
+    assert (line, before.replace("35", "36")) == ("charges Energy 16:00-21:00", after)
+    assert "DE00" in found["problem"]
+
+
+def test_a_change_that_cannot_be_logged_is_not_made(portal, town):
+    with (
+        patch("market.town.records.change_log.ChangeLog.add", side_effect=OSError("the disk is full")),
+        pytest.raises(OSError, match="full"),
+    ):
+        import_homes(town, portal.records, one_row("ann", {"iban": NEW}), today=OPENS, now_s=0, apply=True)
+    assert portal.records.customers() == {}
+
+
+@pytest.mark.long
+def test_only_staff_read_the_log_and_a_home_gets_its_part_until_it_is_erased(staff, sign_in, portal, town):
+    change(staff("carl"), "ann", iban=NEW)
+    ann = sign_in("ann")
+    assert [each.get(PAGE).status_code for each in (ann, sign_in("", Role.AUDITOR))] == [404, 403]
+    own = exported(ann)["changes.json"]
+    assert logged({"changes": json.loads(own)}) == [("portal", "", "customer", "ann", [("iban", OLD, NEW)])]
+    (town.path / "customers.yaml").unlink()
+    portal.records.erase("ann")
+    assert [files_with(town.path, each) for each in (OLD, "ann@example.org")] == [[], []]
+
+
+@pytest.mark.long
+def test_a_new_iban_is_told_also_to_the_address_that_the_clerk_has_just_replaced(
+    staff, portal, town, tmp_path
+):
+    carl, now_s = staff("carl"), int(time.time())
+    with mail_server(town, tmp_path) as inbox:
+        change(carl, "ann", email="carl@example.org")
+        change(carl, "ann", iban=NEW)
+        inbox.answer = "451 later"
+        send_notices(town, portal.records, now_s=now_s)
+        inbox.answer = "250 OK"
+        for _ in range(2):
+            send_notices(town, portal.records, now_s=now_s)
+    assert sorted(each["To"] for each in inbox) == ["ann@example.org", "carl@example.org"]
+    assert inbox[0]["Subject"] == "Town Power: Ihre Bankverbindung wurde geändert"
+    text = inbox[0].get_content()
+    assert ("endet auf 3201" in text, NEW in text, "call 555" in text) == (True, False, True)
+    assert carl.get(f"{PAGE}.json").json["notices"] == []
+
+
+@pytest.mark.long
+def test_an_email_that_cannot_leave_becomes_a_letter(staff, portal, town, tmp_path):
+    carl, now_s = staff("carl"), int(time.time())
+    with mail_server(town, tmp_path, password_file=str(tmp_path / "none")):
+        change(carl, "ann", iban=NEW)
+        with pytest.raises(NoMailServer):
+            send_notices(town, portal.records, now_s=now_s)
+        assert [each["state"] for each in carl.get(f"{PAGE}.json").json["notices"]] == ["to-mail"]
+        send_notices(town, portal.records, now_s=now_s + 2 * GIVE_UP_S)
+    [letter] = carl.get(f"{PAGE}.json").json["notices"]
+    assert (letter["state"], letter["address"]) == ("to-post", "Weg 1")
+
+
+@pytest.mark.long
+def test_a_clerk_who_uses_an_invitation_letter_is_in_the_log_and_the_customer_gets_a_letter(staff, app, town):
+    carl, dora = staff("carl"), staff("dora")
+    [invitation] = rows(carl.post("/office/invitations?home=bob", data={"way": "letter"}))
+    change(carl, "bob", address="Carl's box")
+    signed_in = app.test_client().post(invitation["link"], data={"name": "not bob", "password": PASSWORD})
+    assert signed_in.status_code == 303
+    letters = rows(dora.get(f"{PAGE}/letters.csv"))
+    assert [each["address"] for each in letters] == ["Carl's box", "Weg 2"]
+    assert "somebody used your invitation" in letters[1]["text"]
+    assert "First sign-in: Bob Maier, Weg 2" in dora.get(PAGE).text
+    posting = {"notice": letters[1]["notice"]}
+    assert [dora.post(f"{PAGE}/posted", data=posting).status_code for _ in range(2)] == [303, 422]
+    assert attempt("market invite", town.path, "ann", "--url", "http://localhost").exit_code == 0
+    found = ask("market changes", town.path, "--posted", letters[0]["notice"])
+    assert [each[:3] for each in logged(found)] == [
+        ("portal", "carl", "invitation"),
+        ("portal", "carl", "customer"),
+        ("link", "", "sign-in"),
+        ("portal", "dora", "letter"),
+        ("command", "olga", "invitation"),
+        ("command", "olga", "letter"),
+    ]
+    assert found["notices"] == []
+
+
+def rows(answer):
+    return list(csv.DictReader(io.StringIO(answer.data.decode("utf-8-sig"))))
+
+
+def test_a_new_iban_waits_for_somebody_else_once_there_are_two_staff_accounts(staff, portal, town):
+    def unapproved(market=town):
+        return customers_of(market, portal.records).unapproved
+
+    carl = staff("carl")
+    change(carl, "ann", iban=THIRD)
+    assert unapproved() == {}
+    dora = staff("dora")
+    change(carl, "ann", iban=NEW)
+    edit(town, "customers.yaml", "[Weg 2]", f"[Weg 2], iban: {OLD}")
+    assert unapproved() == {"ann": [NEW], "bob": [OLD]}  # Bob's before it is logged
+    assert "wait until a second person" in carl.get("/office/homes/ann").text
+    anns, bobs = (each["number"] for each in carl.get(f"{PAGE}.json").json["unapproved"])
+    refused = carl.post(f"{PAGE}/approve", data={"change": [anns, bobs]}, headers={"Accept-Language": "de"})
+    assert (refused.status_code, "ist Ihre eigene" in refused.text) == (422, True)
+    change(carl, "ann", iban=OLD)  # while Dora looks at the other one
+    assert dora.post(f"{PAGE}/approve", data={"change": anns}).status_code == 303
+    assert unapproved() == {"ann": [OLD], "bob": [OLD]}
+    assert logged(ask("market changes", town.path, "--approve", str(bobs)))[-2:] == [
+        ("portal", "dora", "approval", "ann", [("iban", "", NEW)]),
+        ("command", "olga", "approval", "bob", [("iban", "", OLD)]),
+    ]
+    edit(town, "market.toml", "second_person = true", "")  # as in a market of an earlier release
+    assert (unapproved(), unapproved(Town(town.path))) == ({"ann": [OLD]}, {})
+    assert confirm(dora, dora.get(PAGE), all="1").status_code == 405  # the log itself takes no form
+    assert dora.post(f"{PAGE}/approve", data={"offered": bobs + 1, "all": "1"}).status_code == 303
+    assert unapproved() == {}
+
+
+def test_an_iban_waits_if_the_staff_cannot_be_counted(town, tmp_path):
+    (tmp_path / "damaged.db").write_text("no database, and long enough to be looked at" * 9)
+    assert not second_person.is_needed(town)
+    databases = structs.replace(town.settings.databases, accounts=f"sqlite:///{tmp_path / 'damaged.db'}")
+    town.settings = structs.replace(town.settings, databases=databases)
+    assert second_person.is_needed(town)
+
+
+@pytest.mark.long
+async def test_no_bank_file_pays_to_a_new_iban_before_its_approval(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    town, july = june_town(tmp_path / "town"), date(2024, 7, 5)
+    carl, dora = (ChangeAuthor(ChangeWay.PORTAL, name) for name in ("carl", "dora"))
+    with closing(Accounts(town.accounts_url)) as accounts:
+        for each in (carl, dora):
+            accounts.accept(accounts.invite(Role.STAFF, "", now_s=0), each.name, PASSWORD, now_s=0)
+
+    def payouts():
+        return [each.iban for each in read_orders(town.invoices) if each.cents < 0]
+
+    async with opened(town) as market:
+        records, bank = market.records, market.member("bank")
+
+        def enter(home, iban):
+            import_homes(
+                town, records, one_row(home, {"iban": iban}), today=july, now_s=0, apply=True, by=carl
+            )
+
+        await live(market, DAYS)
+        enter("ann", OLD)
+        enter("bob", NEW)
+        await invoices_of(market, july)
+        assert [each.iban for each in read_orders(town.invoices)] == [OLD]  # Ann's debit does not wait
+        [waiting] = bank_files.state_of(town, records, july).waiting
+        assert (waiting.home, waiting.faults[0][0]) == ("bob", "iban.new")
+        with pytest.raises(BillingError, match="not held since"):
+            bank_files.release(town, [waiting.number])
+        with pytest.raises(BillingError, match="waits for its first bank file"):
+            await BankDesk(town, records, bank, july).order(
+                [waiting.number], is_debit=False, anyway=True, write=True
+            )
+        assert (await bank_files.write_ready(town, records, bank, july), payouts()) == ([], [])
+        second_person.approve(records, [2], dora)
+        [name] = await bank_files.write_ready(town, records, bank, july)
+        assert payouts() == [NEW]
+        enter("bob", THIRD)  # nor does writing the file again get round it
+        await bank_files.renew(town, records, bank, name, july, write=True)
+        assert payouts() == []
