@@ -1,6 +1,7 @@
 """A backup's file: a gzipped tar whose first member lists all others with their sizes and SHA-256.
 
-The hashes show damage, not forgery: whoever can write a backup can write its manifest.
+The hashes show damage, not forgery: whoever can write a backup can write its manifest. So does the
+encryption that may be around it, because its key is public.
 """
 
 import errno
@@ -12,14 +13,16 @@ import shutil
 import tarfile
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import IO, Final
 from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
 
 from identity import files
+from market.backup.encryption import NotDecrypted, decrypt, is_encrypted
 from wattloom.errors import WattloomError
 from wattloom.formats import read_stated
 
@@ -106,20 +109,22 @@ def pack(folder: Path, facts: Facts, out: Path) -> None:
         os.fsync(file.fileno())
 
 
-def read_manifest(file: Path) -> Manifest:
-    """Return a backup's manifest; raise `BackupDamaged` or `FormatRefused`."""
-    with _opened(file) as (_, archive):
+def read_manifest(file: Path, *, key: Path | None = None) -> Manifest:
+    """Return a backup's manifest; raise `BackupDamaged`, `BackupKeyError` or `FormatRefused`."""
+    with _opened(file, key, None) as (_, archive):
         return _manifest(archive, file)
 
 
-def unpack(file: Path, folder: Path) -> Manifest:
+def unpack(file: Path, folder: Path, *, key: Path | None = None) -> Manifest:
     """Unpack a backup into an empty folder, for its owner alone, and check every byte.
+
+    `key` is the file with the private key of an encrypted one.
 
     Raises
     ------
-    BackupDamaged, FormatRefused, BackupError : the folder may hold a part of it
+    BackupDamaged, FormatRefused, BackupError, BackupKeyError : the folder may hold a part of it
     """
-    with _opened(file) as (stream, archive):
+    with _opened(file, key, folder) as (stream, archive):
         manifest = _manifest(archive, file)  # (1) it lists what must follow
         require_room(folder, sum(each.size for each in manifest.files.values()))
         for name in sorted(manifest.folders):
@@ -151,13 +156,24 @@ def require_room(folder: Path, needed_bytes: int) -> None:
 
 
 @contextmanager
-def _opened(file: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]:
+def _opened(
+    file: Path, key: Path | None, room: Path | None
+) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]:
+    """Open a backup; an encrypted one is decrypted into a nameless file in `room`, or else in TMPDIR."""
     if file.is_dir():
-        newest = max(file.glob("*.tar.gz"), default=None)
+        newest = max([*file.glob("*.tar.gz"), *file.glob("*.tar.gz.age")], default=None)
         raise BackupError(f"{file}: is a folder; name one backup{f', such as {newest}' if newest else ''}")
     try:
-        with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
-            yield stream, archive
+        with ExitStack() as stack:
+            packed: Path | IO[bytes] = file
+            if is_encrypted(file):
+                packed = plain = stack.enter_context(TemporaryFile(dir=room))
+                decrypt(file, plain, key)
+                plain.seek(0)
+            with gzip.open(packed) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
+                yield stream, archive
+    except NotDecrypted as error:
+        raise BackupDamaged(file, f"it cannot be decrypted: {error}") from error
     except EOFError as error:
         raise BackupDamaged(file, "it is cut off") from error
     except (tarfile.TarError, gzip.BadGzipFile, zlib.error, msgspec.MsgspecError, UnicodeError) as error:

@@ -46,6 +46,7 @@ class RestoreOptions:
     sqlite : whether all other databases become files in the town's folder
     last_invoice : the highest number that was written; None: invoices are held
     erased : homes that have asked for erasure since
+    key : the file with the private key of an encrypted backup
     """
 
     databases: Mapping[str, str] = field(default_factory=dict)
@@ -53,6 +54,7 @@ class RestoreOptions:
     gateways: Sequence[str] = ()
     last_invoice: int | None = None
     erased: Sequence[str] = ()
+    key: Path | None = None
 
 
 class Restored(NamedTuple):
@@ -80,7 +82,7 @@ def restore(
     """
     with _filling(folder) as scratch:
         tell("the backup is unpacked and checked")
-        facts = archive.unpack(file, scratch).facts
+        facts = archive.unpack(file, scratch, key=wishes.key).facts
         notes = [f"damaged before the backup: {each}" for each in problems_of(scratch)]
         urls = _urls(Town(scratch), wishes)
         # Refuses a wrong one before anything else is done.

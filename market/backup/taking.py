@@ -12,14 +12,14 @@ import shutil
 import socket
 import stat
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
-from market.backup import archive, databases
+from market.backup import archive, databases, encryption
 from market.backup.archive import BackupError, Facts
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
@@ -29,7 +29,10 @@ from network.solo.folder import LedgerFolder
 from network.state.errors import StorageFull
 from wattloom.errors import WattloomError
 
-SUFFIX: Final = ".tar.gz"
+SUFFIX, ENCRYPTED_SUFFIX = ".tar.gz", ".tar.gz.age"
+
+PLAIN_COPY: Final = "backup.new"
+"""Where in the market's folder an encrypted backup is put together, so that its target sees nothing plain."""
 
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|{re.escape(LAST_BACKUP)}|lost\+found)"
@@ -62,16 +65,25 @@ class BackupResult(NamedTuple):
     problems: list[str]
 
 
-def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> BackupResult:
+def back_up(
+    town: Town, to: Path, *, encrypt_to: Sequence[str] = (), tell: Tell = lambda _: None
+) -> BackupResult:
     """Write a backup as a new file, or into a folder under a name of its own; it appears whole or not at all.
+
+    With `encrypt_to`, only the private keys of these public keys open it.
 
     Raises
     ------
-    BackupError, DatabaseUnusable : there is no new file
+    BackupError, BackupKeyError, DatabaseUnusable : there is no new file
     """
-    folder = _folder_of(town, to)
-    with _alone(town, tell), _scratch(town, folder) as scratch:
-        copy = scratch / "town"
+    encryption.require_public_keys(encrypt_to)
+    folder = _folder_of(town, to, ENCRYPTED_SUFFIX if encrypt_to else SUFFIX)
+    with (
+        _alone(town, tell),
+        _scratch(folder.resolve() / _unfinished(town)) as scratch,
+        _scratch(town.path.resolve() / PLAIN_COPY) if encrypt_to else nullcontext(scratch) as plain,
+    ):
+        copy, packed = plain / "town", scratch / "packed"
         copy.mkdir(mode=0o700)
         tell("files and databases are copied")
         made_at_s = _copy_at_one_moment(town, copy)
@@ -80,10 +92,15 @@ def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> BackupResul
         tell("the copy is checked")
         facts, problems = _facts_of(town, copy, made_at_s), problems_of(copy)
         tell("the copy is packed")
-        archive.pack(copy, facts, scratch / "packed")
-        file = _free_name(folder, facts) if to.is_dir() else to
+        archive.pack(copy, facts, plain / "packed")
+        if encrypt_to:
+            tell("the copy is encrypted")
+            _encrypt(plain / "packed", packed, encrypt_to)
+        file = (
+            _free_name(folder, facts, _encrypted_end(facts) if encrypt_to else SUFFIX) if to.is_dir() else to
+        )
         _require_new(file)
-        (scratch / "packed").rename(file)
+        packed.rename(file)
         files.sync_folder(folder)
         if not problems:
             note_backup(town, made_at_s=made_at_s, last_invoice=facts.last_invoice)
@@ -95,8 +112,9 @@ def prune(newest: BackupResult, keep: int) -> list[Path]:
 
     Only files with automatic names count.
     """
-    own = []
-    for file in newest.file.parent.glob(f"{newest.facts.organisation}-????????T??????Z{SUFFIX}"):
+    folder, timed = newest.file.parent, f"{newest.facts.organisation}-????????T??????Z"
+    own = [file for file in folder.glob(timed + _encrypted_end(newest.facts)) if file != newest.file]
+    for file in folder.glob(timed + SUFFIX):
         with suppress(WattloomError, OSError):  # an unreadable file may not be our backup
             if file != newest.file and archive.read_manifest(file).facts.market == newest.facts.market:
                 own.append(file)
@@ -124,7 +142,7 @@ def named_elsewhere(town: Town) -> list[str]:
     ]
 
 
-def _folder_of(town: Town, to: Path) -> Path:
+def _folder_of(town: Town, to: Path, suffix: str) -> Path:
     if os.geteuid() == 0 and town.path.stat().st_uid != 0:
         raise BackupError(
             f"{town.path}: root would leave files that the market cannot use; run it as the owner"
@@ -132,8 +150,8 @@ def _folder_of(town: Town, to: Path) -> Path:
     folder = to if to.is_dir() else to.parent
     if not to.is_dir():
         _require_new(to)
-        if not to.name.endswith(SUFFIX):
-            raise BackupError(f"--to {to}: is no folder; make it first, or name a file that ends in {SUFFIX}")
+        if not to.name.endswith(suffix):
+            raise BackupError(f"--to {to}: is no folder; make it first, or name a file that ends in {suffix}")
     if not folder.is_dir() or not os.access(folder, os.W_OK):
         raise BackupError(f"--to {to}: {folder} is no folder that can be written; make it first")
     if folder.resolve().is_relative_to(town.path.resolve()):
@@ -146,10 +164,24 @@ def _require_new(file: Path) -> None:
         raise BackupError(f"--to {file}: exists, and nothing is overwritten; name a new file, or a folder")
 
 
-def _free_name(folder: Path, facts: Facts) -> Path:
+def _encrypt(plain: Path, out: Path, public_keys: Sequence[str]) -> None:
+    archive.require_room(out.parent, plain.stat().st_size)
+    files.write_new(out, b"", mode=files.PRIVATE)
+    with plain.open("rb") as source, out.open("wb") as file:
+        encryption.encrypt(source, file, public_keys)
+        file.flush()
+        os.fsync(file.fileno())
+
+
+def _encrypted_end(facts: Facts) -> str:
+    """Return how an encrypted backup's name ends: it tells the market, as `prune` cannot look inside."""
+    return f"-{facts.market[:8]}{ENCRYPTED_SUFFIX}"
+
+
+def _free_name(folder: Path, facts: Facts, end: str) -> Path:
     at_s = facts.made_at_s
     while (
-        file := folder / f"{facts.organisation}-{datetime.fromtimestamp(at_s, UTC):%Y%m%dT%H%M%SZ}{SUFFIX}"
+        file := folder / f"{facts.organisation}-{datetime.fromtimestamp(at_s, UTC):%Y%m%dT%H%M%SZ}{end}"
     ).exists():
         at_s += 1
     return file
@@ -167,11 +199,14 @@ def _alone(town: Town, tell: Tell) -> Iterator[None]:
         yield
 
 
-@contextmanager
-def _scratch(town: Town, folder: Path) -> Iterator[Path]:
-    """Yield a private scratch folder; its name is fixed, so the next backup clears what a kill has left."""
+def _unfinished(town: Town) -> str:
     where = os.fsencode(f"{socket.gethostname()}:{town.path.resolve()}")
-    path = folder.resolve() / f".unfinished-{hashlib.sha256(where).hexdigest()[:12]}"
+    return f".unfinished-{hashlib.sha256(where).hexdigest()[:12]}"
+
+
+@contextmanager
+def _scratch(path: Path) -> Iterator[Path]:
+    """Yield a private scratch folder; its name is fixed, so the next backup clears what a kill has left."""
     shutil.rmtree(path, ignore_errors=True)
     path.mkdir(mode=0o700)
     try:

@@ -20,10 +20,12 @@ from network.state.history import read_version
 from wattloom.errors import WattloomError
 
 
-def verify(file: Path, *, replay: bool = False, tell: Callable[[str], None] = lambda _: None) -> Facts:
+def verify(
+    file: Path, *, replay: bool = False, key: Path | None = None, tell: Callable[[str], None] = lambda _: None
+) -> Facts:
     """Unpack a backup into a temporary folder, check it, and return its description.
 
-    With `replay` a solo ledger's blocks are executed again.
+    With `replay` a solo ledger's blocks are executed again. `key` has the private key of an encrypted one.
 
     Raises
     ------
@@ -32,7 +34,7 @@ def verify(file: Path, *, replay: bool = False, tell: Callable[[str], None] = la
     with TemporaryDirectory(prefix="wattloom-backup-") as scratch:
         folder = Path(scratch)
         tell("each file is compared with its SHA-256")
-        facts = archive.unpack(file, folder).facts
+        facts = archive.unpack(file, folder, key=key).facts
         tell("keys, databases, invoices and ledger are opened")
         if problems := problems_of(folder):
             raise archive.BackupDamaged(file, "; ".join(problems))

@@ -69,6 +69,10 @@ def unit(
     parsed = _parse(context, command)
     if kind == "market portal":
         _check_proxy_options(parsed.params)
+    if parsed.params.get("encrypt_to"):
+        from market.backup.encryption import require_public_keys  # other services do without its library
+
+        require_public_keys(parsed.params["encrypt_to"])
     folder = _existing(Path(parsed.params["folder"]))
     writes = [folder, *_further_folders(kind, folder, parsed.params), *map(_existing, write or ())]
     made = Unit(

@@ -1,4 +1,4 @@
-"""`wattloom market backup`, and the commands that verify and restore one, and that renew a market's keys."""
+"""`wattloom market backup`, and the commands that verify and restore one, and that renew or replace keys."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -24,6 +24,10 @@ Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town
 File = Annotated[
     Path, typer.Argument(help="Backup of a market, such as backups/town-20261224T030000Z.tar.gz.")
 ]
+Key = Annotated[
+    Path | None,
+    typer.Option(help="File with the private key of an encrypted backup, such as backup.key. Default: none."),
+]
 
 MAX_INVOICE = 10**9
 LAST_INVOICE = (
@@ -34,6 +38,7 @@ LAST_INVOICE = (
 def add_to(app: Commands) -> None:
     """Add the commands to the group `market`."""
     app.command("backup")(backup)
+    app.command("backup-key")(backup_key)
     app.command("verify-backup")(verify_backup)
     app.command("restore")(restore)
     app.command("resume-invoices")(resume_invoices)
@@ -58,10 +63,18 @@ def backup(
         ),
     ] = None,
     as_json: AsJson = False,
+    encrypt_to: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="KEY",
+            help="Public key of age whose private key shall open the backup, such as age1ql3z…; repeat it "
+            "for several. Default: the backup is not encrypted.",
+        ),
+    ] = None,
 ) -> None:
     """Write the whole market into one file, also while it runs.
 
-    The file holds private keys and all homes' data, and is not encrypted. The exit code is 1 if a part of
+    The file holds private keys and all homes' data, so give --encrypt-to. The exit code is 1 if a part of
     the market was damaged already; the file is kept all the same.
     """
     from market.backup import taking
@@ -70,15 +83,31 @@ def backup(
         fail(f"--keep: needs a folder, and --to {to} is none; make it first")
     town = Town(folder)
     with show_progress() as shown:
-        taken = taking.back_up(town, to, tell=shown.show)
+        taken = taking.back_up(town, to, encrypt_to=encrypt_to or (), tell=shown.show)
     deleted = [] if keep is None or taken.problems else taking.prune(taken, keep)
     facts = {"file": str(taken.file), "bytes": taken.file.stat().st_size, **_shown(taken.facts)}
     show_facts(facts | {"deleted": len(deleted)}, as_json=as_json)
-    tell("it holds private keys and all homes' data: encrypt it, and keep it on another machine")
+    if encrypt_to:
+        tell("it is encrypted: keep it on another machine, and its private key in a third place")
+    else:
+        tell("it holds private keys and all homes' data: encrypt it, and keep it on another machine")
     for each in taking.named_elsewhere(town):
         warn(f"{each} is outside the market's folder, and not in the backup")
     if taken.problems:
         fail(f"the market is damaged, and so is its backup: {'; '.join(taken.problems)}", exit_code=1)
+
+
+def backup_key(
+    file: Annotated[Path, typer.Argument(help="New file for the private key, such as backup.key.")],
+) -> None:
+    """Make a key for encrypted backups, and print its public key for `backup --encrypt-to`.
+
+    Do this on another machine than the market's. Without the file, nobody can restore these backups.
+    """
+    from market.backup.encryption import make_key
+
+    typer.echo(make_key(file))
+    tell(f"{file}: alone opens the backups; keep two copies, away from the market and its backups")
 
 
 def verify_backup(
@@ -87,6 +116,7 @@ def verify_backup(
         bool, typer.Option("--replay", help="Also execute all blocks of the market's own ledger again.")
     ] = False,
     as_json: AsJson = False,
+    key: Key = None,
 ) -> None:
     """Check that a backup is whole, without restoring it.
 
@@ -95,7 +125,7 @@ def verify_backup(
     from market.backup.verifying import verify
 
     with show_progress() as shown:
-        facts = verify(file, replay=replay, tell=shown.show)
+        facts = verify(file, replay=replay, key=key, tell=shown.show)
     show_facts({"whole": True, **_shown(facts)}, as_json=as_json)
     if replay and not facts.is_solo:
         warn("--replay: no block was executed, for they are on the network; see `wattloom ledger verify`")
@@ -137,6 +167,7 @@ def restore(
             help="Home that has asked for erasure since the backup, such as home0007. Default: none.",
         ),
     ] = None,
+    key: Key = None,
 ) -> None:
     """Bring a market back from a backup, in the place of a machine that is lost.
 
@@ -148,7 +179,7 @@ def restore(
         if not is_address(address):
             fail(f"--gateway {address}: is not an address; write host:port")
     if not take_over:
-        facts = archive.read_manifest(file).facts
+        facts = archive.read_manifest(file, key=key).facts
         harm = "would sign two histories of its ledger" if facts.is_solo else "would bill against each other"
         fail(
             f"this is the market {facts.organisation} of {facts.host}, as of {_moment(facts)}. Two copies "
@@ -161,6 +192,7 @@ def restore(
         gateways=gateway or (),
         last_invoice=last_invoice,
         erased=erased or (),
+        key=key,
     )
     with show_progress() as shown:
         restored = restoring.restore(file, folder, wishes, tell=shown.show)

@@ -78,7 +78,10 @@ app = Commands(
         ),
         "Customers' accounts": ("account", "write-off", "join-accounts"),
         "Letters to customers": ("remind", "mail"),
-        "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
+        "Backups and keys": (
+            *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),
+            "renew-keys",
+        ),
     },
 )
 

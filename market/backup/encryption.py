@@ -1,0 +1,120 @@
+"""Encrypt a backup to public keys, in the format of age: the market's machine need not be able to read it.
+
+Source: c2sp.org/age. The program `age` opens these files too, and its keys work here.
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import IO, Final
+
+import pyrage
+
+from identity import files
+from wattloom.errors import WattloomError
+
+MAGIC: Final = b"age-encryption.org/"
+PRIVATE_PREFIX: Final = "AGE-SECRET-KEY-"
+
+
+class BackupKeyError(WattloomError):
+    """A key for backups is missing, has the wrong form, or is not the backup's."""
+
+
+class NotDecrypted(Exception):
+    """An encrypted file is cut off or changed."""
+
+
+def make_key(file: Path) -> str:
+    """Write a new private key as `age-keygen` does, and return its public key; raise `KeyFileError`."""
+    key = pyrage.x25519.Identity.generate()
+    public = str(key.to_public())
+    files.write_new(file, f"# public key: {public}\n{key}\n".encode(), mode=files.PRIVATE)
+    return public
+
+
+def require_public_keys(texts: Sequence[str]) -> None:
+    """Raise `BackupKeyError` unless each text is a public key."""
+    _recipients(texts)
+
+
+def encrypt(source: IO[bytes], target: IO[bytes], public_keys: Sequence[str]) -> None:
+    """Encrypt a stream so that the private key of any of `public_keys` opens it."""
+    with _Watched(target) as watched:
+        pyrage.encrypt_io(source, watched, _recipients(public_keys))
+
+
+def is_encrypted(file: Path) -> bool:
+    """Tell whether a file begins as one of age does."""
+    with file.open("rb") as content:
+        return content.read(len(MAGIC)) == MAGIC
+
+
+def decrypt(file: Path, target: IO[bytes], key_file: Path | None) -> None:
+    """Decrypt a file by any of the private keys in `key_file`; raise `BackupKeyError` or `NotDecrypted`."""
+    if key_file is None:
+        raise BackupKeyError(f"{file}: is encrypted; name the file of its private key with --key")
+    keys = _identities(key_file)
+    try:
+        with file.open("rb") as source, _Watched(target) as watched:
+            pyrage.decrypt_io(source, watched, keys)
+    except (pyrage.DecryptError, OSError) as error:
+        if isinstance(error, OSError) and error.errno is not None:  # the library's own have no number
+            raise
+        if "No matching keys" in str(error):
+            raise BackupKeyError(
+                f"--key {key_file}: does not open {file}; name the private key to which it was encrypted"
+            ) from error
+        raise NotDecrypted(error) from error
+
+
+def _recipients(texts: Sequence[str]) -> list[object]:
+    found = []
+    for text in texts:
+        if PRIVATE_PREFIX in text.upper():  # never repeated in a message
+            raise BackupKeyError("--encrypt-to: is a private key; keep it secret, and give its public key")
+        try:
+            found.append(pyrage.x25519.Recipient.from_str(text.strip()))
+        except (pyrage.RecipientError, UnicodeError) as error:
+            raise BackupKeyError(
+                f"--encrypt-to {text[:80]!r}: is no public key of age, which begins with age1; copy it "
+                "whole, or make one with `wattloom market backup-key`"
+            ) from error
+    return found
+
+
+def _identities(file: Path) -> list[object]:
+    lines = map(str.strip, files.read_private(file).decode(errors="replace").splitlines())
+    wrong = BackupKeyError(f"--key {file}: has no private key of age; name the file with {PRIVATE_PREFIX}1…")
+    try:
+        found = [pyrage.x25519.Identity.from_str(each) for each in lines if each.startswith(PRIVATE_PREFIX)]
+    except pyrage.IdentityError:
+        raise wrong from None
+    if not found:
+        raise wrong
+    return found
+
+
+class _Watched:
+    """A stream that raises its failed write at the end: the library passes over a failure of its last one."""
+
+    def __init__(self, target: IO[bytes]) -> None:
+        self._target = target
+        self._failure: OSError | None = None
+
+    def write(self, data: bytes) -> int:
+        """Write, and remember a failure."""
+        try:
+            return self._target.write(data)
+        except OSError as error:
+            self._failure = error
+            raise
+
+    def flush(self) -> None:
+        """Leave that to the stream's owner."""
+
+    def __enter__(self) -> "_Watched":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._failure is not None:
+            raise self._failure

@@ -1,0 +1,108 @@
+"""A backup that is encrypted to a public key shows nothing, and opens only with its private key."""
+
+import errno
+import io
+import stat
+
+import pytest
+
+from market.backup import encryption
+from market.backup.taking import back_up
+from tests.market.backup.towns import june_town
+from tests.releases.shell import ask, attempt, run
+
+
+@pytest.fixture(scope="module")
+def sealed(tmp_path_factory):
+    """A market, and a folder with its backup, which is encrypted to the keys `ann` and `bob`."""
+    folder = tmp_path_factory.mktemp("sealed")
+    town = june_town(folder / "town")
+    ann, bob, _ = (run("market backup-key", folder / name).strip() for name in ("ann", "bob", "eve"))
+    (folder / "backups").mkdir()
+    told = ask(
+        "market backup", town.path, "--to", folder / "backups", "--encrypt-to", ann, "--encrypt-to", bob
+    )
+    return town, folder, folder / told["file"]
+
+
+def test_either_private_key_opens_it_and_the_market_comes_back(sealed, tmp_path):
+    town, folder, file = sealed
+    assert file.read_bytes().startswith(b"age-encryption.org/v1\n-> X25519 ")
+    assert {stat.S_IMODE(each.stat().st_mode) for each in (file, folder / "ann")} == {0o600}
+    assert ask("market verify-backup", file, "--key", folder / "ann")["homes"] == 2
+    restore = ("market restore", file, tmp_path / "town", "--key", folder / "bob")
+    assert "add --take-over" in attempt(*restore).output
+    run(*restore, "--take-over")
+    assert (tmp_path / "town/keys/ca/ca.key").read_bytes() == (town.keys / "ca/ca.key").read_bytes()
+    assert not [*tmp_path.rglob("backup.new"), *town.path.glob("backup.new")]
+
+
+@pytest.mark.parametrize(
+    ("key", "told"),
+    [(None, "is encrypted"), ("eve", "does not open"), ("town/keys/salt.key", "has no private")],
+)
+def test_without_its_key_nothing_is_restored_and_it_is_not_called_damaged(sealed, tmp_path, key, told):
+    _, folder, file = sealed
+    done = attempt(
+        "market restore --take-over", file, tmp_path / "town", *(("--key", folder / key) if key else ())
+    )
+    assert (done.exit_code, told in done.output, list(tmp_path.iterdir())) == (2, True, [])
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda data: data[:30],
+        lambda data: data[:-1],
+        lambda data: data[:-99] + bytes(99),
+        lambda data: data + b"x",
+    ],
+)
+def test_a_damaged_one_is_refused(sealed, tmp_path, damage):
+    _, folder, file = sealed
+    (tmp_path / file.name).write_bytes(damage(file.read_bytes()))
+    done = attempt("market verify-backup", tmp_path / file.name, "--key", folder / "ann")
+    assert (done.exit_code, "is not a whole backup" in done.output) == (1, True)
+
+
+def test_a_wrong_public_key_is_refused_and_a_private_one_is_not_repeated(sealed, tmp_path):
+    town, folder, _ = sealed
+    *_, public, private = (folder / "ann").read_text().split()
+    for key, told in (
+        (public[:-1], "is no public key"),
+        ("", "is no public key"),
+        (private, "is a private key"),
+    ):
+        done = attempt("market backup", town.path, "--to", tmp_path, "--encrypt-to", key)
+        assert (done.exit_code, told in done.output, private in done.output) == (2, True, False)
+        unit = attempt(
+            "unit --to", tmp_path, "market", "backup", town.path, "--to", tmp_path, "--encrypt-to", key
+        )
+        assert (unit.exit_code, told in unit.output) == (2, True)
+    assert list(tmp_path.iterdir()) == []
+    assert attempt("market backup-key", folder / "ann").exit_code == 2
+
+
+def test_the_target_never_holds_anything_plain_and_old_ones_go_without_a_private_key(sealed, tmp_path):
+    town, folder, file = sealed
+    public, seen = (folder / "ann").read_text().split()[-2], set()
+    back_up(
+        town,
+        tmp_path,
+        encrypt_to=[public],
+        tell=lambda _: seen.update(filter(lambda it: it.is_file(), tmp_path.rglob("*"))),
+    )
+    assert seen == set()
+    (stranger := tmp_path / "town-20200101T000000Z-00000000.tar.gz.age").write_bytes(file.read_bytes())
+    back_up(town, tmp_path)
+    told = ask("market backup --keep 1", town.path, "--to", tmp_path, "--encrypt-to", public)
+    assert (told["deleted"], set(tmp_path.iterdir())) == (2, {stranger, tmp_path / told["file"]})
+
+
+def test_a_disk_that_is_full_at_the_last_write_is_noticed(sealed):
+    class Full(io.BytesIO):
+        def write(self, data):
+            raise OSError(errno.ENOSPC, "No space left on device")
+
+    with pytest.raises(OSError, match="No space"):
+        encryption.encrypt(io.BytesIO(b"short"), Full(), [(sealed[1] / "ann").read_text().split()[-2]])
