@@ -111,6 +111,19 @@ def log_first_sign_in(town: Town, records: Records, home: str) -> None:
         change_notices.plan_notices(town, log, entry, customer)
 
 
+def log_new_key(records: Records, name: str, old_id: str, new_id: str, *, is_home: bool) -> None:
+    """Log that a command has replaced the key of an officer, or of a home's agent."""
+    entry = LoggedChange(
+        at_s=int(time.time()),
+        by=command_user(),
+        subject=ChangeSubject.KEY,
+        home=name if is_home else "",
+        fields=(FieldChange("agent" if is_home else name, old_id, new_id),),
+    )
+    with records.transaction() as transaction:
+        transaction.log.add([entry])
+
+
 def follow_files(town: Town, records: Records) -> None:
     """Log what has changed in `customers.yaml` and the tariff file; a file with a mistake waits."""
     with records.change_log() as log:

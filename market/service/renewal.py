@@ -31,7 +31,7 @@ from chaincode.registry.records import (
 )
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
-from identity.credentials import ClientIdentity, load_pem, to_pem
+from identity.credentials import ClientIdentity, SigningKey, load_pem, to_pem
 from identity.digests import succession_statement
 from identity.parsing import describe, parse
 from identity.tls import renew_tls_authority
@@ -154,8 +154,8 @@ class KeyRenewal:
         for pending in folder.glob(f"{PENDING}*.pem"):
             await self._move(name, home, pending, keeps_others=True)
             old = self._town.member(name)
-        new = self._certify(old)
-        bound = await self._bound_to(name, new)
+        new = self.certify(old, old.key)
+        bound = await self.bound_to(name, new)
         outcome = (
             RenewalResult.RENEWED
             if take_back and bound != NO_CERTIFICATE
@@ -207,7 +207,7 @@ class KeyRenewal:
                 again = AgentKey(public_key=public_key, mandate=each.mandate, until_s=until_s)
                 await client.submit("registry:authorise_agent", again)
 
-    async def _bound_to(self, name: str, new: ClientIdentity) -> str | None:
+    async def bound_to(self, name: str, new: ClientIdentity) -> str | None:
         """Return the ID of the certificate that the ledger binds a party to; None if it has never acted."""
         asked = Binding(party_id=self._town.party(name), client_id=new.client_id)
         try:
@@ -231,18 +231,19 @@ class KeyRenewal:
         is_ours = found is not None and found.public_key == old.public_key.spki  # renewed after a backup
         return RenewalResult.RENEWED if is_ours else RenewalResult.UNKNOWN_KEY
 
-    def _certify(self, old: ClientIdentity) -> ClientIdentity:
+    def certify(self, old: ClientIdentity, key: SigningKey) -> ClientIdentity:
+        """Return a member with a new certificate for a key, of the same name, role and attributes."""
         stated = describe(old.certificate).membership
         assert stated is not None, "a member's certificate has a role"  # noqa: S101 - for the type checker
         chain = self.authority.certify_client(
-            old.public_key,
+            key.public_key,
             parse(old.certificate).common_name,
             role=stated.role,
             attributes=stated.attributes,
             not_before_s=self._since_s(),
             days=KEY_DAYS,
         )
-        return ClientIdentity(old.key, chain)
+        return ClientIdentity(key, chain)
 
     def _clerk(self, role: str) -> ClientIdentity:
         own = parse(self.authority.certificate)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import IO, TYPE_CHECKING, Annotated
 
 import typer
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands s
     from market.backup.archive import Facts
     from market.backup.lost_invoices import Resumed
     from market.backup.restoring import Restored
+    from market.service.key_replacement import ReplacedKey
     from market.service.renewal import RenewalResult
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -43,6 +44,7 @@ def add_to(app: Commands) -> None:
     app.command("restore")(restore)
     app.command("resume-invoices")(resume_invoices)
     app.command("renew-keys")(renew_keys)
+    app.command("replace-key")(replace_key)
 
 
 def backup(
@@ -240,8 +242,8 @@ def renew_keys(
 ) -> None:
     """Give the market's authority, officers, homes, agents and own ledger another ten years.
 
-    Stop the service first. Accounts, mandates and proofs stay good. Private keys stay too, so this is no
-    remedy for a theft. If it is interrupted, run it again.
+    Stop the service first. Accounts, mandates and proofs stay good. Private keys stay too: after a theft,
+    use replace-key. If it is interrupted, run it again.
     """
     from market.service import renewal
     from market.town.clock import LiveClock
@@ -253,11 +255,7 @@ def renew_keys(
         async with running_ledger(town, LiveClock()) as endpoint:
             return await renewal.renew_keys(town, endpoint, authority=issuer, take_back=take_back or ())
 
-    try:
-        lock = files.lock(town.path / "service.lock")
-    except BlockingIOError:
-        fail(f"{folder}: its service runs, and would lose its keys; stop it for some minutes")
-    with lock, show_progress() as shown:
+    with _while_stopped(town), show_progress() as shown:
         shown.show("certificates are renewed on the ledger")
         outcomes = asyncio.run(main())
     by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.RenewalResult}
@@ -276,6 +274,45 @@ def renew_keys(
     if town.settings.ledger.gateways:
         tell(f"{town.keys / 'ca' / 'ca.pem'} is the organisation's certificate now; replace its other copies")
     tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
+
+
+def replace_key(
+    folder: Folder,
+    name: Annotated[
+        str,
+        typer.Argument(help="Officer, such as bank; or home whose agent the market hosts, such as home0007."),
+    ],
+    as_json: AsJson = False,
+) -> None:
+    """Give an officer or a home's hosted agent a new private key, and revoke the old one on the ledger.
+
+    Stop the service first. Accounts and mandates stay. If it is interrupted, run it again.
+    """
+    from market.service import key_replacement
+    from market.town.clock import LiveClock
+    from market.town.ledger import running_ledger
+
+    town = Town(folder)
+
+    async def main() -> "ReplacedKey":
+        async with running_ledger(town, LiveClock()) as endpoint:
+            return await key_replacement.replace_key(town, endpoint, name)
+
+    with _while_stopped(town), show_progress() as shown:
+        shown.show("the key is replaced on the ledger")
+        replaced = asyncio.run(main())
+    show_facts({"name": name, "old_id": replaced.old_id, "new_id": replaced.new_id}, as_json=as_json)
+    if not replaced.may_act:
+        warn(f"{name}: its agent had no mandate in force, so the new key has none yet")
+    tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
+
+
+def _while_stopped(town: Town) -> IO[str]:
+    """Take the service lock, or end the command."""
+    try:
+        return files.lock(town.path / "service.lock")
+    except BlockingIOError:
+        fail(f"{town.path}: its service runs, and would lose its keys; stop it for some minutes")
 
 
 def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:

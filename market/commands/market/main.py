@@ -80,7 +80,7 @@ app = Commands(
         "Letters to customers": ("remind", "mail"),
         "Backups and keys": (
             *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),
-            "renew-keys",
+            *("renew-keys", "replace-key"),
         ),
     },
 )

@@ -1,0 +1,140 @@
+"""Replace the private key of an officer or of a hosted agent, as after a theft.
+
+The new key is stored beside the old one, the ledger is told, and last it takes the old one's place. So every
+step can be done again after a kill.
+"""
+
+import shutil
+from contextlib import aclosing, closing
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from chaincode.api import Page
+from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents
+from identity import digests, files
+from identity.certificates import Authority
+from identity.credentials import AgentIdentity, ClientIdentity, SigningKey, load_pem, to_pem
+from market.endpoint import Endpoint
+from market.office.change_log import log_new_key
+from market.service.market import submit_once
+from market.service.renewal import (
+    LAST_MOMENTS_S,
+    PENDING,
+    KeyRenewal,
+    RenewalRefused,
+    homes_with_keys,
+)
+from market.town.folder import GRID_OPERATOR, OFFICERS, Town
+
+NEXT: Final = "next"
+"""The folder of a member's new key, until it has taken the old one's place."""
+
+
+class ReplacedKey(NamedTuple):
+    """The ledger's IDs of the old and the new key; `may_act` is False for an agent without a mandate."""
+
+    old_id: str
+    new_id: str
+    may_act: bool = True
+
+
+async def replace_key(town: Town, endpoint: Endpoint, name: str) -> ReplacedKey:
+    """Replace the key of an officer, or of the hosted agent of a home, while the service is stopped.
+
+    Raises
+    ------
+    RenewalRefused : it is neither, or the market cannot do it; nothing has changed
+    ClientError : the old key may be refused by now, and the next call does the rest
+    """
+    officers = [each for each in (*OFFICERS, GRID_OPERATOR) if (town.keys / each).is_dir()]
+    with closing(town.records()) as records:
+        home = next((each for each in homes_with_keys(town, records) if each.home == name), None)
+        if home is None and name not in officers:
+            raise RenewalRefused(f"{name}: is no home, and none of the officers {', '.join(officers)}")
+        if home is not None and not home.is_hosted:
+            raise RenewalRefused(
+                f"{name}: its agent runs at home, where its key is; the family revokes it in the portal "
+                "under Keys, and pairs a new one"
+            )
+        if home is None and (town.keys / name / "client.key").read_bytes().startswith(b"pkcs11:"):
+            raise RenewalRefused(
+                f"{name}: its key is in a hardware token, and a new one would be a plain file"
+            )
+        if any((town.keys / name).glob(f"{PENDING}*.pem")):
+            raise RenewalRefused(
+                f"{name}: its renewal was interrupted; run `wattloom market renew-keys` first"
+            )
+        async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
+            if not await renewal.follow_authority():
+                raise RenewalRefused(
+                    "the organisation has handed over to another authority; name its folder to "
+                    "`wattloom market renew-keys --authority` first"
+                )
+            replaced = await (_of_officer if home is None else _of_agent)(town, renewal, name)
+        log_new_key(records, name, replaced.old_id, replaced.new_id, is_home=home is not None)
+    shutil.rmtree(town.keys / name / NEXT)
+    return replaced
+
+
+async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey:
+    folder = town.keys / name
+    if not (folder / NEXT).exists():
+        draft = _draft(folder)
+        renewal.certify(town.member(name), SigningKey.generate()).save(draft)
+        _keep(draft)
+    new, old_id = ClientIdentity.load(folder / NEXT), digests.client_id(load_pem(folder / "client.pem")[0])
+    if old_id != new.client_id:  # first, so that it cannot take a party that has never acted
+        await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=old_id))
+    if (bound := await renewal.bound_to(name, new)) is not None:  # a thief's own certificate, perhaps
+        await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=bound))
+        binding = Binding(party_id=town.party(name), client_id=new.client_id)
+        await submit_once(renewal.registrar, "registry:replace_client", binding)
+    files.replace(folder / "client.key", new.key.to_pem(), mode=files.PRIVATE)
+    files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
+    files.sync_folder(folder)
+    return ReplacedKey(old_id, new.client_id)
+
+
+async def _of_agent(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey:
+    """Give a new key the old one's mandate and end; an agent that was revoked stays without any."""
+    if not await renewal.is_accepted(name):
+        raise RenewalRefused(
+            f"{name}: has left, or keeps its own key in a browser, which alone can authorise an agent; let "
+            "it give that key back, or take it by `wattloom market renew-keys --take-back`"
+        )
+    folder, home, old = town.keys / name, town.member(name), town.agent(name)
+    if not (folder / NEXT).exists():
+        draft = _draft(folder)
+        SigningKey.generate().save(draft / "agent.key")
+        _keep(draft)
+    new = AgentIdentity(SigningKey.load(folder / NEXT / "agent.key"), old.party_id)
+    client = renewal.registrar.acting_as(home)
+    listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+    live = {each.client_id: each for each in listed.items if each.authorised_by == home.client_id}
+    may_act = new.client_id in live
+    if old.client_id != new.client_id:
+        if (known := live.get(old.client_id)) is not None and known.mandate is not None:
+            ledger, until_s = await client.describe(), known.not_after_s
+            until_s = until_s if ledger.market_clock is None else ledger.market_clock.market_s(until_s)
+            if may_act := until_s > ledger.block_time_s + LAST_MOMENTS_S:
+                again = AgentKey(public_key=new.key.public_key.spki, mandate=known.mandate, until_s=until_s)
+                await client.submit("registry:authorise_agent", again)
+        if any(each.client_id == old.client_id for each in listed.items):
+            await submit_once(client, "registry:revoke_agent", ClientId(client_id=old.client_id))
+    files.replace(folder / "agent.key", new.key.to_pem(), mode=files.PRIVATE)
+    files.sync_folder(folder)
+    return ReplacedKey(old.client_id, new.client_id, may_act)
+
+
+def _draft(folder: Path) -> Path:
+    draft = folder / f"{NEXT}.new"
+    shutil.rmtree(draft, ignore_errors=True)
+    files.make_folder(draft)
+    return draft
+
+
+def _keep(draft: Path) -> None:
+    """Put a new key's folder in place whole and durably, before the ledger hears of the key."""
+    files.sync_folder(draft)
+    draft.rename(draft.with_name(NEXT))
+    files.sync_folder(draft.parent)

@@ -1,0 +1,118 @@
+"""A stolen key of an officer or an agent is replaced: the thief is out, and the market goes on."""
+
+from contextlib import closing
+from datetime import date
+from unittest.mock import patch
+
+import pytest
+
+from chaincode.registry.records import Binding
+from identity import files
+from identity.certificates import Authority
+from identity.credentials import SigningKey
+from market.agents.household import Household
+from market.service.key_replacement import replace_key
+from market.service.renewal import RenewalRefused
+from market.town.folder import OFFICERS, Town
+from network.client import Refused
+from tests.market.service.test_renewal import MANDATE, as_agent, authorise
+from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
+from tests.market.town.test_proofs import endpoint_of
+from tests.releases.shell import ask, attempt, run
+
+pytestmark = pytest.mark.long
+
+
+async def is_taken(market, identity):
+    """Tell whether the ledger answers to a key."""
+    asked = Binding(party_id="town.ann", client_id="00" * 32)
+    try:
+        await market.utility.acting_as(identity).evaluate("registry:read_standing", asked)
+    except Refused:
+        return False
+    return True
+
+
+async def test_the_old_keys_are_refused_and_the_market_bills_with_the_new_ones(tmp_path):
+    town, helper = make_town(tmp_path / "town"), SigningKey.generate()
+    stolen = {name: town.member(name) for name in OFFICERS} | {
+        home: town.agent(home) for home in ("ann", "bob")
+    }
+    async with opened(town) as market:
+        await authorise(market.member("ann"), town.agent("ann").key, until=date(2030, 1, 1))
+        await authorise(market.member("ann"), helper)
+        await market.member("bob").submit("registry:revoke_agent", {"client_id": town.agent("bob").client_id})
+        assert [name for name, key in stolen.items() if not await is_taken(market, key)] == ["bob"]
+        done = {name: await replace_key(town, endpoint_of(market), name) for name in stolen}
+        assert [name for name, key in stolen.items() if await is_taken(market, key)] == []
+    assert [name for name in done if not done[name].may_act] == ["bob"]
+    assert all(town.member(name).public_key.spki != stolen[name].public_key.spki for name in OFFICERS)
+    async with opened(town) as market:
+        agent = await as_agent(market, "ann", town.agent("ann").key)
+        assert (agent.mandate, agent.not_after_s) == (MANDATE, start_s(date(2030, 1, 1)))
+        await as_agent(market, "ann", helper)
+        assert not await is_taken(market, town.agent("bob"))
+        write_readings(town.inbox / "first.csv")
+        assert (await morning_after(market, FIRST)).startswith("2 homes billed")
+
+
+async def test_a_replacement_that_breaks_off_is_finished_by_the_next(tmp_path):
+    town, write = make_town(tmp_path / "town"), files.replace
+    async with opened(town) as market:
+        for name, load, fails_at in (
+            ("utility", town.member, "client.key"),
+            ("registrar", town.member, "client.pem"),
+            ("ann", town.agent, "agent.key"),
+        ):
+
+            def replace(path, *more, fails_at=fails_at, **options):
+                if path.name == fails_at:
+                    raise OSError("the disk is full")
+                write(path, *more, **options)
+
+            old = load(name)
+            with patch("identity.files.replace", replace), pytest.raises(OSError, match="full"):
+                await replace_key(town, endpoint_of(market), name)
+            assert await replace_key(town, endpoint_of(market), name) == (
+                old.client_id,
+                load(name).client_id,
+                True,
+            )
+            assert [await is_taken(market, each) for each in (old, load(name))] == [False, True]
+    assert list(town.keys.glob("*/next*")) == []
+
+
+async def test_what_the_market_cannot_replace_is_refused_and_stays(tmp_path):
+    homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
+    town = make_town(tmp_path / "town", homes)
+    async with opened(town) as market:
+        market.records.change_household("ann", own_agent=SigningKey.generate().public_key.spki.hex())
+        browser = Authority.load(town.keys / "ca").issue_client(
+            "bob", role="home", not_before_s=start_s(OPENS)
+        )
+        binding = Binding(party_id="town.bob", client_id=browser.client_id)
+        await market.member("registrar").submit("registry:replace_client", binding)
+        before = {file: file.read_bytes() for file in town.keys.rglob("*.*")}
+        for name, told in (
+            ("ann", "runs at home"),
+            ("bob", "in a browser"),
+            ("ca", "no home"),
+            ("../keys/bank", "no home"),
+        ):
+            with pytest.raises(RenewalRefused, match=told):
+                await replace_key(town, endpoint_of(market), name)
+        assert {file: file.read_bytes() for file in town.keys.rglob("*.*")} == before
+
+
+def test_the_command_waits_for_a_stopped_service_and_is_logged(tmp_path):
+    run("market init", tmp_path / "town", "--time-zone", "Europe/Vienna")
+    settings = tmp_path / "town" / "market.toml"
+    settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))
+    town = Town(tmp_path / "town")
+    old_id = town.member("bank").client_id
+    with closing(files.lock(town.path / "service.lock")):
+        assert "its service runs" in attempt("market replace-key", town.path, "bank").output
+    told = ask("market replace-key", town.path, "bank")
+    assert told == {"name": "bank", "old_id": old_id, "new_id": town.member("bank").client_id}
+    [entry] = ask("market changes", town.path)["changes"]
+    assert entry["fields"] == [{"column": "bank", "before": old_id, "after": told["new_id"]}]
