@@ -6,6 +6,8 @@ import time
 from contextlib import suppress
 from typing import Final
 
+from sqlalchemy.exc import DBAPIError
+
 from market.billing.invoicing.numbering import InvoicesHeld
 from market.billing.letters.outbox import MailBusy, MailState
 from market.office.change_log import follow_files
@@ -43,8 +45,9 @@ async def keep_logging(market: Market, tasks: Supervisor) -> None:
     """Log edits of files and send the notices of changes, every `CHANGES_S` until cancelled."""
 
     def look() -> None:
-        follow_files(market.town, market.records)
-        send_notices(market.town, market.records, now_s=int(time.time()))
+        with suppress(DBAPIError):  # the records have a check of their own
+            follow_files(market.town, market.records)
+            send_notices(market.town, market.records, now_s=int(time.time()))
 
     await asyncio.sleep(CHANGES_S)  # a start has more urgent work
     await tasks.repeat(CHANGES, lambda: asyncio.to_thread(look), every_s=CHANGES_S)

@@ -70,7 +70,7 @@ def test_a_wrong_public_key_is_refused_and_a_private_one_is_not_repeated(sealed,
     *_, public, private = (folder / "ann").read_text().split()
     for key, told in (
         (public[:-1], "is no public key"),
-        ("", "is no public key"),
+        ("ann", "is no public key"),
         (private, "is a private key"),
     ):
         done = attempt("market backup", town.path, "--to", tmp_path, "--encrypt-to", key)

@@ -1,5 +1,6 @@
 """Staff can be held to account: the log of changes, notices to customers, and the second person."""
 
+import asyncio
 import csv
 import io
 import json
@@ -8,6 +9,7 @@ import time
 from contextlib import closing
 from dataclasses import replace
 from datetime import date
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -22,10 +24,11 @@ from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
 from market.portal.people.accounts import Accounts, Role
+from market.service.mailing import keep_logging
 from market.town.agenda import events_of
 from market.town.folder import Town
 from market.town.mail import NoMailServer
-from market.town.records.change_log import ChangeAuthor, ChangeWay
+from market.town.records.change_log import ChangeAuthor, ChangeWay, NoticeState
 from tests.market.backup.towns import june_town, live
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.test_customers import confirm
@@ -34,6 +37,7 @@ from tests.market.portal.test_notices import mail_server
 from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
 from tests.market.service.town import OPENS, make_town, opened
 from tests.releases.shell import ask, attempt
+from wattloom.supervision import Supervisor, running
 
 PAGE = "/office/changes"
 OLD, NEW, THIRD = "DE89370400440532013000", "AT611904300234573201", "AT483200000012345864"
@@ -220,6 +224,23 @@ def test_a_clerk_who_uses_an_invitation_letter_is_in_the_log_and_the_customer_ge
         ("command", "olga", "letter"),
     ]
     assert found["notices"] == []
+
+
+@pytest.mark.long
+async def test_the_service_finds_an_edited_file_and_tells_the_customer(portal, town, tmp_path, monkeypatch):
+    monkeypatch.setattr("market.service.mailing.CHANGES_S", 0.01)
+    market = SimpleNamespace(town=town, records=portal.records)
+    with mail_server(town, tmp_path) as inbox:
+        edit(town, "customers.yaml", OLD, NEW)
+        async with running(keep_logging(market, Supervisor())):
+            while not await asyncio.to_thread(mailed, portal.records):
+                await asyncio.sleep(0.01)
+    assert [each["To"] for each in inbox] == ["ann@example.org"]
+
+
+def mailed(records):
+    with records.change_log() as log:
+        return log.notices([NoticeState.MAILED])
 
 
 def rows(answer):

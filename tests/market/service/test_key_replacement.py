@@ -27,7 +27,7 @@ async def is_taken(market, identity):
     """Tell whether the ledger answers to a key."""
     asked = Binding(party_id="town.ann", client_id="00" * 32)
     try:
-        await market.utility.acting_as(identity).evaluate("registry:read_standing", asked)
+        await market.utility.acting_as(identity).evaluate("registry:read_standing", asked, dict)
     except Refused:
         return False
     return True
