@@ -60,7 +60,12 @@ def test_the_export_has_trades_and_people_but_no_secrets(sign_in):
     assert "Download all" not in guest.get("/home").text
     office = sign_in("", Role.STAFF)
     office.post("/homes", data={"home": "home0001"})
-    assert found.keys() - exported(office).keys() == {"customer.json", "accounts.json", "bank.json"}
+    assert found.keys() - exported(office).keys() == {
+        "customer.json",
+        "accounts.json",
+        "bank.json",
+        "changes.json",
+    }
 
 
 def test_the_export_has_the_customer_as_staff_have_changed_it(sign_in, portal):
