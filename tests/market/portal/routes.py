@@ -148,6 +148,10 @@ TABLE = {
         GET,POST /office/bank-files/<name>/renew
         GET /office/bookkeeping[.json]
         GET /office/bookkeeping/<any(invoices, bank, sums, 'write-offs'):table>.csv
+        GET /office/changes[.json]
+        POST /office/changes/approve
+        GET /office/changes/letters.csv
+        POST /office/changes/posted
         GET /office/homes.csv
         GET /office/homes/<name>[.json]
         POST /office/homes/<name>
