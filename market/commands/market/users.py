@@ -58,14 +58,17 @@ def remove_user(
 
     The home, its invoices and the logs stay.
     """
+    from market.office.change_log import command_user
     from market.portal.people.accounts import AccountError
-    from market.portal.people.users import keeps_keys
+    from market.portal.people.users import keeps_keys, log_removal
 
     with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
         try:
             removal = accounts.remove(name, now_s=int(time.time()), save=not dry_run)
         except AccountError:
             fail(f"{name[:100]!r}: there is no such account; see `wattloom market users {folder}`")
+        if not dry_run:
+            log_removal(records, command_user(), removal)
         has_keys = keeps_keys(town, records, removal.account)
     account, done = removal.account, "would remove" if dry_run else "removed"
     typer.echo(f"{done} {account.name} ({', '.join(filter(None, (account.role.value, account.home)))})")
@@ -84,9 +87,13 @@ def withdraw_link(
     link: Annotated[str, typer.Argument(help="ID from `wattloom market users`, such as 3f9a1c07be52.")],
 ) -> None:
     """End an invitation or recovery link that nobody has used yet."""
-    with _accounts(Town(folder)) as accounts:
-        if accounts.withdraw_link(link) is None:
+    from market.office.change_log import command_user
+    from market.portal.people.users import log_withdrawal
+
+    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+        if (ended := accounts.withdraw_link(link)) is None:
             fail(f"{link[:40]!r}: no open link has this ID; see `wattloom market users {folder}`")
+        log_withdrawal(records, command_user(), ended)
     tell(f"the link {link} is withdrawn")
 
 

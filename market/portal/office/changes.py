@@ -81,6 +81,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.LETTER: gettext("Letter posted"),
         ChangeSubject.APPROVAL: gettext("IBAN approved"),
         ChangeSubject.KEY: gettext("Key replaced"),
+        ChangeSubject.ACCESS: gettext("Access ended"),
     }
 
 

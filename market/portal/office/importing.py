@@ -126,6 +126,8 @@ def column_name(column: str) -> str:
         "vat_since": gettext("VAT status since"),
         "former_meters": gettext("Former meter"),
         "way": gettext("Sent by"),
+        "user": gettext("Account"),
+        "link": gettext("Open link"),
     }
     return names.get(column, column)
 

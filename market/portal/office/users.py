@@ -8,13 +8,12 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
 from market.portal.people.accounts import AccountError, Role
 from market.portal.people.passwords import require_password
-from market.portal.people.users import Users, keeps_keys, users_of
-from wattloom.logs import log
+from market.portal.people.users import Users, keeps_keys, log_removal, log_withdrawal, users_of
 
 bp = Blueprint("users", __name__)
 bp.before_request(require_staff)
@@ -49,7 +48,7 @@ def remove() -> ResponseReturnValue:
     if not is_confirmed:
         has_keys = keeps_keys(portal.town, portal.records, removal.account)
         return render_template("user_removal.html", removal=removal, has_keys=has_keys)
-    log.info("an account is removed", removed=removal.account.name, account=the_account().name)
+    log_removal(portal.records, the_author(), removal)
     return redirect(url_for(".show", q=removal.account.home or None, done="removed"), 303)
 
 
@@ -59,7 +58,7 @@ def withdraw() -> ResponseReturnValue:
     link = the_portal().accounts.withdraw_link(request.form.get("link", ""))
     if link is None:
         raise ConsoleError(gettext("This link is used or withdrawn already. Look who has an account."), 409)
-    log.info("a link is withdrawn", link=link.link_id, account=the_account().name)
+    log_withdrawal(the_portal().records, the_author(), link)
     return redirect(url_for(".show", q=link.home or None, done="withdrawn"), 303)
 
 

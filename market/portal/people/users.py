@@ -1,10 +1,13 @@
-"""The list of who has access to the portal, which the console and the commands share."""
+"""The list of who has access to the portal, and the log of its end; console and commands share them."""
+
+import time
 
 import msgspec
 
-from market.portal.people.accounts import Account, Accounts, OpenLink, Role
+from market.portal.people.accounts import Account, Accounts, OpenLink, Removal, Role
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
 
 
 class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
@@ -37,6 +40,26 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
         ],
         links=[each for each in links if fits(each.account, each.invited_by, each.role, each.home)],
     )
+
+
+def log_removal(records: Records, by: ChangeAuthor, removal: Removal) -> None:
+    """Write a removed account and its guests into the log of changes."""
+    account = removal.account
+    names = [f"{account.name} ({account.role})", *(f"{each} ({Role.GUEST})" for each in removal.guests)]
+    _log(records, by, account.home, FieldChange("user", ", ".join(names), ""))
+
+
+def log_withdrawal(records: Records, by: ChangeAuthor, link: OpenLink) -> None:
+    """Write a withdrawn link into the log of changes."""
+    _log(records, by, link.home, FieldChange("link", f"{link.account or link.link_id} ({link.role})", ""))
+
+
+def _log(records: Records, by: ChangeAuthor, home: str, ended: FieldChange) -> None:
+    entry = LoggedChange(
+        at_s=int(time.time()), by=by, subject=ChangeSubject.ACCESS, home=home, fields=(ended,)
+    )
+    with records.transaction() as transaction:
+        transaction.log.add([entry])
 
 
 def keeps_keys(town: Town, records: Records, account: Account) -> bool:

@@ -34,6 +34,7 @@ class ChangeSubject(StrEnum):
     LETTER = "letter"
     APPROVAL = "approval"
     KEY = "key"
+    ACCESS = "access"
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):

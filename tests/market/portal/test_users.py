@@ -55,6 +55,12 @@ def office(tmp_path, monkeypatch):
     accounts.close()
 
 
+def ended(office):
+    """Return way, home and text of the logged ends of access, the newest first."""
+    logged = json.loads(office.run("changes", "--json").stdout)["changes"]
+    return [(e["by"]["way"], e["home"], e["fields"][0]["before"]) for e in logged if e["subject"] == "access"]
+
+
 def test_only_the_newest_recovery_link_works(office):
     office.person("eva", Role.HOME, "ann")
     old, new = (office.link(Role.HOME, "ann", account="eva") for _ in range(2))
@@ -134,6 +140,8 @@ def test_a_clerk_is_removed_after_a_preview_with_the_letters_they_printed_and_tw
         refused = boss.post("/office/users/remove", data=form | {"user": user})
         assert (refused.status_code, sentence in refused.text) == (409, True)
     assert office.names() == {"boss", "third"}
+    assert ended(office) == [("portal", "", "<b>leaver (staff)")]
+    assert "Access ended" in boss.get("/office/changes").text
 
 
 def test_staff_find_and_withdraw_a_link_whose_id_opens_nothing(office):
@@ -170,6 +178,11 @@ def test_commands_list_remove_and_withdraw(office):
     assert len(office.names()) == 3
     assert [office.run("remove-user", name).exit_code for name in ("eva", "boss")] == [0, 0]
     assert office.names() == set()
+    assert ended(office) == [
+        ("command", "", "boss (staff)"),
+        ("command", "ann", "eva (home), gran (guest)"),
+        ("command", "", f"{link_id} (auditor)"),
+    ]
     assert "there is no such account" in office.run("remove-user", "eva").stderr
 
 
