@@ -234,8 +234,9 @@ class TownInMemory:
         opened = make_period(
             self.ledger.tariff, SharingKey(), first=day, days=1, slot_s=slots.step, organisation=organisation
         )
+        terms = {name: value for name, value in asdict(opened).items() if name != "gain_cap"}
         return replace(
-            Period(organisation=organisation, utility=town.party("utility"), **asdict(opened)),
+            Period(organisation=organisation, utility=town.party("utility"), **terms),
             by_meter=True,
             sharing=opened.sharing and replace(opened.sharing, community_price=True),
             plan_nano_per_wh=Int64Array(plan_nano_per_wh.tolist()),

@@ -13,12 +13,20 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering import sharing
-from chaincode.metering.by_meter import Shortage, SlotBill, bill_slot, kept_wh, sum_up_across, sum_up_agreed
+from chaincode.metering.by_meter import (
+    Shortage,
+    SlotBill,
+    bill_slot,
+    cap_gain,
+    kept_wh,
+    sum_up_across,
+    sum_up_agreed,
+)
 from chaincode.metering.firm_trades import Prepaid, Trade
 from chaincode.metering.prices import FREE as FREE
 from chaincode.metering.prices import Prices as Prices
 from chaincode.metering.prices import prices_of as prices_of
-from chaincode.metering.records import Missed, Period, Sums, Trades
+from chaincode.metering.records import GainCap, Missed, Period, Sums, Trades
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 
 NO_TRADE = Trade(0, 0)
@@ -37,6 +45,7 @@ class HomeEnergy(NamedTuple):
         that settles; it counts as far as it lies beyond the trades
     prepaid : the part of its trades that is with its own utility; empty for none
     private_nano : what purses have paid for `private_wh`; empty: the price between neighbours stands in
+    gain_cap : that of the period, by `metering:read_gain_cap`; None if it has none
     """
 
     party_id: str
@@ -46,6 +55,7 @@ class HomeEnergy(NamedTuple):
     official_nano_kwh: Sequence[int] | None = None
     prepaid: Sequence[Prepaid] = ()
     private_nano: Sequence[int] = ()
+    gain_cap: GainCap | None = None
 
     @classmethod
     def of(cls, party_id: str, metered_wh: Sequence[int], trades: Trades) -> "HomeEnergy":
@@ -130,11 +140,24 @@ class Billing:
         private: Sequence[Trade] = [NO_TRADE] * len(home.metered_wh)
         if any(home.private_wh) or any(home.private_nano):
             private = list(map(Trade, _private(home), purses_nano(home, self.prices)))
-        rows = (home.metered_wh, home.with_neighbours(), private, self.shares(home), self._shortages)
-        return [
+        own = (home.metered_wh, home.with_neighbours(), private)
+        rows = (*own, self.shares(home), self._shortages)
+        bills = [
             bill_slot(metered_wh, trade, in_private, shared_nano_kwh=shared, short=short, price=price)
             for metered_wh, trade, in_private, shared, short, price in zip(*rows, self.prices, strict=True)
         ]
+        if home.gain_cap is None:
+            return bills
+        return [
+            cap_gain(bill, metered_wh, trade, in_private, price=price, cap=home.gain_cap)
+            for bill, metered_wh, trade, in_private, price in zip(bills, *own, self.prices, strict=True)
+        ]
+
+    def is_cut_by(self, cap: GainCap, home: HomeEnergy) -> bool:
+        """Tell whether a cap on gains changes a home's bill."""
+        if not (any(map(any, home.trades)) or any(home.private_wh) or any(home.private_nano)):
+            return False
+        return self.slots(home._replace(gain_cap=cap)) != self.slots(home._replace(gain_cap=None))
 
     def _to_share(self, home: HomeEnergy) -> list[int]:
         if not self.period.by_meter:

@@ -8,6 +8,7 @@ Trades set the price of energy that flows, and never add energy to a bill. Of a 
    organisation counts as kept there, unless its utility states it as missed (`across`).
 3. What does not flow is reversed: the home gets back what it has paid, or pays back what it has earned. A
    home that has missed its trade also pays what the other side could have gained. Nobody gains by it.
+4. In a period with a `GainCap`, trades gain no more than the metered energy can be worth (`cap_gain`).
 
 Energy is positive if drawn, money if the home pays it. All is rounded against the home, by less than a nano.
 """
@@ -18,7 +19,7 @@ from typing import NamedTuple
 from chaincode.api import Int64Array
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import Prices
-from chaincode.metering.records import AcrossSums, AgreedSums, Missed
+from chaincode.metering.records import AcrossSums, AgreedSums, GainCap, Missed
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 
 
@@ -124,6 +125,50 @@ def bill_slot(
         unkept = _unkept(agreed_wh, paid_nano, kept=kept, flowed=flowed, short=short, price=price)
     total = tariff - rebate - gain + unkept - purses_nano
     return SlotBill(flowed, shared_nano_kwh, tariff, rebate, gain, unkept, flowed_purses - purses_nano, total)
+
+
+def cap_gain(
+    bill: SlotBill, metered_wh: int, trade: Trade, private: Trade, *, price: Prices, cap: GainCap
+) -> SlotBill:
+    """Return a slot's bill without what its trades bring the home's account beyond `_most_gain_nano`.
+
+    Trades count net, so a few Wh can carry the money of thousands that cancel each other, and the partner may
+    have paid it by credit. What purses pay is own money, and stays where it is.
+    """
+    gained_nano = bill.tariff_nano - bill.rebate_nano - bill.total_nano
+    most_nano = _most_gain_nano(bill, metered_wh, trade, private, price=price, cap=cap)
+    excess_nano = gained_nano - most_nano
+    if excess_nano <= 0:
+        return bill
+    unreturned_nano = min(excess_nano, max(-bill.private_nano, 0))  # refunds go first, then the price
+    return bill._replace(
+        trade_gain_nano=bill.trade_gain_nano - (excess_nano - unreturned_nano),
+        unkept_nano=bill.unkept_nano + unreturned_nano,
+        total_nano=bill.total_nano + excess_nano,
+    )
+
+
+def _most_gain_nano(
+    bill: SlotBill, metered_wh: int, trade: Trade, private: Trade, *, price: Prices, cap: GainCap
+) -> int:
+    """Return the most that trades may bring a home's account beside its tariff.
+
+    A Wh of a firm trade that has flowed may gain the spread. One of a private trade may be free of the
+    utility's price. Each metered Wh counts once, and not if it has earned a rebate.
+    """
+    firm_nano_kwh = min(
+        abs(bill.flowed_nano_kwh), abs(kept_wh(metered_wh, trade.energy_wh)) * NANO_KWH_PER_WH
+    )
+    private_nano_kwh = abs(kept_wh(metered_wh, private.energy_wh)) * NANO_KWH_PER_WH
+    parts = (
+        (max(price.highest - price.surplus, 0) + cap.margin_nano_per_wh, firm_nano_kwh),
+        (max(price.highest if metered_wh > 0 else -price.surplus, 0), private_nano_kwh),
+    )
+    most, left = 0, abs(metered_wh) * NANO_KWH_PER_WH - abs(bill.shared_nano_kwh)
+    for nano_per_wh, energy in sorted(parts, reverse=True):
+        counted = min(energy, left)
+        most, left = most + nano_per_wh * counted, left - counted
+    return most // NANO_KWH_PER_WH
 
 
 def _flowed(kept: int, short: Shortage) -> int:

@@ -9,7 +9,7 @@ from itertools import islice
 from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
-from chaincode.metering import across, archive, firm_trades, keys, periods, readings, settlement
+from chaincode.metering import across, archive, firm_trades, gain_caps, keys, periods, readings, settlement
 from chaincode.metering.archive_records import Archive, ArchivePhase, PageOfRows, Row
 from chaincode.metering.kept import load_period, require_kept
 from chaincode.metering.records import (
@@ -234,6 +234,7 @@ metering.timer(archive.check_archive, since=2)
 metering.timer(archive.drop_archived, since=2)
 metering.query()(read_period)
 metering.query()(list_periods)
+metering.query(since=3)(gain_caps.read_gain_cap)
 metering.query()(read_sums)
 metering.query(since=2)(across.read_missed)
 metering.query(roles=CONCERNED)(read_trades)

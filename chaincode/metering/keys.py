@@ -3,7 +3,7 @@
 from chaincode.api import keys
 from chaincode.api.records import split_party
 
-BY_PERIOD = ("bill", "commitment", "period", "sums", "versions")
+BY_PERIOD = ("bill", "commitment", "gain_cap", "period", "sums", "versions")
 """Kinds of keys that go on with organisation and start of a period."""
 
 
@@ -27,6 +27,16 @@ def promises(organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
 def period(organisation: str, slot_start_s: int) -> str:
     """`period/<organisation>/<start>`."""
     return keys.join("period", organisation, keys.number(slot_start_s))
+
+
+def gain_cap(organisation: str, slot_start_s: int) -> str:
+    """`gain_cap/<organisation>/<start>`."""
+    return keys.join("gain_cap", organisation, keys.number(slot_start_s))
+
+
+def creditor(organisation: str) -> str:
+    """`creditor/<organisation>`."""
+    return keys.join("creditor", organisation)
 
 
 def latest(organisation: str) -> str:

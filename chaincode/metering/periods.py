@@ -9,7 +9,7 @@ from chaincode.accounts import transfers
 from chaincode.api import Context, Forbidden, Int64Array, InvalidArgument
 from chaincode.api.records import organisation_of, require_per_slot
 from chaincode.governance.rules import market_rules, require_within_horizon
-from chaincode.metering import keys
+from chaincode.metering import gain_caps, keys
 from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PricesFinal, PriceTooHigh, SessionBound
 from chaincode.metering.kept import load_period
 from chaincode.metering.prices import prices_of
@@ -66,6 +66,7 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
     # WRITE
     ctx.state.put(keys.period(organisation, period.slot_start_s), period)
     ctx.state.put(keys.latest(organisation), Latest(end_s=period.end_s))
+    gain_caps.record(ctx, period, request.gain_cap or None)
     ctx.emit("period_opened", period)
     return period
 
@@ -93,6 +94,7 @@ def cancel_period(ctx: Context, request: PeriodRef) -> None:
         raise PeriodOverlaps(latest_end_s=latest.end_s)
     # WRITE
     ctx.state.delete(key)
+    gain_caps.forget(ctx, period)
     ctx.state.put(keys.latest(request.organisation), Latest(end_s=period.previous_end_s))
     ctx.emit("period_cancelled", request)
 

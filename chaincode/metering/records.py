@@ -130,6 +130,24 @@ class Period(Record, frozen=True, kw_only=True):
         return range(self.slot_start_s, self.end_s, self.slot_s)
 
 
+class GainCap(Record, frozen=True, kw_only=True):
+    """A period's rule that trades gain a home no more than its metered energy can be worth.
+
+    Fields
+    ------
+    margin_nano_per_wh : what a Wh of a firm trade may gain beyond the spread of the utility's prices, such as
+        by saving peak charges
+    """
+
+    margin_nano_per_wh: Annotated[int, Meta(ge=0, le=MAX_INT)] = 0
+
+
+class Creditor(Record, frozen=True, kw_only=True):
+    """The utility of an organisation whose latest period has a `GainCap`."""
+
+    utility: PartyId
+
+
 class Latest(Record, frozen=True, kw_only=True):
     """Where an organisation's latest period ends, so that no two overlap."""
 
@@ -347,7 +365,12 @@ Bookmark = Annotated[str, Meta(max_length=MAX_KEY_BYTES)]
 
 
 class OpenPeriod(Record, frozen=True, kw_only=True):
-    """A new period of the caller's organisation; the fields are those of `Period`."""
+    """A new period of the caller's organisation; the other fields are those of `Period`.
+
+    Fields
+    ------
+    gain_cap : caps what trades gain, so that credit buys energy alone; see `read_gain_cap`
+    """
 
     slot_start_s: TimeS
     slot_s: SlotS = 3600
@@ -359,6 +382,7 @@ class OpenPeriod(Record, frozen=True, kw_only=True):
     correct_s: Waiting
     provisional: Flag = UNSET
     tariff_digest: Digest = UNSET
+    gain_cap: Annotated[GainCap | UnsetType, since(3)] = UNSET
 
 
 class SetPrices(Record, frozen=True, kw_only=True):

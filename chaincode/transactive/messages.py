@@ -214,7 +214,7 @@ class Voided(Record, frozen=True, kw_only=True):
 
 
 class WithdrawalsPaid(Record, frozen=True, kw_only=True):
-    """Event: homes that withdrew have paid the others of a void session (negative: were paid)."""
+    """Event: deposits were paid to a utility, or to the homes of a void session (negative: received)."""
 
     session_id: str
     paid_nano: dict[str, int]

@@ -2,6 +2,9 @@
 
 All homes pay one price per slot, and homes that withdrew pay the others, so bills sum to exactly zero.
 A metered session has no bills: it ends with plans, and with a price for `metering`.
+
+Declared savings and deposits are no price of energy. Where a home's utility caps gains, other homes get them
+only from its own money: else friends could pay each other their credit.
 """
 
 from collections.abc import Iterator, Sequence
@@ -13,7 +16,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Int64Array
 from chaincode.api.records import organisation_of
-from chaincode.metering import firm_trades, periods
+from chaincode.metering import firm_trades, gain_caps, periods
 from chaincode.metering.records import PeriodRef
 from chaincode.transactive import dropping, keys, limits, sessions
 from chaincode.transactive.messages import Settled, WithdrawalsPaid
@@ -88,18 +91,25 @@ def settle(ctx: Context, session: Session, progress: Progress, trades: Sequence[
     """
     session_id = session.session_id
     prices = Int64Array(money_prices(session.terms, ctx.state.get(keys.prices(session_id), Prices)))
+    own_nano = _own_money(ctx, session, [bill_nano(each.trades_wh.values, prices.values) for each in trades])
+    trades = [
+        trade if own is None else replace(trade, saving_nano=min(trade.saving_nano, own))
+        for trade, own in zip(trades, own_nano, strict=True)
+    ]
     agreed = [trade for trade in trades if trade.status is TradeStatus.CONFIRMED]
     split = even_shares([trade.saving_nano for trade in agreed])
     share_of = dict(zip((trade.party_id for trade in agreed), split, strict=True))
-    withdrawals = withdrawal_bills(trades, nano_per_wh=session.terms.withdrawal_nano_per_wh())
+    deposits = withdrawal_bills(trades, nano_per_wh=session.terms.withdrawal_nano_per_wh())
+    withdrawals, forfeits = _from_own_money(deposits, own_nano)
     bills = [
         _bill(session, trade, prices, share_nano=share_of.get(trade.party_id, 0), withdrawal_nano=withdrawal)
         for trade, withdrawal in zip(trades, withdrawals, strict=True)
     ]
     for bill in bills:
         ctx.state.put(keys.bill(session_id, bill.party_id), bill)
-    _move_money(ctx, session, bills)
+    _move_money(ctx, session, bills, forfeits)
     _record_trades(ctx, session.terms, bills)
+    _announce_withdrawals(ctx, session, _pay_forfeits(ctx, trades, forfeits))
     return _end(ctx, session, progress, prices, traded_wh=_bought_wh(trades), event="settled")
 
 
@@ -151,17 +161,57 @@ def pay_withdrawals(ctx: Context, session: Session, trades: Sequence[Trade]) -> 
     """Let homes that withdrew pay the others, where the session is about to be void because of them."""
     nothing = Int64Array.zeros(session.terms.slots)
     untraded = [replace(trade, trades_wh=nothing) for trade in trades]
-    bills = withdrawal_bills(untraded, nano_per_wh=session.terms.withdrawal_nano_per_wh())
+    deposits = withdrawal_bills(untraded, nano_per_wh=session.terms.withdrawal_nano_per_wh())
+    bills, forfeits = _from_own_money(deposits, _own_money(ctx, session, [0] * len(trades)))
     for payer, payee, amount_nano in payments(bills):
         transfers.pay_locked(
             ctx, payer=trades[payer].party_id, payee=trades[payee].party_id, amount_nano=amount_nano
         )
-    for seat, amount_nano in zip(sessions.load_seats(ctx, session.session_id), bills, strict=True):
+    for seat, amount_nano in zip(sessions.load_seats(ctx, session.session_id), deposits, strict=True):
         if amount_nano > 0:
             left = replace(seat, collateral_nano=seat.collateral_nano - amount_nano)
             ctx.state.put(keys.seat(session.session_id, seat.party_id), left)
-    if any(bills):
-        paid_nano = {trade.party_id: bill for trade, bill in zip(trades, bills, strict=True) if bill}
+    paid_nano = _pay_forfeits(ctx, trades, forfeits)
+    for trade, bill in zip(trades, bills, strict=True):
+        if bill:
+            paid_nano[trade.party_id] = paid_nano.get(trade.party_id, 0) + bill
+    _announce_withdrawals(ctx, session, paid_nano)
+
+
+def _own_money(ctx: Context, session: Session, traded_nano: Sequence[int]) -> list[int | None]:
+    """Return what each home has beyond credit once it has paid for its trades; None if credit may pay too."""
+    if ctx.rules_version < 3:
+        return [None] * len(traded_nano)
+    return [
+        transfers.load_account(ctx, seat.party_id).unlock(seat.collateral_nano - max(paid, 0)).own_nano
+        if gain_caps.creditor_of(ctx, seat.party_id)
+        else None
+        for seat, paid in zip(sessions.load_seats(ctx, session.session_id), traded_nano, strict=True)
+    ]
+
+
+def _from_own_money(deposits: Sequence[int], own_nano: Sequence[int | None]) -> tuple[list[int], list[int]]:
+    """Divide `withdrawal_bills` into what homes pay each other, and what they forfeit to their utility."""
+    forfeits = [0 if own is None else max(due - own, 0) for due, own in zip(deposits, own_nano, strict=True)]
+    lost = _split(sum(forfeits), [max(-due, 0) for due in deposits])
+    return [
+        due - forfeit + less for due, forfeit, less in zip(deposits, forfeits, lost, strict=True)
+    ], forfeits
+
+
+def _pay_forfeits(ctx: Context, trades: Sequence[Trade], forfeits: Sequence[int]) -> dict[str, int]:
+    """Pay utilities out of collateral; return what each party has paid (negative: was paid)."""
+    paid_nano: dict[str, int] = {}
+    for trade, forfeit_nano in zip(trades, forfeits, strict=True):
+        if forfeit_nano and (utility := gain_caps.creditor_of(ctx, trade.party_id)):
+            transfers.pay_locked(ctx, payer=trade.party_id, payee=utility, amount_nano=forfeit_nano)
+            paid_nano[trade.party_id] = forfeit_nano
+            paid_nano[utility] = paid_nano.get(utility, 0) - forfeit_nano
+    return paid_nano
+
+
+def _announce_withdrawals(ctx: Context, session: Session, paid_nano: dict[str, int]) -> None:
+    if paid_nano:
         ctx.emit("withdrawals_paid", WithdrawalsPaid(session_id=session.session_id, paid_nano=paid_nano))
 
 
@@ -193,20 +243,26 @@ def _record_trades(ctx: Context, terms: Terms, bills: Sequence[Bill]) -> None:
             firm_trades.record(
                 ctx, bill.party_id, slots, trades_wh=bill.trades_wh.values, paid_nano=paid_nano
             )
-        firm_trades.hold_earnings(
-            ctx, bill.party_id, slots, paid_nano=paid_nano, earned_nano=-bill.amount_nano
-        )
+        earned_nano = -bill.amount_nano
+        if gain_caps.creditor_of(ctx, bill.party_id) and not gain_caps.is_billed_at_once(
+            ctx, bill.party_id, slots
+        ):  # else one bill could refund a purchase before another charges the sale that has paid for it
+            paid_nano = [min(paid, 0) for paid in paid_nano]
+            earned_nano = max(earned_nano, -sum(paid_nano))
+        firm_trades.hold_earnings(ctx, bill.party_id, slots, paid_nano=paid_nano, earned_nano=earned_nano)
         organisation = organisation_of(bill.party_id)
         bought_wh[organisation] = bought_wh.get(organisation, 0) + sum(bill.trades_wh)
     firm_trades.exchange(ctx, bought_wh)
 
 
-def _move_money(ctx: Context, session: Session, bills: Sequence[Bill]) -> None:
+def _move_money(ctx: Context, session: Session, bills: Sequence[Bill], forfeits: Sequence[int]) -> None:
+    """Pay the bills, and unlock the collateral but for what is forfeit."""
     amounts = [bill.amount_nano for bill in bills]
     for payer, payee, amount_nano in payments(amounts):
         transfers.pay_locked(
             ctx, payer=bills[payer].party_id, payee=bills[payee].party_id, amount_nano=amount_nano
         )
-    for seat, bill in zip(sessions.load_seats(ctx, session.session_id), bills, strict=True):
-        transfers.unlock(ctx, seat.party_id, seat.collateral_nano - max(bill.amount_nano, 0))
+    seats = sessions.load_seats(ctx, session.session_id)
+    for seat, bill, forfeit_nano in zip(seats, bills, forfeits, strict=True):
+        transfers.unlock(ctx, seat.party_id, seat.collateral_nano - max(bill.amount_nano, 0) - forfeit_nano)
         sessions.release_connection(ctx, session.terms, seat, bill.trades_wh.values)

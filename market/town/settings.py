@@ -118,6 +118,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     coordination : how they find the next day's trades: together before the session, by ADMM in it, or not at
         all: then neighbours only share
     settlement : metered: sessions only plan, and homes pay their tariff less a rebate; firm: sessions trade
+    cap_gains : whether trades gain no more than metered energy can be worth, so that credit buys energy alone
     battery_resale : whether batteries may buy energy to sell it to neighbours; else only solar energy
     may_raise_peak : whether joint plans may draw more than the same homes at their peak alone, without limits
     gate_closure_minutes : how long before delivery an order book closes
@@ -127,6 +128,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
 
     coordination: Literal["second-order", "admm", "none"] = "second-order"
     settlement: Literal["metered", "firm"] = "metered"
+    cap_gains: bool = False
     battery_resale: bool = False
     may_raise_peak: bool = False
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
@@ -282,6 +284,7 @@ second_person = true          # with two staff accounts, payouts to a new IBAN w
 [trading]
 coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share
 settlement = "metered"        # the tariff for metered energy, less a rebate; "firm": plans are binding trades
+cap_gains = true              # trades gain no more than the metered energy is worth: credit buys energy alone
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 gate_closure_minutes = 5      # until so long before delivery

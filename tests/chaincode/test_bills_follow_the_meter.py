@@ -6,16 +6,19 @@ from typing import NamedTuple
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Party
 from chaincode.api import ChaincodeError, Int64Array
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.auction.messages import OpenMarket, PlaceOffer, PlaceOrder, RequestEnergy, SetTariff
 from chaincode.auction.records import OrderTerms, Request, Side
 from chaincode.installed import CONTRACTS
 from chaincode.metering.billing import HomeEnergy, costs_of, sums_of
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import (
+    GainCap,
     HomePeriod,
     Missed,
     Part,
@@ -69,10 +72,14 @@ class Billed(NamedTuple):
 class Street(RuleBasedStateMachine):
     """Each day has a period of one slot. Private trades stand in statements, and purses pay for them."""
 
+    rules_version, gain_cap = NEWEST_RULES, GainCap()
+
     def __init__(self):
         super().__init__()
-        self.world = World(HOMES)
-        self.world.contracts.update(CONTRACTS)
+        self.world = World(HOMES, rules_version=self.rules_version)
+        self.world.contracts.update(
+            {name: each.under(self.rules_version) for name, each in CONTRACTS.items()}
+        )
         self.world.submit(UTILITY, "auction:open_market", OpenMarket(market_id=MARKET, gate_closure_s=600))
         self.world.submit(SOUTH, "accounts:open", Party(party_id=SOUTH.party_id))
         self.start_s, self.billed, self.owed_nano = DELIVERY_S - DAY_S, None, [0] * HOMES
@@ -88,6 +95,7 @@ class Street(RuleBasedStateMachine):
         sharing = key(inside=even, fee=self.fee, rounds=rounds, parts=parts if Rule.FIXED in rounds else ())
         buy, sell, fee = (Int64Array([each]) for each in (self.buy, self.sell, self.fee))
         day = {"slot_start_s": self.start_s, "shortfall_nano_per_wh": buy, "surplus_nano_per_wh": sell}
+        day["gain_cap"] = self.gain_cap or UNSET
         self.world.open_period(**day, sharing=replace(sharing, community_price=community_price))
         self.world.open_period(SOUTH, **day, sharing=key(inside=even, fee=self.fee))
         prices = {"grid_nano_per_wh": buy, "feed_in_nano_per_wh": sell, "fee_nano_per_wh": fee}
@@ -95,7 +103,7 @@ class Street(RuleBasedStateMachine):
             tariff = SetTariff(market_id=MARKET, day_start_s=self.start_s, **prices)
             self.world.submit(UTILITY, "auction:set_tariff", tariff)
 
-    def session(self, pair, energy_wh, **changes):
+    def propose(self, pair, energy_wh, **changes):
         name, homes = f"s{self.world.height}", [self.world.homes[at] for at in pair]
         agreed = terms(slot_start_s=self.start_s, max_iterations=1, **changes)
         opening = OpenSession(session_id=name, homes=sorted(each.party_id for each in homes), terms=agreed)
@@ -105,7 +113,11 @@ class Street(RuleBasedStateMachine):
         for home, wh in zip(homes, (energy_wh, -energy_wh), strict=True):
             decision = SubmitDecision(session_id=name, iteration=1, trades_nano_kwh=Int64Array([wh * MICRO]))
             self.world.submit(home, "transactive:submit_decision", decision)
-        for home in () if agreed.metered else homes:
+        return name
+
+    def session(self, pair, energy_wh, **changes):
+        name = self.propose(pair, energy_wh, **changes)
+        for home in () if changes.get("metered") else (self.world.homes[at] for at in pair):
             self.world.submit(home, "transactive:confirm", Confirm(session_id=name, proposal=1, accept=True))
 
     @rule(pair=PAIRS, energy_wh=ENERGY, price=PRICES)
@@ -173,12 +185,15 @@ class Street(RuleBasedStateMachine):
         for metered_wh in readings:
             self.bill(metered_wh)
         self.world.advance_to(self.start_s + HOUR_S + WAIT_S + 1)
+        self.check_accounts()
+        self.open_day(day)
+
+    def check_accounts(self):
         self.owed_nano = [
             owed + slot.total_nano for owed, slot in zip(self.owed_nano, self.billed.slots[:FAR], strict=True)
         ]
         paid_nano = [self.world.money_nano - self.world.account(home).total_nano for home in self.world.homes]
         assert paid_nano == self.owed_nano
-        self.open_day(day)
 
     def bill(self, metered_wh):
         world, homes = self.world, []
@@ -188,7 +203,7 @@ class Street(RuleBasedStateMachine):
             homes.append(HomeEnergy.of(home.party_id, [metered_wh[at]], trades))
         homes.append(HomeEnergy("south.far", [metered_wh[FAR]], [Trade(0, 0)]))
         homes = [
-            home._replace(private_wh=[wh], private_nano=[nano])
+            home._replace(private_wh=[wh], private_nano=[nano], gain_cap=self.gain_cap)
             for home, wh, nano in zip(homes, self.private_wh, self.purses_nano, strict=True)
         ]
         self.state_sums(SOUTH, homes[FAR:])
@@ -274,5 +289,11 @@ class Street(RuleBasedStateMachine):
         assert sum(slot.total_nano for slot in self.billed.slots) >= due // MICRO - 2 * HOMES
 
 
-TestStreet = Street.TestCase
+class StreetWithoutCap(Street):
+    """`test_credit_buys_energy.py` checks all this with a cap on gains."""
+
+    gain_cap = None
+
+
+TestStreet = StreetWithoutCap.TestCase
 TestStreet.settings = settings(max_examples=40, stateful_step_count=20, deadline=None)

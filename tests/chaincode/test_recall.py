@@ -11,12 +11,13 @@ from chaincode.api.recall import Recall, WithDropped
 from chaincode.api.records import encode
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.auction import retention
+from chaincode.metering.records import GainCap
 from chaincode.testing import caller
 from chaincode.transactive.dropping import KEPT_SETTLED_S
 from tests.chaincode.auction import test_retention as auction
 from tests.chaincode.auction.neighbourhood import DAY_S, MARKET, SLOT_S, Neighbourhood
 from tests.chaincode.metering import test_archive as metering
-from tests.chaincode.metering.world import DELIVERY_S, UTILITY
+from tests.chaincode.metering.world import DELIVERY_S, UTILITY, World
 from tests.chaincode.services.world import day_with, ready
 from tests.chaincode.transactive import test_dropping as transactive
 from tests.chaincode.transactive.community import AUDITOR, BANK, DAY
@@ -96,6 +97,15 @@ def bills():
     return world, queries, lambda: metering.archive_and_drop(world)
 
 
+def capped_period():
+    world = World()
+    world.open_period(gain_cap=GainCap())
+    queries = of(
+        "metering", {"organisation": "north", "slot_start_s": DELIVERY_S}, "read_gain_cap list_bills"
+    )
+    return world, queries, lambda: metering.archive_and_drop(world)
+
+
 def promises():
     feeder = ready()
     event = feeder.announce()
@@ -110,7 +120,7 @@ def promises():
 
 
 @pytest.mark.parametrize("is_whole", [True, False])
-@pytest.mark.parametrize("story", [orders, firm_session, masked_session, bills, promises])
+@pytest.mark.parametrize("story", [orders, firm_session, masked_session, bills, capped_period, promises])
 def test_an_archive_answers_as_before_and_a_pruned_node_knows_that_it_does_not(story, is_whole):
     ledger, queries, drop = story()
     ledger.keeps_dropped = True

@@ -15,6 +15,7 @@ from chaincode.metering.records import (
     BillHomes,
     Commitments,
     CommitReadings,
+    GainCap,
     HomeAmount,
     HomeBill,
     HomePeriod,
@@ -198,6 +199,17 @@ def test_prices_are_stated_in_time_without_overlap_and_within_the_market(town):
     early = StateSums(slot_start_s=start_s, sums=Sums(surplus_wh=Int64Array([0] * 60), rounds=[]))
     assert desk.refusal("metering:state_sums", early).code == "NOT_YET_DELIVERED"
     desk.submit("metering:cancel_period", PeriodRef(organisation="north", slot_start_s=start_s))
+
+
+def test_a_period_keeps_its_cap_on_gains_until_it_is_cancelled(town):
+    desk = town.member("utility", "utility", organisation="east")
+    desk.submit("accounts:open", Party(party_id=desk.party_id))
+    start_s = (int(time.time()) // 86_400 + 15) * 86_400
+    ref, cap = PeriodRef(organisation="east", slot_start_s=start_s), GainCap(margin_nano_per_wh=7)
+    desk.submit("metering:open_period", metering.request(slot_start_s=ref.slot_start_s, gain_cap=cap), Period)
+    assert desk.query("metering:read_gain_cap", ref, GainCap) == cap
+    desk.submit("metering:cancel_period", ref)
+    assert desk.refusal("metering:read_gain_cap", ref, query=True).code == "NOT_FOUND"
 
 
 def test_a_period_gets_its_late_prices_once_and_has_one_session(town):

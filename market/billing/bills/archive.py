@@ -30,9 +30,9 @@ from network.client import Event, Receipt, Refused, list_all_async, whole
 T = TypeVar("T", bound=Record)
 
 COMMUNITY: Final = ""
-"""The home name used for rows that belong to no home: the period and its sums."""
+"""The home name used for rows that belong to no home: the period, its cap on gains and its sums."""
 
-OF_COMMUNITY: Final = ("metering:read_period", "metering:read_sums")
+OF_COMMUNITY: Final = ("metering:read_period", "metering:read_gain_cap", "metering:read_sums")
 OF_ONE_HOME: Final = (
     "metering:read_bill",
     "metering:read_commitments",

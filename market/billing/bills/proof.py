@@ -23,6 +23,7 @@ from chaincode.metering.errors import Archived
 from chaincode.metering.firm_trades import days_of, in_days
 from chaincode.metering.records import (
     Commitment,
+    GainCap,
     HomeBill,
     PageOfPeriods,
     Period,
@@ -59,7 +60,7 @@ SERVICES: Final = "services"
 
 MOST_PERIODS: Final = 31
 
-NEWEST_FORMAT: Final = 2
+NEWEST_FORMAT: Final = 3
 
 ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
 
@@ -105,11 +106,12 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
 class BillProof(Record, frozen=True, kw_only=True):
     """The content of a proof file; `total_nano` and `invoice` are the amounts shown to the home, if any.
 
-    Only a file with `archived` rows has format 2, so that earlier releases check all others.
+    Only a file with `archived` rows has format 2, and only one with a capped gain format 3, so that earlier
+    releases check all others.
     """
 
     kind: Literal["bill-proof"] = "bill-proof"
-    format: Literal[1, 2] = 1
+    format: Literal[1, 2, 3] = 1
     total_nano: int | None = None
     invoice: Invoiced | None = None
     periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MOST_PERIODS)]
@@ -178,9 +180,12 @@ def make_proof(
         served = [(SERVICES, key) for key in _served(client, wanted.kept)]
         state = client.prove_state([*wanted.keys, *served], known)
         if wanted.is_in(state):
-            archived = wanted.archived
+            archived, is_capped = wanted.archived, any(each.gain_cap for each in statements)
             return BillProof(
-                format=2 if archived else 1, periods=periods, state=state, archived=archived or UNSET
+                format=3 if is_capped else 2 if archived else 1,
+                periods=periods,
+                state=state,
+                archived=archived or UNSET,
             )
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
     raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
@@ -263,6 +268,7 @@ def _keys_of(period: Period, bill: HomeBill) -> list[str]:
     return [
         keys.bill(bill.party_id, bill.slot_start_s),
         keys.period(period.organisation, bill.slot_start_s),
+        keys.gain_cap(period.organisation, bill.slot_start_s),
         keys.sums(period.organisation, bill.slot_start_s, bill.sums),
         keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED),
         *(keys.traded(bill.party_id, day) for day in days_of(period.starts())),
@@ -366,8 +372,17 @@ class _Findings:
         tariff, spot = unseal(proven.tariff, period.slot_start_s, period.end_s)
         day = local_time(period.slot_start_s, tariff.zone).date()
         signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
+        # No proof shows that a key is absent; the bill's hash of the statement shows that it was capped.
+        read_cap = self._get if statement.gain_cap else self._find
+        cap = read_cap(keys.gain_cap(period.organisation, period.slot_start_s), GainCap)
         check = compare(
-            statement, bill, period, billed.sums, billed.trades, signed=signed.digest if signed else None
+            statement,
+            bill,
+            period,
+            billed.sums,
+            billed.trades,
+            signed=signed.digest if signed else None,
+            cap=cap,
         )
         self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
         for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):

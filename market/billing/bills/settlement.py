@@ -2,15 +2,17 @@
 
 import asyncio
 import secrets
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering.billing import Billing, HomeEnergy
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
+    GainCap,
     HomeAmount,
     Period,
     PeriodRef,
@@ -18,7 +20,8 @@ from chaincode.metering.records import (
     Summed,
 )
 from market.billing.bills.billed import read_trades
-from market.billing.bills.statement import Statement, compute_sums
+from market.billing.bills.key import BillingError
+from market.billing.bills.statement import Statement, compute_sums, read_gain_cap
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 from network.client import whole
@@ -67,13 +70,20 @@ def make_statements(
     ]
 
 
-async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[str, int]:
+async def settle(
+    client: LedgerClient,
+    statements: Sequence[Statement],
+    *,
+    keep: Callable[[list[Statement]], None] | None = None,
+) -> dict[str, int]:
     """Bill a period's homes, or correct their bills; return each home's amount in nano.
 
-    The caller is the period's utility.
+    The caller is the period's utility. A statement names the period's cap on gains if that changes its bill.
+    `keep` gets the statements that have changed so, before anything is billed, and stores them.
 
     Raises
     ------
+    BillingError : statements have changed, and there is no `keep`
     Refused : see `metering:state_sums` and `metering:bill_homes`
     """
     ref = statements[0].period
@@ -81,13 +91,35 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     trades = await read_trades(client, period, statements)
     energy = [each.energy(trades[each.party_id]) for each in statements]
     sums = await compute_sums(client, period, energy)
+    billing = await asyncio.to_thread(Billing, period, sums)
+    if cap := await read_gain_cap(client, ref):
+        capped = await asyncio.to_thread(_with_cap, cap, billing, statements, energy)
+        if changed := [new for new, old in zip(capped, statements, strict=True) if new != old]:
+            if keep is None:
+                raise BillingError(
+                    f"the period's cap on gains changes {len(changed)} statements: pass `keep`"
+                )
+            keep(changed)
+        statements = capped
+        energy = [
+            home._replace(gain_cap=each.gain_cap or None) for each, home in zip(capped, energy, strict=True)
+        ]
     request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
     stated = (await client.submit("metering:state_sums", request, whole(Summed))).result
-    bills = await asyncio.to_thread(_amounts, Billing(period, sums), statements, energy)
+    bills = await asyncio.to_thread(_amounts, billing, statements, energy)
     for some in _batches(bills):
         batch = BillHomes(slot_start_s=ref.slot_start_s, sums=stated.version, bills=some)
         await client.submit("metering:bill_homes", batch, BilledTogether)
     return {each.party_id: each.amount_nano for each in bills}
+
+
+def _with_cap(
+    cap: GainCap, billing: Billing, statements: Sequence[Statement], energy: Sequence[HomeEnergy]
+) -> list[Statement]:
+    return [
+        replace(each, gain_cap=cap if billing.is_cut_by(cap, home) else UNSET)
+        for each, home in zip(statements, energy, strict=True)
+    ]
 
 
 def _amounts(

@@ -12,11 +12,13 @@ from typing import Annotated
 
 from msgspec import UNSET, Meta, UnsetType
 
-from chaincode.api import Int64Array, Record
+from chaincode.api import Int64Array, NotFound, Record
+from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import PartyId, TimeS, organisation_of, split_party
-from chaincode.metering.billing import HomeEnergy, costs_of, counted_as_missed, leave_out, sums_of
+from chaincode.metering.billing import Billing, HomeEnergy, counted_as_missed, leave_out, sums_of
 from chaincode.metering.records import (
     Commitments,
+    GainCap,
     HomeBill,
     HomePeriod,
     Missed,
@@ -44,6 +46,7 @@ class Statement(Record, frozen=True, kw_only=True):
     private_nano : what purses have paid for that; left out for none, and where it is unknown
     official_nano_kwh : what the grid operator says that the home got from neighbours, if that settles
     estimated : set if some of `metered_wh` is an estimate
+    gain_cap : the period's, if it changes this bill; so earlier releases read and check all other statements
     """
 
     party_id: PartyId
@@ -54,6 +57,7 @@ class Statement(Record, frozen=True, kw_only=True):
     private_nano: Int64Array | UnsetType = UNSET
     official_nano_kwh: Int64Array | None = None
     estimated: bool | UnsetType = UNSET
+    gain_cap: GainCap | UnsetType = UNSET
 
     @property
     def period(self) -> PeriodRef:
@@ -83,9 +87,13 @@ class Statement(Record, frozen=True, kw_only=True):
 
     @property
     def private_digest(self) -> str:
-        """The hash of readings and private trades together, which does not tell whether there are any."""
+        """The hash of readings, private trades and cap, which does not tell whether there are any."""
         private_wh = self.private_wh.values or [0] * len(self.metered_wh)
-        return reading_digest([*self.metered_wh, *private_wh, *(self.private_nano or ())], self.salt)
+        numbers = [*self.metered_wh, *private_wh, *(self.private_nano or ())]
+        if self.gain_cap:  # after a whole row of prices, so that it cannot pass for one
+            zeros = [] if self.private_nano else [0] * len(self.metered_wh)
+            numbers += [*zeros, self.gain_cap.margin_nano_per_wh]
+        return reading_digest(numbers, self.salt)
 
     def fits(self, period: Period) -> bool:
         """Tell whether it has one number for each slot of its period."""
@@ -101,6 +109,7 @@ class Statement(Record, frozen=True, kw_only=True):
             private_wh=self.private_wh.values,
             private_nano=self.private_nano.values if self.private_nano else (),
             official_nano_kwh=None if self.official_nano_kwh is None else self.official_nano_kwh.values,
+            gain_cap=self.gain_cap or None,
         )
 
 
@@ -108,6 +117,16 @@ async def read_energy(client: LedgerClient, statement: Statement) -> HomeEnergy:
     """Return a home's energy with the firm trades that the ledger has of it."""
     trades = await client.evaluate("metering:read_trades", statement.home_period, whole(Trades))
     return statement.energy(trades)
+
+
+async def read_gain_cap(client: LedgerClient, ref: PeriodRef) -> GainCap | None:
+    """Return a period's cap on gains; None if it has none, as under rules 1 and 2."""
+    try:
+        return await client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
+    except Refused as refusal:
+        if refusal.code not in (NotFound.code, UnknownFunction.code):
+            raise
+    return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,13 +164,24 @@ async def check_bill(client: LedgerClient, statement: Statement) -> BillCheck:
     sums = await client.evaluate("metering:read_sums", version, whole(Sums))
     vouched = await client.evaluate("metering:read_commitments", statement.home_period, whole(Commitments))
     trades = await client.evaluate("metering:read_trades", statement.home_period, whole(Trades))
-    return compare(statement, bill, period, sums, trades, signed=vouched.signed)
+    cap = await read_gain_cap(client, statement.period)
+    return compare(statement, bill, period, sums, trades, signed=vouched.signed, cap=cap)
 
 
 def compare(
-    statement: Statement, bill: HomeBill, period: Period, sums: Sums, trades: Trades, *, signed: str | None
+    statement: Statement,
+    bill: HomeBill,
+    period: Period,
+    sums: Sums,
+    trades: Trades,
+    *,
+    signed: str | None,
+    cap: GainCap | None = None,
 ) -> BillCheck:
-    """Recompute a bill from its statement and the ledger's records; `signed` is the meter's own hash."""
+    """Recompute a bill from its statement and the ledger's records; `signed` is the meter's own hash.
+
+    The period's `cap` counts, whichever the statement names.
+    """
     if not statement.fits(period):
         sentence = f"the statement has not one number for each of the period's {period.slots} slots"
         return BillCheck(statement.party_id, bill, (), [sentence])
@@ -159,7 +189,7 @@ def compare(
     if leave_out(sums, home, period):
         sentence = "the community's sums leave out what this home had to spare"
         return BillCheck(statement.party_id, bill, (), [sentence])
-    costs = costs_of(period, sums, home)
+    costs = Billing(period, sums).costs_nano(home._replace(gain_cap=cap))
     wrong = []
     if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
         wrong.append("the bill is for other readings than the statement's")

@@ -9,7 +9,7 @@ import typer
 from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode, encode
-from chaincode.metering.records import Period, PeriodRef
+from chaincode.metering.records import GainCap, Period, PeriodRef
 from chaincode.registry.membership import claimed_organisation
 from identity import files
 from market.billing.bank.collection import Collection, make_collection, record_received
@@ -75,6 +75,14 @@ def open_period(
     ledger: LedgerOptions,
     key: KeyFile = None,
     slot_minutes: Annotated[int, typer.Option(help="Length of a slot, in minutes: 1, 5, 15, 30 or 60.")] = 15,
+    cap_gains: Annotated[
+        bool,
+        typer.Option(
+            "--cap-gains",
+            help="Let trades gain no more than the metered energy is worth, so that credit buys energy "
+            "alone. Needs rules 3.",
+        ),
+    ] = False,
 ) -> None:
     """Put a period's prices and sharing key on the ledger, before the period begins (utility)."""
     terms = read_tariff(tariff)
@@ -87,6 +95,8 @@ def open_period(
         slot_s=slot_minutes * 60,
         organisation=claimed_organisation(ledger.identity().certificate),
     )
+    if cap_gains:
+        request = replace(request, gain_cap=GainCap())
 
     async def submit(client: AsyncClient) -> Period:
         is_sealed = (await client.describe()).rules_version >= 2
@@ -157,8 +167,13 @@ def settle_period(
         else read_split(official, measured, connections_kw=connections_kw),
     )
     for each in statements:
-        files.write_new(to / f"{each.party_id.partition('.')[2]}.json", encode(each), mode=0o600)
-    amounts = ledger.run(lambda client: settle(client, statements))
+        files.write_new(to / f"{each.home}.json", encode(each), mode=0o600)
+
+    def keep(changed: list[Statement]) -> None:
+        for each in changed:
+            files.replace(to / f"{each.home}.json", encode(each), mode=0o600)
+
+    amounts = ledger.run(lambda client: settle(client, statements, keep=keep))
     typer.echo(f"{readings}: {measured.understood}")
     show_table(("home", "pays"), [(home, _amount(nano)) for home, nano in amounts.items()])
 

@@ -104,7 +104,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     await _vouch(
         market, [each for each in statements if each.party_id in measured and each.digest not in vouched]
     )
-    amounts = await settle(market.utility, statements)
+    amounts = await settle(market.utility, statements, keep=market.records.put_statements)
     counts = {
         "by their meters": len(measured),
         "by estimates": sum(bool(each.estimated) for each in statements),

@@ -22,7 +22,7 @@ from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageO
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
 from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
-from market.service.duties.settlement_mode import change_over, with_community_price
+from market.service.duties.settlement_mode import change_over, with_community_price, with_gain_cap
 from market.service.market import Market, in_turns, submit_once
 from market.tariffs.marketable import require_marketable, require_rules
 from market.tariffs.sealed import digest_of
@@ -197,7 +197,8 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     try:
         if not period.provisional:
             await set_book_prices(market, day, market.tariff)
-        await market.utility.submit("metering:open_period", await with_community_price(market, period))
+        period = await with_gain_cap(market, await with_community_price(market, period))
+        await market.utility.submit("metering:open_period", period)
     except Refused:
         if await market.period(day) is None:  # else an earlier attempt has come through
             town.tariffs.take_back(day)

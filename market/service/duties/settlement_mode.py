@@ -6,8 +6,9 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from chaincode.metering.records import OpenPeriod, Period
+from chaincode.metering.records import GainCap, OpenPeriod, Period
 from market.service.market import Market
+from market.tariffs.charges import CENT_PER_KWH
 from market.town.settings import TradingSettings
 
 
@@ -28,6 +29,21 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
     if (await market.utility.describe()).rules_version < 2:
         return period
     return replace(period, sharing=replace(period.sharing, community_price=True))
+
+
+async def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return the request to open a day with a cap on gains, if settings and rules allow.
+
+    The price of a firm session includes what a Wh saves in peak charges, so the cap leaves a margin for them.
+    """
+    trading = market.settings.trading
+    if not trading.cap_gains or (await market.utility.describe()).rules_version < 3:
+        return period
+    day = market.day(period.slot_start_s).toordinal()
+    peaks = [peak for peak in market.tariff.peak if peak.covers(day) and trading.settlement == "firm"]
+    per_kw = max(sum(peak.per_kw_month for peak in peaks), 0)
+    margin = int(per_kw * 100 * CENT_PER_KWH) * 3_600 // period.slot_s
+    return replace(period, gain_cap=GainCap(margin_nano_per_wh=margin))
 
 
 async def change_over(market: Market, day: date) -> list[str]:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Caller, Int64Array
 from chaincode.api.records import encode
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import (
     CommitReadings,
@@ -42,8 +43,15 @@ SHORTFALL, SURPLUS = 300_000, 60_000
 class World(Community):
     """Homes `north.h00`, ... that may have traded in the slots of one period."""
 
-    def __init__(self, homes: int = 2, *, money_nano: int = 10**15, utility_nano: int = 10**15) -> None:
-        super().__init__(homes, money_nano=money_nano)
+    def __init__(
+        self,
+        homes: int = 2,
+        *,
+        money_nano: int = 10**15,
+        utility_nano: int = 10**15,
+        rules_version: int = NEWEST_RULES,
+    ) -> None:
+        super().__init__(homes, money_nano=money_nano, rules_version=rules_version)
         self.submit(UTILITY, "accounts:open", Party(party_id=UTILITY.party_id))
         if utility_nano:
             self.submit(BANK, "accounts:mint", Amount(party_id=UTILITY.party_id, amount_nano=utility_nano))

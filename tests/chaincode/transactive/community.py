@@ -10,6 +10,7 @@ from chaincode.api import Caller, Int64Array, Page
 from chaincode.api.contract import Kind
 from chaincode.api.execution import Status, apply
 from chaincode.api.records import decode
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.contract import metering
 from chaincode.registry.contract import registry
 from chaincode.registry.records import Home
@@ -59,8 +60,17 @@ def terms(**changes: object) -> Terms:
 class Community(MemoryLedger):
     """Homes `north.h00`, `north.h01`, ... with an account each, and one session `day-1` at a time."""
 
-    def __init__(self, homes: int, *, limit_wh: int = 10_000, money_nano: int = RICH_NANO) -> None:
-        super().__init__([accounts, registry, metering, transactive], time_s=START_S)
+    def __init__(
+        self,
+        homes: int,
+        *,
+        limit_wh: int = 10_000,
+        money_nano: int = RICH_NANO,
+        rules_version: int = NEWEST_RULES,
+    ) -> None:
+        super().__init__(
+            [accounts, registry, metering, transactive], time_s=START_S, rules_version=rules_version
+        )
         self.let_issue("north")
         self.homes = [caller(f"north.h{index:02d}", "home") for index in range(homes)]
         self.money_nano = money_nano

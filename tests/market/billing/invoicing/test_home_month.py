@@ -24,7 +24,7 @@ def bill_at_random(tariff, seed):
     generator = np.random.default_rng(seed)
     key = SharingKey(inside_cents_per_kwh=Decimal(int(generator.integers(8, 28))))
     terms = make_period(tariff, key, first=FIRST, days=3, slot_s=900, organisation="community")
-    known = {name: getattr(terms, name) for name in terms.__struct_fields__}
+    known = {name: getattr(terms, name) for name in terms.__struct_fields__ if name != "gain_cap"}
     period = Period(organisation="community", utility="community.grid", **known)
     metered = generator.integers(-800, 800, size=(len(HOMES), SLOTS))
     firm, private = generator.integers(-400, 400, size=(2, len(HOMES), SLOTS))

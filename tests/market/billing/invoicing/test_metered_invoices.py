@@ -40,7 +40,7 @@ def billed_day(tariff, *homes, price=250_000, day=2, **changes):
     opened = make_period(
         tariff, SharingKey(), first=date(2026, 3, day), days=1, slot_s=3_600, organisation="t"
     )
-    fields = {name: getattr(opened, name) for name in opened.__struct_fields__}
+    fields = {name: getattr(opened, name) for name in opened.__struct_fields__ if name != "gain_cap"}
     period, told = Period(organisation="t", utility="t.utility", **fields | {"by_meter": True} | changes), []
     for number, hours in enumerate(homes):
         rows = ((*hours.get(hour, ()), 0, 0, 0)[:3] for hour in range(24))

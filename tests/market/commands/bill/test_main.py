@@ -10,10 +10,12 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from chaincode.accounts.records import Account, Amount, CreditLimit, Party
-from chaincode.metering.records import Period
+from chaincode.api.records import encode
+from chaincode.metering.records import GainCap, Period
 from chaincode.registry.records import Home
 from market.billing.bills.key import SharingKey, make_period
 from market.commands.bill.main import app
+from market.holds.declarations import PrivateTrade
 from market.studies.day.ledgers import AdjustableClock, BlockClock, SoloLedger
 from market.tariffs.files import read_tariff
 from tests.market.billing.samples import write_readings, write_tariff
@@ -83,7 +85,7 @@ async def prepare(endpoint, clock, identities, terms):
 
 
 @pytest.fixture
-def town(tmp_path):
+def town(tmp_path, request):
     """A ledger on which yesterday was open for metering, and whose clock has caught up with ours."""
     today_s = int(time.time()) // DAY_S * DAY_S
     yesterday = datetime.fromtimestamp(today_s - DAY_S, UTC).date()
@@ -99,6 +101,7 @@ def town(tmp_path):
     tariff = read_tariff(write_tariff(tmp_path))
     day = {"first": yesterday, "days": 1, "slot_s": 3_600}
     terms = replace(make_period(tariff, SharingKey(), **day, organisation="community"), wait_s=1)
+    terms = replace(terms, **getattr(request, "param", {}))
     with ledger.running() as endpoint:
         (tmp_path / "ca.pem").write_bytes(endpoint.ca_certificate)
         asyncio.run(prepare(endpoint, clock, identities, terms))
@@ -155,6 +158,33 @@ def test_a_day_is_settled_checked_and_audited_on_a_ledger(town):
     assert json.loads(collect())["owed_nano"] == {}
     later = yesterday + timedelta(days=3)
     assert "96 slots" in command("open", *tariff, "--period", later, by="grid")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("town", [{"gain_cap": GainCap()}], indirect=True)
+def test_a_statement_names_the_cap_that_has_cut_its_refund_and_is_checked_by_it(town):
+    folder, address, yesterday = town
+    command, tariff = command_on(folder, address), ("--tariff", folder / "tariff.yaml")
+    start_s = int(datetime(*yesterday.timetuple()[:3], tzinfo=UTC).timestamp())
+    deal = {"commitment_id": "ab" * 32, "purse": "purse", "partner": "community", "term": 1}
+    deal |= {"starts_at_s": start_s, "ends_at_s": start_s + 3_600, "price_nano_per_wh": 50_000}
+    sides = {"community.ann": 9_000, "community.bob": -9_000}
+    trades = [PrivateTrade(party_id=home, energy_wh=wh, **deal) for home, wh in sides.items()]
+    (folder / "trades.json").write_bytes(encode(trades))
+    readings, told = write_readings(folder, yesterday, {"ann": (0, 0), "bob": (0, 0)}), folder / "told"
+    options = ("--period", yesterday, "--to", told, "--private", folder / "trades.json")
+    assert ["community.ann", "0.00"] in map(
+        str.split, command("settle", readings, *tariff, *options, by="grid").splitlines()
+    )
+    assert ["gain_cap" in (told / f"{home}.json").read_text() for home in ("ann", "bob")] == [True, False]
+    assert "right" in command("check", told / "ann.json", by="ann")
+    command("prove", told / "ann.json", *tariff, "--to", folder / "proof.json", by="ann")
+    assert "costs 0.00 EUR" in run(
+        "check", folder / "proof.json", "--genesis", folder / "ledger" / "genesis.json"
+    )
+    assert "96 slots" in command(
+        "open", *tariff, "--period", yesterday + timedelta(days=3), "--cap-gains", by="grid"
+    )
 
 
 CUSTOMERS = """

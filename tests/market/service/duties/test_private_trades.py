@@ -4,6 +4,7 @@ from msgspec.structs import replace
 from market.holds.declarations import PrivateTrade
 from market.service.duties.bills import bill_day
 from market.service.duties.private_trades import billed_otherwise
+from tests.market.service.duties.test_settlement_mode import changed
 from tests.market.service.town import (
     FIRST,
     OPENS,
@@ -45,15 +46,18 @@ async def test_a_private_purchase_leaves_the_bill_only_while_its_seller_is_bille
 
 
 @pytest.mark.parametrize("price_nano_per_wh", [10_000, 900_000])
-async def test_nobody_gains_by_a_private_trade_that_does_not_flow(tmp_path, price_nano_per_wh):
+@pytest.mark.parametrize("cap_gains", [False, True])
+async def test_nobody_gains_by_a_private_trade_that_does_not_flow(tmp_path, price_nano_per_wh, cap_gains):
     trades = [replace(each, price_nano_per_wh=price_nano_per_wh) for each in BOB_SELLS_ALL_THAT_ANN_USES]
-    async with opened(make_town(tmp_path / "town")) as market:
+    town = make_town(tmp_path / "town")
+    async with opened(town if cap_gains else changed(town, "cap_gains = true", "")) as market:
         write_readings(market.town.inbox / "idle.csv", kwh="0")
         await morning_after(market, FIRST)
         await bill_day(market, start_s(FIRST), trades)
         purses_nano = 12_000 * price_nano_per_wh
         ann, bob = [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")]
-    assert ann + purses_nano == 12_000 * max(price_nano_per_wh - 60_000, 0)  # above the feed-in price
+    refund_nano_per_wh = 0 if cap_gains else min(price_nano_per_wh, 60_000)  # at most the feed-in price
+    assert ann == -12_000 * refund_nano_per_wh
     assert bob - purses_nano == 500 * sum(
         max(top - price_nano_per_wh, 0) for top in [200_000] * 19 + [350_000] * 5
     )

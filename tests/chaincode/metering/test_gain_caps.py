@@ -1,0 +1,137 @@
+"""A cap on gains: what it leaves to honest homes, and how the ledger keeps it."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from chaincode.accounts.records import Amount, CreditLimit
+from chaincode.api import InvalidArgument, NotFound
+from chaincode.api.records import decode
+from chaincode.metering.records import GainCap, PeriodRef
+from chaincode.transactive.messages import WithdrawalsPaid
+from chaincode.transactive.records import Phase
+from chaincode.transactive.terms import Billing
+from tests.chaincode.metering.test_by_meter import BUY, FEE, SELL, TOP, home, period_of, settled, totals
+from tests.chaincode.metering.test_unkept_trades import trade_at
+from tests.chaincode.metering.world import DAY_S, DELIVERY_S, UTILITY, World
+from tests.chaincode.transactive.community import BANK, terms
+
+CAP, REF = GainCap(), PeriodRef(organisation="north", slot_start_s=DELIVERY_S)
+METERED = st.integers(-3_000, 3_000)
+
+
+def capped(*homes, cap=CAP):
+    return [each._replace(gain_cap=cap) for each in homes]
+
+
+def in_private(name, metered_wh, bought_wh, price):
+    return home(name, metered_wh, private_wh=[bought_wh], private_nano=[bought_wh * price])
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.integers(SELL, TOP), st.integers(1, 2_000), METERED, METERED, METERED)
+def test_a_trade_between_the_utilitys_prices_is_billed_as_without_a_cap(price, energy_wh, a, b, c):
+    homes = home("a", a, energy_wh, price), home("b", b, -energy_wh, price), home("c", c)
+    assert settled(period_of(), *capped(*homes)) == settled(period_of(), *homes)
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.sampled_from([0, 1, SELL, TOP, 10 * BUY]), st.integers(1_000, 3_000), METERED, METERED)
+def test_a_private_gift_or_premium_for_drawn_energy_is_billed_as_without_a_cap(price, a, b, c):
+    homes = in_private("a", a, 1_000, price), in_private("b", b, -1_000, price), home("c", c)
+    assert settled(period_of(), *capped(*homes)) == settled(period_of(), *homes)
+
+
+def test_a_buyer_that_was_let_down_in_private_gets_back_no_more_than_its_energy_costs():
+    homes = capped(in_private("a", 400, 1_000, 10 * BUY), in_private("b", 0, -1_000, 10 * BUY))
+    assert totals(period_of(), *homes) == [400 * FEE, 1_000 * 10 * BUY]
+
+
+@pytest.mark.parametrize(("margin", "earned"), [(0, TOP), (1_000, TOP + 1_000), (10**6, 2 * BUY)])
+def test_a_firm_sale_earns_at_most_the_utilitys_price_and_the_margin(margin, earned):
+    homes = home("a", 100, 100, 2 * BUY), home("b", -100, -100, 2 * BUY)
+    paid = totals(period_of(), *capped(*homes, cap=GainCap(margin_nano_per_wh=margin)))
+    assert paid == [100 * (2 * BUY + FEE), -100 * earned]
+
+
+def test_a_period_has_a_cap_only_if_it_is_opened_with_one(world):
+    world.open_period(gain_cap=GainCap(margin_nano_per_wh=7))
+    assert world.evaluate(world.homes[0], "metering:read_gain_cap", REF, GainCap).margin_nano_per_wh == 7
+    world.submit(UTILITY, "metering:cancel_period", REF)
+    world.open_period()
+    with pytest.raises(NotFound):
+        world.evaluate(UTILITY, "metering:read_gain_cap", REF, GainCap)
+
+
+def test_rules_2_take_no_cap():
+    with pytest.raises(InvalidArgument, match="gain_cap needs rules 3"):
+        World(rules_version=2).open_period(gain_cap=CAP)
+
+
+def on_credit(homes, own_nano=0):
+    """Return a world that caps gains, in which only the last home has money of its own."""
+    world = World(homes, money_nano=0)
+    for each in world.homes:
+        world.submit(
+            UTILITY, "accounts:set_credit_limit", CreditLimit(party_id=each.party_id, limit_nano=10**13)
+        )
+    if own_nano:
+        world.submit(BANK, "accounts:mint", Amount(party_id=world.homes[-1].party_id, amount_nano=own_nano))
+    world.open_period(gain_cap=CAP)
+    return world
+
+
+def propose(world, trades_wh, **changes):
+    world.begin(terms(max_iterations=1, **changes))
+    for each, energy_wh in zip(world.homes, trades_wh, strict=True):
+        world.decide(each, [energy_wh * 10**6])
+
+
+@pytest.mark.parametrize(("repair_limit_wh", "phase"), [(1_000, Phase.SETTLED), (200, Phase.VOID)])
+@pytest.mark.parametrize(
+    ("own_nano", "stops_capping", "forfeit_nano"),
+    [(0, False, 30_000), (20_000, False, 10_000), (50_000, False, 0), (0, True, 0)],
+)
+def test_neighbours_get_a_deposit_from_own_money_and_the_utility_the_rest(
+    repair_limit_wh, phase, own_nano, stops_capping, forfeit_nano
+):
+    world = on_credit(3, own_nano)
+    if stops_capping:
+        world.open_period(slot_start_s=DELIVERY_S + DAY_S)
+    before_nano = world.free(UTILITY)
+    propose(world, [1_000, -400, -600], repair_limit_wh=repair_limit_wh, deposit_nano_per_wh=50)
+    *others, leaver = world.homes
+    world.confirm(leaver, accept=False, withdraw=True)
+    while world.phase() is Phase.CONFIRMING:
+        for each in others:
+            world.confirm(each)
+    assert (world.phase(), world.locked_nano()) == (phase, 0)
+    assert world.account(leaver).balance_nano == own_nano - 30_000
+    assert sum(world.account(each).balance_nano for each in others) == 30_000 - forfeit_nano
+    assert world.free(UTILITY) - before_nano == forfeit_nano
+    told = [decode(each.payload, WithdrawalsPaid) for each in world.events if each.name == "withdrawals_paid"]
+    assert sum(each.paid_nano.get(UTILITY.party_id, 0) for each in told) == -forfeit_nano
+    assert all(sum(each.paid_nano.values()) == 0 for each in told)
+
+
+@pytest.mark.parametrize(("own_nano", "counted_nano"), [(0, 0), (60, 60), (500, 100)])
+def test_a_declared_saving_counts_as_far_as_own_money_pays_it(own_nano, counted_nano):
+    world = on_credit(2, own_nano)
+    propose(world, [1, -1], billing=Billing.BARGAINING, saving_limit_nano=100)
+    other, declaring = world.homes
+    world.confirm(other)
+    world.confirm(declaring, saving_nano=100)
+    assert world.bill(declaring).saving_nano == counted_nano
+    assert world.account(other).balance_nano == counted_nano // 2
+
+
+def test_a_sale_on_a_later_day_is_no_way_to_cash_out_the_refund_of_a_purchase():
+    world = on_credit(2)
+    row = [9_000, *[0] * 23, -9_000]
+    trade_at(world, 60_000, [row, [-wh for wh in row]])
+    first = world.homes[0]
+    world.advance_to(DELIVERY_S + 3_600)
+    assert world.bill_for(first, [0]).amount_nano == -9_000 * 60_000
+    world.advance_to(DELIVERY_S + 7_200)
+    assert (world.account(first).balance_nano, world.account(first).own_nano) == (9_000 * 60_000, 0)
+    world.assert_timers_never_fail()
