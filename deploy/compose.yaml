@@ -17,21 +17,32 @@ x-wattloom: &wattloom
   ulimits: {nofile: 65536}
   volumes: ["${WATTLOOM_DATA:-/srv/wattloom}:/srv/wattloom"]
 
+# A container is unhealthy while it does not answer, or a check of its own part fails.
+x-health: &health
+  interval: 30s
+  timeout: 30s
+  retries: 3
+  start_period: 120s
+
 services:
   market:
     <<: *wattloom
     command: [wattloom, market, serve, town, --metrics-port, "9480"]
+    healthcheck: {<<: *health, test: [CMD, python, -m, wattloom.healthcheck, "9480", market]}
   portal:
     <<: *wattloom
     command: [wattloom, market, portal, town, --metrics-port, "9481", --url, "${WATTLOOM_URL:?the public URL of the portal}"]
+    healthcheck: {<<: *health, test: [CMD, python, -m, wattloom.healthcheck, "9481", portal]}
   identity:
     <<: *wattloom
     profiles: [identity]
     command: [wattloom, identity, serve, identity, --metrics-port, "9470", --address, "${WATTLOOM_IDENTITY_ADDRESS:-127.0.0.1:7470}"]
+    healthcheck: {<<: *health, test: [CMD, python, -m, wattloom.healthcheck, "9470", identity]}
   hold:
     <<: *wattloom
     profiles: [hold]
     command: [wattloom, hold, serve, hold, --metrics-port, "9490"]
+    healthcheck: {<<: *health, test: [CMD, python, -m, wattloom.healthcheck, "9490", holds]}
   # Runs once: `docker compose run --rm backup`. With another command it serves for all other work, too.
   backup:
     <<: *wattloom

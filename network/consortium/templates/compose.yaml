@@ -10,6 +10,11 @@ services:
     network_mode: host
     restart: on-failure
     stop_grace_period: {{ stop_s }}s
+    healthcheck:
+      test: ["CMD", "python", "-m", "wattloom.healthcheck", "{{ node.settings.ports.metrics }}"]
+      interval: 30s
+      timeout: 30s
+      start_period: 120s
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
