@@ -5,6 +5,7 @@ A command that is decorated by `with_ledger` has all these options, and is hande
 
 import asyncio
 import inspect
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import wraps
@@ -29,6 +30,13 @@ SETTINGS_FILE: Final = "market.toml"
 PANEL: Final = "Ledger connection"
 MOST_NAMES: Final = 10
 """How many of a town's members an error lists."""
+
+HEARTBEAT_FILE, STALE_S = "run/service.json", 60
+"""Where a town's service says that it runs, and the age at which that no longer counts, s."""
+
+LOOK_S: Final = 0.2
+AHEAD_S: Final = 240
+"""Seconds by which commands sign ahead of the ledger time, because the clock of a simulation jumps."""
 
 
 class LedgerUnclear(WattloomError):
@@ -97,7 +105,17 @@ class LedgerOptions:
 
     def client(self) -> Client:
         """Return the member's client of the ledger."""
-        return Client(self.gateways(), ca_certificate=self.ca_certificate(), identity=self.identity())
+
+        def ledger_s() -> float:
+            return client.describe().block_time_s + AHEAD_S
+
+        client: Client = Client(
+            self.gateways(),
+            ca_certificate=self.ca_certificate(),
+            identity=self.identity(),
+            clock=ledger_s if self._simulation() else time.time,
+        )
+        return client
 
     def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
         """Return what a coroutine returns that is handed the member's client."""
@@ -111,14 +129,44 @@ class LedgerOptions:
             finally:
                 await client.close()
 
-        return asyncio.run(run())
+        return asyncio.run(self._run_simulated(act) if self._simulation() else run())
+
+    async def _run_simulated(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        """Sign by the ledger's time, which is not the machine's."""
+        roots, member, now_s = self.ca_certificate(), self.identity(), 0
+
+        async def follow() -> None:
+            nonlocal now_s
+            while True:
+                await asyncio.sleep(LOOK_S)
+                now_s = (await client.describe()).block_time_s
+
+        async with AsyncClient(
+            self.gateways(), ca_certificate=roots, identity=member, clock=lambda: now_s + AHEAD_S
+        ) as client:
+            now_s = (await client.describe()).block_time_s
+            following = asyncio.create_task(follow())
+            try:
+                return await act(client)
+            finally:
+                following.cancel()
+                await asyncio.gather(following, return_exceptions=True)
 
     def gateways(self) -> Sequence[str]:
         """Return host:port of the gateways, the preferred one first."""
         if self.ledger:
             return self.ledger
         settings = self._settings()
-        return settings.gateways or [settings.address]
+        return settings.gateways or self._simulation() or [settings.address]
+
+    def _simulation(self) -> Sequence[str]:
+        """Return the gateways of a demo, replay or practice that runs in the town; it takes any free port."""
+        try:
+            beat = msgspec.json.decode((self.town / HEARTBEAT_FILE).read_bytes(), type=_Heartbeat)
+        except (OSError, msgspec.DecodeError):
+            return ()
+        is_running = not beat.has_ended and time.time() - beat.at_s < STALE_S
+        return beat.gateways if is_running and beat.simulated_s is not None else ()
 
     def ca_certificate(self) -> bytes:
         """Return the root of the gateways' TLS; raise `LedgerUnclear` where none is named."""
@@ -159,6 +207,15 @@ class LedgerOptions:
             return LedgerSettings()
         except FieldError as error:
             raise LedgerUnclear(error.in_file(path)) from error
+
+
+class _Heartbeat(msgspec.Struct, frozen=True):
+    """What this module reads of `market.town.heartbeat.Heartbeat`."""
+
+    at_s: int = 0
+    has_ended: bool = False
+    gateways: tuple[str, ...] = ()
+    simulated_s: int | None = None
 
 
 class _TownSettings(msgspec.Struct, frozen=True):

@@ -4,12 +4,14 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 
+from market.agents.store import Source
 from market.endpoint import Endpoint
 from market.replay.grid import GridScript
 from market.replay.own_agents import own_agents
 from market.replay.query_cache import QueryCache
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
+from market.service.duties.opening import gather
 from market.service.hosting import Houses
 from market.service.market import Market
 from market.service.run import Told, run
@@ -103,7 +105,23 @@ async def replay(
             last = market.records.last_entry()
             grid.attach(market, done_s=0 if last is None else last.at_s - market.settings.slot_s)
         async with own_agents(market, replayed.houses):
+            await _live_passed_slots(market, replayed)
             if slow_from_s:  # from then on people look at pages and checks: the read model catches up first
                 await simulation.run_until(slow_from_s - 1, told)
             await simulation.run_until(replayed.end_s, told)
         return await result_of(market, replayed.first, replayed.days)
+
+
+async def _live_passed_slots(market: Market, replayed: Replayed) -> None:
+    """Simulate the slots that a shorter replay has passed without data, on its way to its last bill."""
+    last = market.records.last_entry()
+    if last is None or not isinstance(market.clock, ReplayClock):  # a network's time has gone on
+        return
+    day = market.day(last.at_s)
+    slots = market.slots_of(day)
+    passed = range(slots.start, min(last.at_s, replayed.houses.ends_s) - slots.step + 1, slots.step)
+    counted = market.records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start, {})
+    if day > replayed.first and min((len(each.net_wh) for each in counted.values()), default=0) < len(passed):
+        await gather(market, day)
+        for start_s in passed:
+            await market.hosting.end_slot(market.homes, start_s)

@@ -140,7 +140,10 @@ class Hosting:
             for each in agents:
                 each.stop()
             return
-        is_simulated = any(each.plan is not None and each.plan.from_s == end_s for each in agents)
+        planned_s = max((each.plan.from_s for each in agents if each.plan is not None), default=start_s)
+        is_simulated = planned_s == end_s and self._is_counted(agents[0].household, start_s)
+        if planned_s >= end_s and not is_simulated:  # a replay has got data for slots that it has passed
+            await self._go_back(agents, start_s)
         at_s = end_s if is_simulated else start_s
         out_of_date = (each for each in agents if each.telemetry is None or each.telemetry.at_s != at_s)
         self._link(list({*out_of_date, *filter(self._has_changed, agents)}), at_s)
@@ -149,6 +152,19 @@ class Hosting:
         else:
             batch.live_through(agents, start_s, signal_of=self.balance.signal)
             self._keep_counted(await houses.counted_wh(homes, start_s), start_s)
+
+    def _is_counted(self, home: Household, start_s: int) -> bool:
+        midnight, place = self._ledger.calendar.place(start_s)
+        found = self._store.readings(midnight, midnight + 1, source=Source.METER, home=home.home)
+        return any(len(each.net_wh) > place for each in found.get(midnight, {}).values())
+
+    async def _go_back(self, agents: Sequence[Agent], start_s: int) -> None:
+        """Put simulated devices into their state at the start of an earlier slot, and plan from there."""
+        for each in agents:
+            each.plan = None
+        self._link(agents, start_s)
+        batch.observe(agents, start_s)
+        await batch.begin_slot(agents, start_s)
 
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
         """Store each simulated meter's reading of one slot; earlier slots without one are marked missing."""

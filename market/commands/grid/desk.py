@@ -1,12 +1,10 @@
 """Shared parts of the `wattloom grid` commands: the signing member, the market's clock, and errors."""
 
-import asyncio
-import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from datetime import tzinfo
 from functools import cached_property
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, TypeVar
 
 import msgspec
 import typer
@@ -16,18 +14,13 @@ from chaincode.services.records import EventRef
 from market.grid import parsing
 from market.grid.operator import GridError, explain
 from market.local_time import time_zone
-from market.town.folder import GRID_OPERATOR, SETTINGS, SIMULATED, Town
-from market.town.heartbeat import read_heartbeat
+from market.town.folder import GRID_OPERATOR, SETTINGS
 from network.client import AsyncClient, NotAnswered, Refused
 from network.ledger_options import LedgerOptions
 from wattloom.terminal import fail
 from wattloom.toml_form import parse_form
 
 T = TypeVar("T")
-
-LOOK_S: Final = 0.2
-AHEAD_S: Final = 240
-"""Seconds by which commands sign ahead of the ledger time, because the clock of a simulation jumps."""
 
 ProgrammeName = Annotated[
     str, typer.Argument(metavar="PROGRAMME", help="Name of the programme, such as evening.")
@@ -42,7 +35,6 @@ Start = Annotated[
 
 class _Clock(msgspec.Struct, frozen=True):
     time_zone: str = ""
-    chain_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -89,8 +81,6 @@ class Desk:
     def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
         """Run a coroutine; raise `GridError` if the ledger refuses."""
         try:
-            if gateways := self._simulation():
-                return asyncio.run(self._run_simulated(gateways, act))
             return self.ledger.run(act)
         except Refused as refusal:
             raise GridError(explain(refusal)) from refusal
@@ -100,36 +90,6 @@ class Desk:
                 f"({error})",
                 exit_code=1,
             )
-
-    def _simulation(self) -> Sequence[str]:
-        """Return the gateways of a demo or replay that is running in the folder."""
-        if self._clock.chain_id != SIMULATED or (town := Town(self.ledger.town)).settings.ledger.gateways:
-            return ()
-        beat = read_heartbeat(town, "service")
-        if beat is None or not beat.is_fresh(time.time()):
-            return ()
-        return self.ledger.ledger or beat.gateways
-
-    async def _run_simulated(self, gateways: Sequence[str], act: Callable[[AsyncClient], Awaitable[T]]) -> T:
-        """Sign by the ledger's time, which is not the machine's."""
-        roots, member, now_s = self.ledger.ca_certificate(), self.ledger.identity(), 0
-
-        async def follow() -> None:
-            nonlocal now_s
-            while True:
-                await asyncio.sleep(LOOK_S)
-                now_s = (await client.describe()).block_time_s
-
-        async with AsyncClient(
-            gateways, ca_certificate=roots, identity=member, clock=lambda: now_s + AHEAD_S
-        ) as client:
-            now_s = (await client.describe()).block_time_s
-            following = asyncio.create_task(follow())
-            try:
-                return await act(client)
-            finally:
-                following.cancel()
-                await asyncio.gather(following, return_exceptions=True)
 
 
 def print_record(record: msgspec.Struct, sentence: str, *, as_json: bool) -> None:

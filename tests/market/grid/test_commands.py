@@ -118,7 +118,8 @@ async def test_commands_find_the_port_and_the_clock_of_a_running_demo(tmp_path):
         tmp_path / "town", TEMPLATE.substitute(**named, time_zone="+01:00", slot_minutes=60), now_s=then_s
     )
     async with running_ledger(town, ReplayClock(then_s + 60)) as endpoint:
-        write_note(file_of(town, "service"), Heartbeat(at_s=int(time.time()), gateways=endpoint.addresses))
+        beat = Heartbeat(at_s=int(time.time()), gateways=endpoint.addresses, simulated_s=then_s + 60)
+        write_note(file_of(town, "service"), beat)
         assert await grid("fund 5 --reference first --town", town.path) == (
             0,
             "town.grid-operator has 5.00 free and 0.00 locked",
