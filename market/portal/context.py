@@ -7,6 +7,7 @@ from functools import cached_property, lru_cache
 from typing import cast
 
 from flask import Flask, abort, current_app, g
+from sqlalchemy.exc import SQLAlchemyError
 
 from market.agents.household import Household
 from market.endpoint import Endpoint
@@ -18,6 +19,7 @@ from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
 from market.service.health.checks import Health
+from market.service.views import lag_of
 from market.store.views import Views
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.town.folder import Town
@@ -56,6 +58,18 @@ class Portal:
     def health(self) -> Health:
         """The town's checks."""
         return Health(self.town, self.records, self.views)
+
+    @cached_property
+    def is_behind(self) -> Callable[[int], bool]:
+        """Return a function that tells whether the read model lags; it looks again for each new number."""
+
+        def look(_round: int) -> bool:
+            try:
+                return lag_of(self.town, self.records, self.views) is not None
+            except SQLAlchemyError:  # pages that need the database say so themselves
+                return False
+
+        return lru_cache(1)(look)
 
     @cached_property
     def tariff(self) -> Tariff:

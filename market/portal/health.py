@@ -1,15 +1,30 @@
-"""`/healthz` for load balancers and uptime monitors, and the error page for a database outage."""
+"""`/healthz` for uptime monitors, and what pages say while a database is away or behind."""
 
-from flask import Blueprint, abort, current_app, jsonify, request
+import time
+from http import HTTPStatus
+from typing import Final
+
+import msgspec
+from flask import Blueprint, abort, current_app, g, jsonify, render_template, request, url_for
 from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
 from sqlalchemy.exc import OperationalError, SQLAlchemyError
 from werkzeug.exceptions import ServiceUnavailable
 
 from market.portal.context import the_portal
 from market.portal.people.access import public
-from wattloom.health import Part, reason_of, worst
+from market.portal.people.accounts import OFFICE
+from market.service.health.checks import START_DATABASE
+from wattloom.health import Part, State, reason_of, worst
 from wattloom.logs import log
 from wattloom.monitoring import HEALTHZ, http_status
+
+RETRY_S: Final = 60
+LAG_KEPT_S: Final = 5
+"""How long all pages share one look at the read model's lag, s."""
+
+STAFF_PAGES: Final = frozenset({"console", "office", "homes"})
+AWAY: Final = "the database does not answer"
 
 bp = Blueprint("health", __name__)
 
@@ -32,5 +47,28 @@ def healthz() -> ResponseReturnValue:
 
 @bp.app_errorhandler(OperationalError)
 def _database_away(error: SQLAlchemyError) -> ResponseReturnValue:
+    """Tell families to wait, and staff which database is away and what to do."""
     log.error("a page lacks its database", reason=reason_of(error))
-    return current_app.handle_http_exception(ServiceUnavailable(retry_after=60))
+    is_staff = (account := g.get("account")) is not None and account.role in OFFICE
+    if not (is_staff or _asks_for_console()):
+        return current_app.handle_http_exception(ServiceUnavailable(retry_after=RETRY_S))
+    checks = [each for each in the_portal().health.checks() if each.state is State.FAILING]
+    if not is_staff:  # without the accounts anybody may be asking, and sentences name hosts and homes
+        checks = [replace(each, sentence=AWAY) for each in checks if each.remedy == START_DATABASE]
+    status, headers = HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": str(RETRY_S)}
+    if request.path.endswith(".json"):
+        return jsonify(error=status.phrase, checks=msgspec.to_builtins(checks)), status, headers
+    reason = reason_of(error) if is_staff else ""
+    return render_template("outage.html", checks=checks, reason=reason), status, headers
+
+
+def _asks_for_console() -> bool:
+    """Tell whether the page is one for staff, or the sign-in on the way to the console."""
+    is_on_the_way = request.args.get("next", "").startswith(url_for("console.overview.show"))
+    return is_on_the_way or not STAFF_PAGES.isdisjoint(request.blueprints)
+
+
+@bp.app_template_global()
+def is_read_model_behind() -> bool:
+    """Tell whether pages lack bills and trades that the service has made."""
+    return the_portal().is_behind(int(time.monotonic()) // LAG_KEPT_S)

@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import msgspec
 import typer
@@ -22,7 +22,7 @@ from market.town.folder import Town
 from market.units import NANO, WH_PER_KWH
 from wattloom.errors import WattloomError
 from wattloom.health import Check, State, worst
-from wattloom.terminal import AsJson, fail, show_facts, show_table
+from wattloom.terminal import AsJson, fail, show_facts, show_table, warn
 
 if TYPE_CHECKING:
     from market.store.views import Views
@@ -271,18 +271,29 @@ def bills(
 
     Amounts are without VAT, fixed charges and peak charges. A negative amount is paid to the home.
     """
-    from market.service.views import open_views  # as above
+    from market.service.views import CATCH_UP, lag_of, open_views  # as above
     from market.store.views import Views
 
     town = Town(folder)
     database = open_views(town)
     views, zone = Views(database), town.settings.zone
     known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}
+    with closing(town.records()) as records:
+        lag = lag_of(town, records, views)
+
+    def fail_without_bills(sentence: str) -> NoReturn:
+        database.close()
+        if lag:  # then nobody knows whether there are any
+            fail(f"{folder}: {lag}. {CATCH_UP}", exit_code=1)
+        fail(sentence)
+
     if home is not None and home not in known:
-        fail(f"--home {home}: is not on the ledger; it has {', '.join(known) or 'no homes yet'}")
+        fail_without_bills(
+            f"--home {home}: is not on the ledger; it has {', '.join(known) or 'no homes yet'}"
+        )
     standing = views.standing()
     if standing is None or not known:
-        fail(f"{folder}: has no bills yet; they come the morning after the first whole day")
+        fail_without_bills(f"{folder}: has no bills yet; they come the morning after the first whole day")
     chosen = local_time(standing.time_s, zone) if month is None else month
     first = chosen.date().replace(day=1)
     end = (first + timedelta(days=31)).replace(day=1)
@@ -297,7 +308,9 @@ def bills(
             line.add(trades, bill.amount_nano)
     database.close()
     if not lines:
-        fail(f"{first:%Y-%m}: has no bills; name another month with --month")
+        fail_without_bills(f"{first:%Y-%m}: has no bills; name another month with --month")
+    if lag:
+        warn(f"these amounts may be incomplete, because {lag}. {CATCH_UP}")
     named = "home" if home is None else "day"
     if as_json:
         typer.echo(json.dumps([{named: name} | asdict(line) for name, line in lines.items()], indent=2))

@@ -18,10 +18,11 @@ for (const kind of ["focusin", "input"]) {
 
 async function renew() {
   const answer = await fetch(location.href, { cache: "reload" });
-  if (main.dataset.pollS && answer.status >= 500) throw new Error(answer.statusText); // a proxy's answer would not ask again
-  if (!answer.ok || answer.redirected) return location.reload();
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   const fresh = page.getElementById("main");
+  if (main.dataset.pollS && answer.status >= 500) {
+    if (!fresh?.dataset.pollS) throw new Error(answer.statusText); // a proxy's answer would not ask again; the console's does
+  } else if (!answer.ok || answer.redirected) return location.reload();
   document.title = page.title; // the console counts its faults there
   clearTimeout(postponed);
   if (performance.now() < typesUntil) return void (postponed = setTimeout(renew, TYPING_MS));

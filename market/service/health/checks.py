@@ -13,7 +13,7 @@ from sqlalchemy.exc import SQLAlchemyError
 from market.service.duties.private_trades import declared_trades
 from market.service.health import bank, files, ledger, payments, release, servers, work
 from market.service.health.moment import CheckMoment
-from market.service.views import open_views
+from market.service.views import CATCH_UP, lag_of, open_views
 from market.store.views import Views
 from market.town.folder import Town
 from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
@@ -36,6 +36,9 @@ RECORDS: Final = Concern(
 )
 VIEWS: Final = Concern(
     Part.MARKET, "views", "All homes: pages with bills and trades fail. The market goes on.", START_DATABASE
+)
+VIEWS_BEHIND: Final = Concern(
+    Part.MARKET, "views", "All homes: pages and commands lack bills and trades. None is lost.", CATCH_UP
 )
 ACCOUNTS: Final = Concern(Part.PORTAL, "accounts", "Everybody: nobody can use the portal.", START_DATABASE)
 DECLARED: Final = Concern(
@@ -101,7 +104,11 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
         records, found = None, [RECORDS.failing(reason_of(error))]
     try:
         (views := open_model()).standing()
-        found.append(VIEWS.ok("the database answers"))
+        if records is not None and (lag := lag_of(town, records, views)):
+            views = None  # checks would take what it lacks for days without bills
+            found.append(VIEWS_BEHIND.warning(lag))
+        else:
+            found.append(VIEWS.ok("the database answers"))
     except (SQLAlchemyError, DatabaseUnusable) as error:
         views = None
         found.append(VIEWS.failing(reason_of(error)))

@@ -126,6 +126,12 @@ class BillRecords(RecordsPart):
         asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s)
         return {row.home for row in self._database.rows(asked)}
 
+    def last_billed_day(self, *, before_s: int) -> int | None:
+        """Return the start of the newest day before a time that has statements, and is not due again."""
+        start = statements.c.slot_start_s
+        asked = select(start).where(start < before_s, start.not_in(select(due_days.c.day_start_s)))
+        return next((row[0] for row in self._database.rows(asked.order_by(start.desc()).limit(1))), None)
+
     def first_billed_days(self) -> dict[str, int]:
         """Return, by home, the start of the first day with a statement."""
         rows = self._database.rows(_FIRST_BILLED)
