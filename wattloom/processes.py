@@ -1,6 +1,7 @@
-"""Processes that are recognised by id and start time and end with who started them, and the cache folder."""
+"""Processes: how they are recognised, stop on a signal and end with their starters; the cache folder."""
 
 import contextlib
+import faulthandler
 import os
 import signal
 import subprocess
@@ -8,11 +9,17 @@ import sys
 import threading
 import time
 from collections.abc import Coroutine, Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from wattloom.errors import WattloomError
+
+if TYPE_CHECKING:
+    import asyncio
 
 STARTERS = "WATTLOOM_STARTERS"
 """Environment variable: JSON of the processes with which each `wattloom` process that inherits it ends."""
@@ -20,6 +27,9 @@ STARTERS = "WATTLOOM_STARTERS"
 POLLING_S = 0.5
 GRACE_S = 30.0
 """How long a process may take to end in order before it is killed."""
+
+STOP_S = 45.0
+"""How long `run_until_stopped` waits for its work after a signal; units and containers kill after 60 s."""
 
 
 class ProcessIdentity(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,26 +73,84 @@ def until_stopped() -> Iterator[None]:
         signal.signal(signal.SIGTERM, before)
 
 
-def run_until_stopped(work: Coroutine[object, None, object]) -> None:
-    """Run a coroutine; SIGTERM cancels it as Ctrl-C does, and both then raise `KeyboardInterrupt`."""
+@dataclass
+class _Stop:
+    """The state of one `run_until_stopped`; `has_reached` is set once its task is cancelled."""
+
+    asked: threading.Event = field(default_factory=threading.Event)
+    task: "asyncio.Task[object] | None" = None
+    has_reached: bool = False
+
+
+_stop: ContextVar[_Stop | None] = ContextVar("stop", default=None)
+
+
+def check_stop() -> None:
+    """Raise `CancelledError` if the `run_until_stopped` around this call is to stop; else do nothing.
+
+    Call it in each round of a long loop that does not await, also under `asyncio.to_thread`: cancelling
+    reaches neither. The work must be safe to break off there. Never call it in a clean-up.
+    """
+    if (stop := _stop.get()) is None or not stop.asked.is_set():
+        return
     import asyncio  # most commands need none
 
+    with contextlib.suppress(RuntimeError):  # a worker thread has no task
+        stop.has_reached |= asyncio.current_task() is stop.task
+    raise asyncio.CancelledError
+
+
+def run_until_stopped(work: Coroutine[object, None, object], *, within_s: float = STOP_S) -> None:
+    """Run a coroutine; SIGTERM cancels it as Ctrl-C does, and both then raise `KeyboardInterrupt`.
+
+    If it or one of its threads still runs `within_s` after that, the process ends at once, with code 1.
+    """
+    import asyncio  # as above
+
+    stop, ended = _Stop(), threading.Event()
+    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+
     async def main() -> None:
+        _stop.set(stop)
         task, loop = asyncio.create_task(work), asyncio.get_running_loop()
-        signal.signal(signal.SIGTERM, lambda *_: loop.call_soon_threadsafe(stop, task))
+        stop.task = task
+
+        def cancel() -> None:
+            if not stop.has_reached:  # a second cancellation would cut the clean-up short
+                stop.has_reached = True
+                task.cancel()
+
+        def on_signal(*_: object) -> None:
+            signal.signal(signal.SIGTERM, lambda *_: None)
+            signal.signal(signal.SIGINT, before[signal.SIGINT])  # a second Ctrl-C does not wait
+            with contextlib.suppress(RuntimeError):  # the loop has just ended
+                loop.call_soon_threadsafe(cancel)
+            stop.asked.set()  # here, because the work may be blocking the loop
+
+        signal.signal(signal.SIGTERM, on_signal)
+        if before[signal.SIGINT] is not signal.SIG_IGN:
+            signal.signal(signal.SIGINT, on_signal)
         await task
 
-    def stop(task: "asyncio.Task[object]") -> None:
-        if not task.cancelling():  # a second signal must not cut the clean-up short
-            task.cancel()
+    def watch() -> None:
+        stop.asked.wait()
+        if not ended.wait(within_s):
+            with contextlib.suppress(OSError, ValueError):  # nobody may be reading
+                sys.stderr.write(f"still busy {within_s:g} s after the stop, so it ends now; it was at:\n")
+                sys.stderr.flush()
+                faulthandler.dump_traceback()
+            os._exit(1)
 
-    before = signal.getsignal(signal.SIGTERM)
+    threading.Thread(target=watch, name="stop", daemon=True).start()
     try:
         asyncio.run(main())
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
     finally:
-        signal.signal(signal.SIGTERM, before)
+        for number, handler in before.items():
+            signal.signal(number, handler)
+        ended.set()
+        stop.asked.set()
 
 
 _TIE = """

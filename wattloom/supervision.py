@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from wattloom.health import Check, Concern, State, is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.processes import check_stop
 
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 15.0
 """Endless work that fails begins again after the first, then after twice as long, up to the second."""
@@ -71,6 +72,7 @@ class Supervisor:
         try:
             yield
         except Exception as error:  # noqa: BLE001 - whatever it is, the task goes on
+            check_stop()  # a clean-up that fails hides the cancellation
             self.fails(task, error)
         else:
             self.works(task)
@@ -87,6 +89,7 @@ class Supervisor:
             try:
                 await work()
             except Exception as error:  # noqa: BLE001 - as above
+                check_stop()
                 if not self.is_failing(task) and time.monotonic() - began_s > LONGEST_PAUSE_S:
                     pauses = _pauses(LONGEST_PAUSE_S)
                 self.fails(task, error)

@@ -17,6 +17,7 @@ from market.agents.ledger import Alone
 from market.agents.saving import day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source, Store
+from wattloom.processes import check_stop
 
 
 def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
@@ -26,6 +27,7 @@ def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: d
     """
     flexible = [each for each in homes if each.is_flexible]
     for first in range(0, len(flexible), TOGETHER):
+        check_stop()
         _relive(flexible[first : first + TOGETHER], ledger, store, day)
 
 

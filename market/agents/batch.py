@@ -28,6 +28,7 @@ from market.agents.store import AgentFault, Plan, Reading, Source
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.processes import check_stop
 
 AHEAD_S: Final = DAY_S
 """Planning horizon, s. A whole day contains every price and all of the sun once."""
@@ -114,6 +115,7 @@ def _has_work(agent: Agent) -> bool:
 def observe(agents: Sequence[Agent], at_s: int) -> None:
     """Let each agent read its devices."""
     for agent in agents:
+        check_stop()
         with agent.busy:
             agent.observe(at_s)
 
@@ -124,6 +126,7 @@ def steer(
     """Let each agent send set points to its devices, from its newest telemetry and the live balance."""
     signal = None if signal_of is None else signal_of(agents, at_s)
     for agent in agents:
+        check_stop()
         with agent.busy:
             agent.steer(at_s, signal, until_s=until_s)
 
@@ -253,9 +256,11 @@ def _planned(slot: PlanningInputs, *, are_shown: bool) -> Iterator[tuple[Sequenc
             row
         )
     for first in range(0, len(others), TOGETHER):
+        check_stop()
         some = slot.of(others[first : first + TOGETHER])
         yield some.agents, plans_of(some, are_shown=are_shown)
     for first in range(0, len(plain), PLAIN_TOGETHER):
+        check_stop()
         some = slot.of(plain[first : first + PLAIN_TOGETHER], slots=1)
         yield some.agents, plain_plans(some)
 

@@ -29,6 +29,7 @@ from market.homes.checks import FloatArray, SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home
 from market.homes.solver import HomeSolver
+from wattloom.processes import check_stop
 
 MOST_SHARE = 0.9995
 """The largest share of the way to its nearest bound that a home steps."""
@@ -236,6 +237,7 @@ def run_in_process(
     steps = coordinate(sides.slots, sides.count, settings)
     question = next(steps)
     while True:
+        check_stop()
         totals = sides.total(question)
         if observe is not None:
             observe(question.kind, sides.trade_kwh)

@@ -18,6 +18,7 @@ from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.flows import FlowSolver
 from market.homes.home import Home
+from wattloom.processes import check_stop
 
 BATCH = 100
 """Batch size for stand-alone plans: a home's solver takes half a megabyte."""
@@ -141,6 +142,7 @@ class ManyHomes:
         flows = np.empty((len(self.homes), self._slots))
         flows[self.fixed_rows] = self.fixed.flow_kwh
         for first in range(0, self.steered_rows.size, BATCH):
+            check_stop()
             rows = self.steered_rows[first : first + BATCH]
             flows[rows] = FlowSolver([self.homes[row] for row in rows]).alone_kwh
         return flows

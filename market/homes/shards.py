@@ -16,6 +16,7 @@ from market.homes.flows import FlowSolver, JointPlan, SharedLimit
 from market.homes.home import Home, SlotTariff
 from market.homes.many_homes import ManyHomes, load_and_sun_kwh
 from wattloom.logs import log
+from wattloom.processes import check_stop
 
 SHARD: Final = 30
 """Maximum number of flexible homes in one shard."""
@@ -46,6 +47,7 @@ def plan_in_shards(
     trade_kwh, room, pools = np.zeros_like(usual_kwh), _Room(homes, limits, usual_kwh), _Pools(homes)
     shards, prices, failure = _dealt(homes, room, shard), [], None
     for number, rows in enumerate(shards):
+        check_stop()
         steered, shares = [homes.homes[row] for row in rows], room.shares(rows)
         solver = FlowSolver([*steered, *pools.share(1 / (len(shards) - number))])
         try:

@@ -19,6 +19,7 @@ from market.town.ledger import extend_certificate
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.processes import check_stop
 from wattloom.supervision import Task
 
 RETRY_S: Final = 10
@@ -68,6 +69,7 @@ async def run(
     for event in filter(only, agenda(market.settings, after=after)):
         if until_s is not None and event.at_s > until_s:
             return
+        await asyncio.sleep(0)  # else ticks and a stop would wait while many late duties are skipped
         await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first
         await market.clock.wait_until(event.at_s)
         together = (event, *_waiting(market))
@@ -103,6 +105,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             market.records.note(event, WAITS, str(awaited))
             return str(awaited)
         except Exception as error:  # a flaw in one duty must not end the market
+            check_stop()  # a clean-up that fails hides the cancellation
             is_flaw = not is_foreseen(error)
             reason = f"{type(error).__name__}: {error}" if is_flaw else reason_of(error)
             log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=is_flaw)

@@ -12,6 +12,7 @@ from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin
 from market.town.folder import Town
+from wattloom.processes import check_stop
 
 SOURCE_FIELDS: Final = ("prices", "second_prices", "token_file", "sequence")
 """The fields of `Spot` that say where prices come from."""
@@ -61,6 +62,7 @@ def ask_late(town: Town, days: Iterable[date]) -> dict[date, DayPrices]:
     """Return the prices of those days that a source has by now."""
     found = {}
     for day in days:
+        check_stop()
         with suppress(NoPrice):
             found[day] = ask_exchange(town, day)
     return found

@@ -22,6 +22,7 @@ from market.homes.own_sun import own_sun_wh
 from market.local_time import SlotCalendar
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
+from wattloom.processes import check_stop
 
 SHORT_GAP_S: Final = 3_600
 """Longest gap in telemetry over which a car's charged energy is carried on, s; as after a restart."""
@@ -36,8 +37,10 @@ Days = dict[int, Reading]
 
 
 def in_chunks(homes: Sequence[T]) -> Iterator[Sequence[T]]:
-    """Split a sequence into chunks of at most `CHUNK_HOMES` items."""
-    return (homes[first : first + CHUNK_HOMES] for first in range(0, len(homes), CHUNK_HOMES))
+    """Split a sequence into chunks of at most `CHUNK_HOMES` items; a service may stop between two."""
+    for first in range(0, len(homes), CHUNK_HOMES):
+        check_stop()
+        yield homes[first : first + CHUNK_HOMES]
 
 
 def recent_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:

@@ -16,6 +16,7 @@ from market.agents.ports import DeviceError
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.units import WH_PER_KWH
+from wattloom.processes import check_stop
 
 TOGETHER: Final = 256
 """Batch size for forecasting and planning: smaller costs more CPU, larger holds memory and the event loop."""
@@ -79,6 +80,7 @@ def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Ho
     known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
     (load_kwh, sun_kwh), tariffs, found = _usual(learned, slots), ledger.tariffs(homes, slots), []
     for row, agent in enumerate(agents):
+        check_stop()
         home, plan = agent.household, agent.plan
         if plan is None or not plan.steered_wh or home.home in learned[row].expected.silent:
             home = _unanswered(learned[row])
@@ -108,6 +110,7 @@ def _learn(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
         or agent.household.home in agent.learned.expected.silent  # meter files may come at any time
     ]
     for first in range(0, len(stale), TOGETHER):
+        check_stop()
         some = stale[first : first + TOGETHER]
         expected = expected_of(calendar, agents[0].store, [each.household for each in some], day)
         for row, agent in enumerate(some):

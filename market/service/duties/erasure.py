@@ -26,6 +26,7 @@ from market.town.readings.inbox import HOMES
 from market.town.records import Records
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, read_text
+from wattloom.processes import check_stop
 from wattloom.yaml_form import parse_texts
 
 
@@ -50,6 +51,7 @@ def erase_due(town: Town, records: Records, today: date) -> list[str]:
     notes = []
     for each in records.households():
         if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
+            check_stop()
             try:
                 if unsettled := "; ".join(_unsettled(town, each.home, each.until)):
                     notes.append(f"{each.home} is not erased yet: {unsettled}")

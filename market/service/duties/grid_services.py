@@ -32,6 +32,7 @@ from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S
 from wattloom.logs import log
+from wattloom.processes import check_stop
 
 STALE_S: Final = 2 * DAY_S
 """Age at which baselines are fixed again after a slot, s; normally each morning fixes them."""
@@ -88,6 +89,7 @@ def _make_baselines(
     town, settings = market.town, market.settings
     measured: dict[str, dict[date, list[int]]] = defaultdict(dict)
     for day in (today - timedelta(days=back) for back in range(1, OLDEST_DAYS + 1)):
+        check_stop()
         for home, reading in readings_of(town, market.records, day).known.items():
             if min(reading.quality) == Quality.MEASURED:  # a home's own files and devices are estimates
                 measured[home][day] = reading.net_wh
@@ -95,6 +97,7 @@ def _make_baselines(
     called = {at_s for call in calls for at_s in range(call.start_s, call.end_s, settings.slot_s)}
     made = {}
     for home, days in measured.items():
+        check_stop()
         salt = town.secret_of(f"baseline/{home}/{today}")
         if found := make_baseline(
             days,

@@ -21,6 +21,7 @@ from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.settings import MarketSettings
 from market.units import WH_PER_KWH
+from wattloom.processes import check_stop
 
 LOOKS_BACK: Final = timedelta(weeks=8)
 MOST_DAYS: Final = 4
@@ -94,6 +95,7 @@ def mean_of_like_days(calendar: SlotCalendar, day: date, history: Mapping[date, 
 def _like_before(
     records: Records, calendar: SlotCalendar, home: Household, day: date, source: Source
 ) -> list[int] | None:
+    check_stop()  # this reads weeks for each silent home
     span = (calendar.slots_of(each).start for each in (day - LOOKS_BACK, day))
     found = records.readings(*span, source=source, home=home.home)
     history = {calendar.day(start_s): by_home[home.home] for start_s, by_home in found.items()}

@@ -28,6 +28,7 @@ from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.processes import check_stop
 
 LAYOUTS: Final = "layouts"
 """The folder of layout files; each describes the meter files whose header it matches."""
@@ -103,6 +104,7 @@ def take_file(
         imported.warnings.append(f"{file}: values are missing of {_named(gaps)}; {filled}")
     best = Quality.ESTIMATED if uploaded_by else Quality.MEASURED
     for home in sorted(ours, key=lambda each: each.home_id == by_meter.spelling(each.home_id)):  # exact last
+        check_stop()
         try:
             for day in days_of(file, home, town.settings.zone, slot_s=town.settings.slot_s):
                 marks = np.minimum(day.quality, best)
@@ -206,6 +208,7 @@ def _keep(
             each for each in transaction.households().values() if uploaded_by in ("", each.home)
         )
         for start_s, meters in by_day.items():
+            check_stop()
             homes = {each.home: each for meter in meters for each in by_meter.get(meter, ())}
             day = calendar.day(start_s)
             with transaction.day(start_s, list(homes), METERS) as rows:

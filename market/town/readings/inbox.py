@@ -20,6 +20,7 @@ from market.town.folder import Town
 from market.town.readings.file_import import UNKNOWN, ImportedFile, homes_by_meter, take_file
 from market.town.records import Records
 from wattloom.logs import log
+from wattloom.processes import check_stop
 
 DONE, REFUSED = "done", "refused"
 
@@ -59,6 +60,7 @@ def take_inbox(town: Town, records: Records) -> list[str]:
             if file.is_file() and not file.name.startswith((".", "~$")) and not file.name.endswith(UNFINISHED)
         ]
         for file in _oldest_first(waiting):
+            check_stop()
             name = _plain(file.name)
             try:
                 plain = file if name == file.name else file.rename(_free_place(file.parent, name))
@@ -106,6 +108,7 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
         ]
         waiting = [each.path.with_suffix("") for each in found]
         for file in reversed(_oldest_first(waiting)):
+            check_stop()
             try:
                 _take_waiting(town, records, file, is_old=True)
             except OSError as fault:  # its note stays, and the next morning tries again
