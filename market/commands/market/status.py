@@ -278,8 +278,12 @@ def bills(
     database = open_views(town)
     views, zone = Views(database), town.settings.zone
     known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}
-    with closing(town.records()) as records:
-        lag = lag_of(town, records, views)
+    try:
+        with closing(town.records()) as records:
+            lag = lag_of(town, records, views)
+    except WattloomError as error:  # bills need no records
+        lag = None
+        warn(f"it is unknown whether the read model is up to date: {error}")
 
     def fail_without_bills(sentence: str) -> NoReturn:
         database.close()

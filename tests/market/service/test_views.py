@@ -58,3 +58,7 @@ async def test_bills_and_status_say_when_the_read_model_is_missing_or_behind(tmp
         whole = bills("--json")
         assert ([each["days"] for each in json.loads(whole.stdout)], whole.stderr) == ([2, 2], "")
         assert (await checks())["market.views"].state == "ok"
+
+    (town.path / "records.db").write_text("damaged" * 1_000)
+    unsure = bills()
+    assert (unsure.exit_code, "unknown whether the read model is up to date" in unsure.stderr) == (0, True)
