@@ -30,6 +30,7 @@ from market.town.records.change_log import (
 )
 from market.town.settings import MAIL_ADDRESS
 from wattloom import DAY_S
+from wattloom.processes import check_stop
 
 FORMER_S: Final = 90 * DAY_S
 """For so long a former address still gets notices, s."""
@@ -79,6 +80,7 @@ def send_notices(town: Town, records: Records, *, now_s: int) -> None:
     with records.change_log() as log:
         waiting = log.notices([NoticeState.TO_MAIL])
     for each in waiting:
+        check_stop()
         if (state := _send(town, each, now_s)) is not each.state:
             with records.transaction() as transaction:
                 transaction.log.set_state(each, state)
