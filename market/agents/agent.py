@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from market.agents.bounds import steerable
 from market.agents.consent import Purpose
 from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.set_points import report_of, set_points
@@ -23,11 +24,15 @@ from market.agents.household import Household
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
 from market.agents.store import AgentFault, Store
+from market.homes.isolation import HOME_FAULTS, reason_for
 from market.units import WH_PER_KWH
 from wattloom.logs import log
 
 HOLD_S: Final = 180
 """Lifetime of a set point, and the longest gap that one reading fills, s. Tick at least twice as often."""
+
+FAULTS: Final = (DeviceError, *HOME_FAULTS)
+"""The errors of reading and steering that stay with this home."""
 
 
 class CachedForecast(NamedTuple):
@@ -44,6 +49,7 @@ class Agent:
 
     Attributes
     ----------
+    model_fault : why the home's model is out of bounds; `household` then has nothing to steer
     devices : None for a home without a link to devices, which only shares
     plan : the last one
     telemetry : the newest; None while devices do not answer
@@ -63,7 +69,8 @@ class Agent:
         *,
         hold_s: int = HOLD_S,
     ) -> None:
-        self.household, self.ledger, self.store, self.devices = household, ledger, store, devices
+        self._household, self.model_fault = steerable(household)
+        self.ledger, self.store, self.devices = ledger, store, devices
         self.hold_s = hold_s
         self.busy = threading.Lock()
         self.plan = store.plans(household.home).get(household.home)
@@ -77,6 +84,16 @@ class Agent:
         self.planned_for: tuple[object, ...] = ()
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""
+
+    @property
+    def household(self) -> Household:
+        """The home, without its devices if its model is out of bounds."""
+        return self._household
+
+    @household.setter
+    def household(self, home: Household) -> None:
+        if home is not self._household:
+            self._household, self.model_fault = steerable(home)
 
     @property
     def targets(self) -> SlotTargets | None:
@@ -112,7 +129,7 @@ class Agent:
             return
         try:
             seen = self.telemetry = self.devices.read(at_s)
-        except DeviceError as error:
+        except FAULTS as error:
             self.telemetry, self._read_fault = None, self._noted(error, self._read_fault)
             return
         calendar, longest_s = self.ledger.calendar, max(seen.mean_s, self.hold_s)
@@ -136,13 +153,13 @@ class Agent:
         signal = signal if self.household.allows(Purpose.BALANCE) else None
         until_s = at_s + self.hold_s if until_s is None else until_s
         energy = self.open_slots.get(targets.start_s)
-        points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
-        if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
-            points = replace(points, car_w=car_w)
-        self.set_points = points  # a call that fails may have set some of them
         try:
+            points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
+            if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
+                points = replace(points, car_w=car_w)
+            self.set_points = points  # a call that fails may have set some of them
             self.devices.apply(points)
-        except DeviceError as error:
+        except FAULTS as error:
             self._steer_fault = self._noted(error, self._steer_fault)
             self._release()
         else:
@@ -187,10 +204,11 @@ class Agent:
     def circumstances(self, start_s: int) -> tuple[object, ...]:
         """Return the values whose change calls for a new plan.
 
-        They are the slot, the household with its answering devices, and whether telemetry and car are there.
+        They are the slot, the household with its answering devices, whether telemetry and car are there,
+        and the fault of the model.
         """
         seen = self.telemetry
-        return start_s, self.answering(), seen is None, seen and seen.car_is_plugged_in
+        return start_s, self.answering(), seen is None, seen and seen.car_is_plugged_in, self.model_fault
 
     def _ask_weather(self, at_s: int) -> None:
         """Fetch the solar and weather forecast from the device link, at most once a slot."""
@@ -241,8 +259,9 @@ class Agent:
                 self.devices.release()
         self.set_points = None
 
-    def _noted(self, error: DeviceError, known: str) -> str:
+    def _noted(self, error: Exception, known: str) -> str:
         """Return a fault's message, and log it only if it is new."""
-        if str(error) != known:
-            log.warning("devices stay in their normal mode", home=self.household.home, reason=str(error))
-        return str(error)
+        reason = str(error) if isinstance(error, DeviceError) else reason_for(error)
+        if reason != known:
+            log.warning("devices stay in their normal mode", home=self.household.home, reason=reason)
+        return reason

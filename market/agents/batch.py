@@ -23,7 +23,7 @@ from market.agents.grid.promise_updates import known_promises, update_promises
 from market.agents.grid.promises import AgentPromise
 from market.agents.household import Household
 from market.agents.ledger import Exchange, exchange_over, planned_over
-from market.agents.plan.slot_plans import PlanningInputs, no_plan, plain_plans, plans_of
+from market.agents.plan.slot_plans import PlanningInputs, no_plan, plain_plans, plans_of, unsteered_plan
 from market.agents.store import AgentFault, Plan, Reading, Source
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -109,7 +109,8 @@ async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
 
 
 def _has_work(agent: Agent) -> bool:
-    return agent.devices is not None or agent.household.is_flexible or agent.household.agent_orders
+    home = agent.household
+    return agent.devices is not None or home.is_flexible or home.agent_orders or bool(agent.model_fault)
 
 
 def observe(agents: Sequence[Agent], at_s: int) -> None:
@@ -210,7 +211,8 @@ def plan_slot(
 ) -> None:
     """Plan 24 hours from the slot that begins at `start_s`, and store the plans; raise `TariffError`.
 
-    A home whose problem has no solution gets no targets, so its devices stay in their normal mode.
+    A home whose model is out of bounds, or whose problem has no solution, gets no targets. So its devices
+    stay in their normal mode.
 
     Parameters
     ----------
@@ -252,9 +254,12 @@ def _planned(slot: PlanningInputs, *, are_shown: bool) -> Iterator[tuple[Sequenc
     plain: list[int] = []
     others: list[int] = []
     for row, (agent, promises) in enumerate(zip(slot.agents, slot.promises, strict=True)):
-        (others if promises or agent.household.is_flexible or agent.household.agent_orders else plain).append(
-            row
-        )
+        if agent.model_fault:
+            yield [agent], [unsteered_plan(slot, row, agent.model_fault)]
+        elif promises or agent.household.is_flexible or agent.household.agent_orders:
+            others.append(row)
+        else:
+            plain.append(row)
     for first in range(0, len(others), TOGETHER):
         check_stop()
         some = slot.of(others[first : first + TOGETHER])

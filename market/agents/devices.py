@@ -20,6 +20,8 @@ from wattloom.form import WrongField
 
 SATURDAY: Final = 5
 
+MOST_WISH_WH: Final = 400_000
+
 HOUSE_KWH_PER_K: Final = 8.0
 HOUSE_K_PER_KW: Final = 7.0
 """Assumed of every house: it needs 3 kW of heat at 0 °C, and cools by 0.4 K an hour without."""
@@ -67,7 +69,7 @@ class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     """
 
     until_s: int
-    need_wh: Annotated[int, Meta(gt=0, le=400_000)]
+    need_wh: Annotated[int, Meta(gt=0, le=MOST_WISH_WH)]
     at_once: bool = False
 
     def holds(self, at_s: int) -> bool:

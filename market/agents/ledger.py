@@ -83,6 +83,11 @@ class Exchange(NamedTuple):
         is_larger = (trades_wh * planned_wh >= 0) & (np.abs(planned_wh) > np.abs(trades_wh))
         return np.where(is_larger, planned_wh, trades_wh)
 
+    def of(self, rows: list[int]) -> "Exchange":
+        """Return the exchange of some of the homes."""
+        envelopes = None if self.envelopes is None else self.envelopes.of(rows)
+        return Exchange(self.trades_wh[rows], self.planned_wh[rows], self.shared_per_kwh, envelopes)
+
 
 async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
     """Return trades and plans in slots that may reach into the next days; raises as the ledger does."""

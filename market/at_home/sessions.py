@@ -73,6 +73,8 @@ class OwnSessions:
         finally:
             session.cancel()
         session_id = session.result()
+        if agent.model_fault:
+            return  # it could not follow a plan; its status says why
         if not (problems := day_problems([agent], slots, at_s=clock.now_s())):
             return  # the home has no history to forecast from yet
         participant = Participant(link.client, link.facts.party_id, self)

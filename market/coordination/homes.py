@@ -1,6 +1,7 @@
 """The homes' side: one home behind a transport, or all homes of a community in one process."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 import numpy as np
@@ -46,6 +47,7 @@ class HomeGroup:
 
     def __init__(self, homes: Sequence[HomeSolver], settings: CoordinationSettings) -> None:
         self._kkt = KktBatch([home.standard for home in homes])
+        self._solvers = homes
         self._exchange = CommunitySolver(homes)
         self._settings = settings
         self._point = InteriorPoint(self._kkt)
@@ -105,7 +107,10 @@ class HomeGroup:
         try:
             self.trade_kwh = self._exchange.solve_exchange(price, self.anchor_kwh, float(rho[0]))
         except SolveFailed:
-            self.trade_kwh = np.full_like(self.anchor_kwh, np.nan)
+            self.trade_kwh = np.full_like(self.anchor_kwh, np.nan)  # stays so for the homes that fail
+            for row, solver in enumerate(self._solvers):
+                with suppress(SolveFailed):
+                    self.trade_kwh[row] = solver.solve_exchange(price, self.anchor_kwh[row], float(rho[0]))
         return {
             "trade": self.trade_kwh,
             "moved": ((self.trade_kwh - self.anchor_kwh) ** 2).sum(axis=1, keepdims=True),
@@ -122,11 +127,17 @@ class HomeGroup:
 
 
 class Homes:
-    """A community's homes in one process; homes of one structure are solved together."""
+    """A community's homes in one process; homes of one structure are solved together.
+
+    Attributes
+    ----------
+    broken : (N,), the homes that had no finite answer to the last question
+    """
 
     def __init__(self, homes: Sequence[Home], settings: CoordinationSettings = DEFAULT_SETTINGS) -> None:
         self.slots = homes[0].slots
         self.count = len(homes)
+        self.broken = np.zeros(self.count, dtype=np.bool_)
         alike: dict[bytes, list[tuple[int, HomeSolver]]] = {}
         for index, solver in enumerate(map(HomeSolver, homes)):
             alike.setdefault(solver.standard.structure, []).append((index, solver))
@@ -172,7 +183,7 @@ class Homes:
                 found = group.answer(question.kind, parts)
                 rows = [found[name] for name in answer_fields(question.kind, self.slots)]
                 addends[indices] = np.concatenate(rows, axis=1)
-        broken = np.asarray(~np.isfinite(addends).all(axis=1))
+        broken = self.broken = np.asarray(~np.isfinite(addends).all(axis=1))
         addends[broken] = 0.0
         return addends, np.repeat(broken[:, None], VETOES, axis=1)
 

@@ -8,7 +8,7 @@ at the tariff's prices p and f, and the charge c on neighbours' energy. That is 
 answer to a price is one of the three pieces' own answers, or a kink. Its flow is L - R whatever it trades.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 
 import numpy as np
@@ -18,6 +18,7 @@ from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.flows import FlowSolver
 from market.homes.home import Home
+from market.homes.isolation import HOME_FAULTS, faults_of
 from wattloom.processes import check_stop
 
 BATCH = 100
@@ -95,13 +96,16 @@ class FixedHomes:
 class ManyHomes:
     """Solves N homes of T slots: inflexible ones in closed form, others by solver. Not thread-safe.
 
+    With `failed`, a home whose answer to prices fails raises nothing. It is entered there with the reason,
+    and from then on trades nothing, with the flow of devices at rest.
+
     Attributes
     ----------
     fixed_rows, steered_rows : the places of the homes in `fixed`, and of the others
     """
 
-    def __init__(self, homes: Sequence[Home]) -> None:
-        self.homes, self._slots = tuple(homes), homes[0].slots
+    def __init__(self, homes: Sequence[Home], *, failed: dict[str, str] | None = None) -> None:
+        self.homes, self._slots, self._failed = tuple(homes), homes[0].slots, failed
         fixed = np.array([is_fixed(home) for home in homes])
         self.fixed_rows, self.steered_rows = np.flatnonzero(fixed), np.flatnonzero(~fixed)
         self.fixed = FixedHomes([homes[row] for row in self.fixed_rows.tolist()], self._slots)
@@ -123,7 +127,16 @@ class ManyHomes:
         if not self._is_settled:
             trades[fixed] = self.fixed.solve_exchange(prices_per_kwh, anchors_kwh[fixed], rho)
         if rows.size:
-            trades[rows] = self._trading.solve_exchange(prices_per_kwh, anchors_kwh[rows], rho)
+            try:
+                trades[rows] = self._trading.solve_exchange(prices_per_kwh, anchors_kwh[rows], rho)
+            except HOME_FAULTS:
+                if not self._leave_out(
+                    lambda homes, at: CommunitySolver.of(homes).solve_exchange(
+                        prices_per_kwh, anchors_kwh[at], rho
+                    )
+                ):
+                    raise
+                return self.solve_exchange(prices_per_kwh, anchors_kwh, rho)
         return trades
 
     def solve_with_flows(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
@@ -133,8 +146,34 @@ class ManyHomes:
             found[trade] = self.fixed.solve_exchange(prices_per_kwh[trade], anchors_kwh[trade], rho)
             found[self.fixed_rows, self._slots :] = self.fixed.flow_kwh
         if rows.size:
-            found[rows] = self._flowing.solve_exchange(prices_per_kwh[rows], anchors_kwh[rows], rho)
+            try:
+                found[rows] = self._flowing.solve_exchange(prices_per_kwh[rows], anchors_kwh[rows], rho)
+            except HOME_FAULTS:
+                if not self._leave_out(
+                    lambda homes, at: FlowSolver(homes).solve_exchange(
+                        prices_per_kwh[at], anchors_kwh[at], rho
+                    )
+                ):
+                    raise
+                return self.solve_with_flows(prices_per_kwh, anchors_kwh, rho)
         return found
+
+    def _leave_out(self, solve: Callable[[list[Home], list[int]], object]) -> bool:
+        """Stop asking the homes on which `solve` fails, given homes and rows; tell whether there are any."""
+        if self._failed is None:
+            return False
+        rows: list[int] = self._answering.tolist()
+        reasons = faults_of(rows, lambda some: solve([self.homes[row] for row in some], list(some)))
+        for row, reason in zip(rows, reasons, strict=True):
+            if reason:
+                self._failed[self.homes[row].home_id] = reason
+                self._held[row] = np.r_[
+                    np.zeros(self._slots), np.subtract(*load_and_sun_kwh(self.homes[row]))
+                ]
+        self._answering = self._answering[[not each for each in reasons]]
+        for solver in ("_trading", "_flowing"):
+            vars(self).pop(solver, None)
+        return any(reasons)
 
     @cached_property
     def alone_kwh(self) -> FloatArray:

@@ -15,11 +15,12 @@ from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices
 from market.agents.store import Reading, Source
 from market.data.curves.quality import Quality
+from market.service.health.moment import some_of
 from market.service.live_balance import LiveBalance
 from market.service.pace import TICK_S, TICKS_JUDGED, Stopwatch, judge_ticks
 from market.town.clock import Clock
 from market.town.records import Records
-from wattloom.health import Part
+from wattloom.health import Concern, Part
 from wattloom.supervision import Supervisor, Task
 
 TICKING: Final = Task(
@@ -28,6 +29,13 @@ TICKING: Final = Task(
     "Homes whose devices the market steers: set points expire, and devices return to their normal mode.",
     "Remove the cause that the check names.",
     does="hosted agents read and steer devices, and make the live balance",
+)
+
+STEERING: Final = Concern(
+    Part.MARKET,
+    "steering",
+    "The homes named: their devices stay in their normal mode. They are billed as usual.",
+    "Ask the family to correct its devices in the portal, or correct the home's connection limit.",
 )
 
 
@@ -94,7 +102,20 @@ class Hosting:
             else:
                 await self._tick(agents)
                 await batch.begin_slot([each for each in agents if each.devices is None], end_s)
+        self._name_unsteered(agents)
         return agents
+
+    def _name_unsteered(self, agents: Sequence[Agent]) -> None:
+        """Report the homes without a plan; the check appears with the first of them."""
+        names = [
+            each.household.home
+            for each in agents
+            if each.plan is not None and any(fault.kind == "plan" for fault in each.plan.faults)
+        ]
+        if names:
+            self._tasks.report(STEERING.warning(f"no plan is found for {some_of(names)}"))
+        elif any(each.name == STEERING.name for each in self._tasks.checks()):
+            self._tasks.report(STEERING.ok("each hosted home has a plan"))
 
     async def keep_ticking(self, homes: Sequence[Household]) -> NoReturn:
         """Let agents read and steer real devices, beside the service's duties, until cancelled."""

@@ -14,9 +14,9 @@ from chaincode.transactive import congestion
 from chaincode.transactive.grid_records import Limited
 from chaincode.transactive.masked_records import MIN_AGENTS
 from chaincode.transactive.terms import MIN_HOMES, Terms
-from market.homes.checks import SolveFailed
 from market.homes.flows import SharedLimit
 from market.homes.home import Home
+from market.homes.isolation import HOME_FAULTS
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
 from market.transactive.participant import WORTH_A_THREAD
@@ -105,7 +105,7 @@ def plan_hosted(
     try:
         many = homes if isinstance(homes, ManyHomes) else ManyHomes(homes)
         return _under_limits(many, parties, groups, terms, keeps_peak=keeps_peak)
-    except SolveFailed as error:  # only the start is lost: the ledger iterates
+    except HOME_FAULTS as error:  # only the start is lost: the ledger iterates
         log.warning("hosted homes begin the session without a joint plan", reason=str(error))
         return None
 

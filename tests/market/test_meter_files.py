@@ -217,6 +217,14 @@ def test_a_school_is_billed_without_a_warning_once_its_connection_is_given(tmp_p
     assert "has no such home" in bill_make(file, "--connection-kw", "shcool=80").stderr
 
 
+@pytest.mark.parametrize("option", ["--battery-kwh", "--battery-kw"])
+@pytest.mark.parametrize("value", ["1001", "inf", "nan"])
+def test_no_battery_is_registered_that_is_out_of_bounds(town, option, value):
+    refused = run(market, "add-home", town.path, "mill", "--battery-kwh", "5", option, value, exit_code=2)
+    assert f"{option} {value}: give a number from 0.1 to 100" in refused.output
+    assert not (town.keys / "mill").exists()
+
+
 def test_no_connection_is_registered_that_the_ledger_would_refuse(town):
     for command in (("add-home", town.path, "mill"), ("change-home", town.path, "ann")):
         for power_kw in ("1001", "nan"):

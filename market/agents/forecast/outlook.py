@@ -15,6 +15,7 @@ from market.agents.household import Household, build_home_problem
 from market.agents.ports import DeviceError
 from market.homes.checks import FloatArray
 from market.homes.home import Home
+from market.homes.isolation import HOME_FAULTS, reason_for
 from market.units import WH_PER_KWH
 from wattloom.processes import check_stop
 
@@ -68,19 +69,22 @@ def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
     )
 
 
-def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Home]:
+def day_problems(
+    agents: Sequence[Agent], slots: range, *, at_s: int, left_out: dict[str, str] | None = None
+) -> list[Home]:
     """Return each home's optimisation problem for a day's session, starting from its last plan's state.
 
-    Returns nothing while no day is known of any home. Raises `TariffError`.
+    Returns nothing while no day is known of any home. Raises `TariffError`. With `left_out`, a home whose
+    problem cannot be stated raises nothing, and is entered there with the reason.
     """
     learned = _learn(agents, at_s)
     if all(each.expected.profile is None for each in learned):
         return []
     ledger, homes = agents[0].ledger, [each.household for each in agents]
     known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
-    (load_kwh, sun_kwh), tariffs, found = _usual(learned, slots), ledger.tariffs(homes, slots), []
-    for row, agent in enumerate(agents):
-        check_stop()
+    (load_kwh, sun_kwh), tariffs = _usual(learned, slots), ledger.tariffs(homes, slots)
+
+    def problem_of(row: int, agent: Agent) -> Home:
         home, plan = agent.household, agent.plan
         if plan is None or not plan.steered_wh or home.home in learned[row].expected.silent:
             home = _unanswered(learned[row])
@@ -88,11 +92,19 @@ def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Ho
         sun = _sun(agent, learned[row], sun_kwh[row], slots, seen_s=at_s)
         load, sun = home.boldness.counted_on(load_kwh[row], sun)
         outlook = _outlook(agent, known[row], slots)
-        found.append(
-            build_home_problem(
-                home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=ledger.resale
-            )
+        return build_home_problem(
+            home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=ledger.resale
         )
+
+    found = []
+    for row, agent in enumerate(agents):
+        check_stop()
+        try:
+            found.append(problem_of(row, agent))
+        except HOME_FAULTS as fault:
+            if left_out is None:
+                raise
+            left_out[agent.household.home] = reason_for(fault)
     return found
 
 

@@ -17,7 +17,8 @@ from market.agents.forecast.outlook import forecast_homes
 from market.agents.grid.promised_power import PromiseCandidate, weigh
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.grid.services import Services
-from market.agents.ledger import exchange_over
+from market.agents.ledger import Exchange, exchange_over
+from market.homes.isolation import each_apart
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -109,12 +110,28 @@ async def _weigh(
         async with asyncio.timeout(WITHIN_S):
             exchange = await exchange_over(ledger, [each.household for each in able], starts)
         asked = [PromiseCandidate(promises[row], candidates[row].others) for row in rows]
-        for row, each in zip(
-            rows, weigh(asked, ledger, forecast_homes(able, starts), exchange, starts), strict=True
-        ):
+        for row, each in zip(rows, _weigh_apart(able, asked, exchange, starts), strict=True):
             found[row] = each
         await asyncio.sleep(0)
     return [replace(each, weighed_s=start_s) for each in found]
+
+
+def _weigh_apart(
+    agents: Sequence[Agent], asked: Sequence[PromiseCandidate], exchange: Exchange, starts: range
+) -> list[AgentPromise]:
+    """Weigh an event for a batch of homes; one that makes this fail promises nothing."""
+
+    def weighed(rows: Sequence[int]) -> list[AgentPromise]:
+        forecast = forecast_homes([agents[row] for row in rows], starts)
+        return weigh(
+            [asked[row] for row in rows], agents[0].ledger, forecast, exchange.of(list(rows)), starts
+        )
+
+    def declined(row: int, reason: str) -> AgentPromise:
+        log.warning("a home promises nothing", home=agents[row].household.home, reason=reason)
+        return asked[row].promise.declined(PromiseVerdict.NO_DEVICES)
+
+    return each_apart(range(len(agents)), weighed, declined)
 
 
 async def _with_baselines(

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from chaincode.api import Int64Array
 from chaincode.transactive.terms import Billing, Terms
 from market.coordination.homes import Homes, run_in_process
+from market.coordination.questions import NotConverged
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Community, Home
@@ -51,18 +52,32 @@ def open_by_admm(community: Community, *, slot_start_s: int) -> Opening:
 
 
 def plan_together(
-    homes: Sequence[Home], community: Community, *, slot_start_s: int, inside_per_kwh: FloatArray
+    homes: Sequence[Home],
+    community: Community,
+    *,
+    slot_start_s: int,
+    inside_per_kwh: FloatArray,
+    failed: dict[str, str] | None = None,
 ) -> Opening | None:
     """Plan the homes' trades, leaving out homes that would lose; None if fewer than two are left.
 
     Parameters
     ----------
     inside_per_kwh : (T,), $; the price at which neighbours share
+    failed : gets each home that is left out because its solve fails, with the reason
     """
     taking_part = list(range(len(homes)))
     while len(taking_part) > 1:
         sides = Homes([homes[at] for at in taking_part])
-        outcome = run_in_process(sides).outcome
+        try:
+            outcome = run_in_process(sides).outcome
+        except NotConverged:
+            if not (broken := {taking_part[row] for row in np.flatnonzero(sides.broken)}):
+                raise
+            if failed is not None:
+                failed |= {homes[at].home_id: "no solver finds its answer to the prices" for at in broken}
+            taking_part = [at for at in taking_part if at not in broken]
+            continue
         money = _money_prices(outcome.price_per_kwh, inside_per_kwh)
         gains = _gains([homes[at] for at in taking_part], sides.trade_kwh, money)
         losing = {at for at, gain in zip(taking_part, gains, strict=True) if gain < -LOSES}

@@ -6,7 +6,7 @@ The host wakes them at each step, and solves their answers to prices in one batc
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
 import numpy as np
 
@@ -17,6 +17,7 @@ from chaincode.transactive.terms import Form
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home
+from market.homes.isolation import HOME_FAULTS
 from market.homes.solver import HomeSolver
 from market.transactive.agent import HomeAgent
 from market.transactive.sessions import SessionCoordinator
@@ -27,6 +28,7 @@ from network.client import AsyncClient, Refused, list_all_async
 from wattloom.logs import log
 
 PAGE = 1_000
+DROPOUTS: Final = (Refused, TermsDeclined, *HOME_FAULTS)
 RecordT = TypeVar("RecordT", bound=Record)
 
 
@@ -69,13 +71,13 @@ class _BatchedAgent(HomeAgent):
             return None
 
     async def try_act(self, view: SessionView) -> None:
-        """Take the home's step; one that lacks money or declines the terms stops no other."""
+        """Take the home's step; one that lacks money or a plan, or declines the terms, stops no other."""
         try:
             await self.act(view)
-        except (Refused, TermsDeclined) as error:
+        except DROPOUTS as error:
             self._log_dropout(error)
 
-    def _log_dropout(self, error: Refused | TermsDeclined) -> None:
+    def _log_dropout(self, error: Exception) -> None:
         log.warning("home stays out of the session", party_id=self._party_id, reason=str(error))
 
 
@@ -132,4 +134,8 @@ class HostedSession:
         for row, view in enumerate(views):
             if view is not None and view.own is not None:
                 anchors[row] = from_nano(view.own.anchor_nano_kwh)
-        return self._batch.solve_exchange(from_pico(shared.mu_pico_per_kwh), anchors, shared.rho_nano / NANO)
+        prices_per_kwh, rho = from_pico(shared.mu_pico_per_kwh), shared.rho_nano / NANO
+        try:
+            return self._batch.solve_exchange(prices_per_kwh, anchors, rho)
+        except HOME_FAULTS:  # each agent then solves its own, and only the one that fails drops out
+            return None

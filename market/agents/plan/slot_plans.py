@@ -18,8 +18,10 @@ from market.agents.plan.kept_plans import bases_of, kept, steers
 from market.agents.plan.planning import SolvedPlan, plan_on
 from market.agents.store import AgentFault, Plan, PlanBasis
 from market.homes.home import SlotTariff
+from market.homes.isolation import each_apart
 from market.local_time import Ints
 from market.units import WH_PER_KWH
+from wattloom.logs import log
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -74,7 +76,27 @@ def plain_plans(slot: PlanningInputs) -> list[Plan]:
 
 
 def plans_of(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
-    """Return each home's plan. Unless plans `are_shown`, only those that steer devices are solved."""
+    """Return each home's plan; a home that makes planning fail gets none, and keeps no other from its own.
+
+    Unless plans `are_shown`, only those that steer devices are solved.
+    """
+    return each_apart(
+        range(len(slot.agents)),
+        lambda rows: _plans_together(slot.of(list(rows)), are_shown=are_shown),
+        partial(unsteered_plan, slot),
+    )
+
+
+def unsteered_plan(slot: PlanningInputs, row: int, cause: str) -> Plan:
+    """Return an empty plan that leaves a home's devices in their normal mode, and says why."""
+    agent, fault = slot.agents[row], no_plan(cause)
+    if agent.plan is None or fault not in agent.plan.faults:
+        log.warning("a home has no plan", home=agent.household.home, reason=cause)
+    faults = [*agent.device_faults, *slot.faults, fault]
+    return Plan(from_s=slot.starts.start, net_wh=[], stored_wh=[], faults=faults, pledges=slot.promises[row])
+
+
+def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
     agents, starts, exchange = slot.agents, slot.starts, slot.exchange
     ahead, aims_wh = forecast_homes(agents, starts), exchange.aims_wh
     obligations, unbound_wh = _obligations(slot, ahead), aims_wh - exchange.trades_wh

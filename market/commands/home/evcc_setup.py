@@ -8,7 +8,9 @@ import typer
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from market.agents.bounds import require_bounds
 from market.agents.household import HomeBattery
+from market.agents.pairing import HomeEquipment
 from market.at_home.settings import EVCC_TICK_S, HomeError, HomeSettings
 from market.devices.evcc_link import NO_CONTROL, Evcc, EvccBattery
 from market.devices.settings import EVCC, DevicesSettings, EvccSettings
@@ -69,6 +71,8 @@ def _battery(
             raise HomeError(f"{question}: add --set battery.{name}=VALUE")
     values |= {name.removeprefix("battery."): value for name, value in given.items() if name != "ca"}
     try:
-        return fill_record(values | {"modes_only": True}, HomeBattery)
+        battery = fill_record(values | {"modes_only": True}, HomeBattery)
+        require_bounds(HomeEquipment(battery=battery))
     except WrongField as wrong:
-        raise HomeError(f"--set battery.{wrong}") from wrong
+        raise HomeError(f"--set battery.{str(wrong).removeprefix('battery.')}") from wrong
+    return battery

@@ -10,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from market.agents.bounds import BOUNDS
 from market.agents.household import HomeBattery, Household
 from market.commands.market import accounts as account_commands
 from market.commands.market import backup as backup_commands
@@ -227,6 +228,10 @@ def add_home(
 ) -> None:
     """Add a home, for which the market plans and trades."""
     require_connection(connection_kw)
+    sizes = ("--battery-kwh", battery_kwh, "capacity_kwh"), ("--battery-kw", battery_kw, "power_kw")
+    for option, value, field in sizes if battery_kwh is not None else ():
+        if value is not None and not value <= (most := BOUNDS["battery"][field][1]):  # nan passes `min`
+            fail(f"{option} {value:g}: give a number from 0.1 to {most:g}")
     battery = None if battery_kwh is None else HomeBattery(capacity_kwh=battery_kwh, power_kw=battery_kw)
     town, now_s = Town(folder), int(time.time())
     tomorrow = local_time(now_s, town.settings.zone).date() + timedelta(days=1)

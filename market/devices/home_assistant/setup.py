@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from market.agents.bounds import require_bounds
 from market.agents.pairing import HomeEquipment
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
@@ -144,6 +145,7 @@ def finish(
         if (before := getattr(known, device)) is not None:
             tables[device] = msgspec.to_builtins(before) | tables[device]
     model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
+    require_bounds(model)
     entities = _tables({name: value for name, value in given.items() if name not in of_model})
     settings = fill_record(entities | dict(link), HomeAssistantSettings)
     try:

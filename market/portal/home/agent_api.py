@@ -17,6 +17,7 @@ from chaincode.registry.homes import NO_CERTIFICATE
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
+from market.agents.bounds import require_bounds, steerable
 from market.agents.consent import Purpose
 from market.agents.control.balance import BalanceAnswer, BalanceReport
 from market.agents.forecast.forecasts import HISTORY_DAYS
@@ -38,6 +39,7 @@ from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
 from network.client import ClientError, Refused
 from wattloom import DAY_S
+from wattloom.form import WrongField
 
 bp = Blueprint("agent_api", __name__)
 
@@ -77,11 +79,8 @@ def pair() -> Response:
         now_s - (HISTORY_DAYS + 1) * DAY_S, now_s + 1, source=Source.LIVE, home=household.home
     )
     readings = {start_s: homes[household.home] for start_s, homes in days.items()}
-    return answer(
-        pairing.Welcome(
-            market=_facts(portal, household), model=HomeEquipment.of(household), readings=readings
-        )
-    )
+    model = HomeEquipment.of(steerable(household)[0])
+    return answer(pairing.Welcome(market=_facts(portal, household), model=model, readings=readings))
 
 
 @bp.post(pairing.START)
@@ -107,6 +106,10 @@ def start() -> Response:
 def leave() -> Response:
     """Let the utility host the home's agent again, with the model that the home hands over."""
     portal, (household, model) = the_portal(), _signed_by_agent(HomeEquipment)  # the ledger is asked next
+    try:
+        require_bounds(model)
+    except WrongField as wrong:
+        _refuse(400, f"home.toml, {wrong}")
     try:
         keys = custody.custody_of(portal, household.home)
     except Refused as refusal:

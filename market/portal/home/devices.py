@@ -9,6 +9,7 @@ from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
+from market.agents.bounds import steerable
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery, Household
 from market.portal.answers import PageResponse, show
@@ -70,8 +71,9 @@ def _usual() -> dict[str, object]:
 
 
 def _battery(household: Household) -> HomeBattery:
+    alone = replace(household, car=None, heat_pump=None)
     return replace(
-        household.battery or USUAL_BATTERY,
+        steerable(alone)[0].battery or USUAL_BATTERY,  # the form cannot mend a number that it does not show
         capacity_kwh=_number(
             "capacity_kwh", KWH, 0.1, 1_000, gettext("Give the capacity in kWh, from 0.1 to 1,000.")
         ),

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 from flask import request
 
-from market.agents.devices import SATURDAY, CarWish
+from market.agents.devices import MOST_WISH_WH, SATURDAY, CarWish
 from market.agents.household import Household
 from market.agents.store import Reading
 from market.local_time import SlotCalendar
@@ -77,7 +77,8 @@ def read_wish(car: Car, calendar: SlotCalendar, at_s: int) -> CarWish | None:
     else:
         ready = read_time("time")
         until_s = _next_s(calendar, at_s, ready, at_weekends=ready)
-    return CarWish(until_s=until_s, need_wh=car.taken_wh + more_wh, at_once=asked == "now")
+    need_wh = min(max(car.taken_wh, 0) + more_wh, MOST_WISH_WH)
+    return CarWish(until_s=until_s, need_wh=need_wh, at_once=asked == "now")
 
 
 def _next_s(calendar: SlotCalendar, at_s: int, on_weekdays: time, *, at_weekends: time) -> int:

@@ -53,8 +53,17 @@ class _Memory:
         self.records.put_session_memory(state)
 
 
-async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_home: Sequence[str]) -> str:
-    """Let hosted homes plan a day with the homes that have their own agent; return a note for the journal."""
+async def plan_day(
+    market: Market,
+    period: Period,
+    hosted: Sequence[Home],
+    at_home: Sequence[str],
+    failed: dict[str, str] | None = None,
+) -> str:
+    """Let hosted homes plan a day with the homes that have their own agent; return a note for the journal.
+
+    `failed` gets each hosted home whose solve fails on the way, with the reason.
+    """
     day, party = market.day(period.slot_start_s), market.town.party
     session_id, coordinator = market.town.session_of(day), market.member("coordinator")
     agents = sorted(map(party, at_home))
@@ -74,7 +83,7 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
         )
         start, many, trading = (
             Beginning(terms),
-            ManyHomes(hosted) if hosted else None,
+            ManyHomes(hosted, failed={} if failed is None else failed) if hosted else None,
             market.settings.trading,
         )
         keeps_peak = not trading.may_raise_peak

@@ -1,5 +1,6 @@
 """The day before: homes plan the next day together, or agree on firm trades for it."""
 
+import asyncio
 import dataclasses
 from collections.abc import Sequence
 from functools import partial
@@ -17,14 +18,20 @@ from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form, Terms
 from market.agents.forecast.outlook import day_problems
 from market.agents.plan.day_ahead import open_by_admm, plan_together
 from market.agents.plan.session import HostedHome, HostedSession
+from market.homes.community_solver import CommunitySolver
+from market.homes.flows import FlowSolver
 from market.homes.home import Community, Home
+from market.homes.isolation import faults_of
+from market.homes.many_homes import BATCH, is_fixed
 from market.service.duties.masked_session import plan_day
 from market.service.duties.settlement_mode import plans_only
+from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import Event
 from market.transactive.sessions import SessionCoordinator
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused
+from wattloom.logs import log
 
 LONGEST_STEP_S: Final = 3 * 3_600
 """Upper limit of one step on an accelerated test ledger, s; a session has from noon to midnight."""
@@ -35,7 +42,15 @@ NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
 
 
 async def agree_on_day(market: Market, event: Event) -> str:
-    """Let homes plan or trade the next day; return a note for the journal."""
+    """Let homes plan or trade the next day; return a note for the journal, which names the homes left out."""
+    left_out: dict[str, str] = {}
+    note = await _agree(market, event, left_out)
+    for home, reason in left_out.items():
+        log.warning("home stays out of the session", party_id=market.town.party(home), reason=reason)
+    return f"{note}; left out, because no plan is found: {some_of(sorted(left_out))}" if left_out else note
+
+
+async def _agree(market: Market, event: Event, left_out: dict[str, str]) -> str:
     if market.settings.trading.coordination == "none":
         return "no session: neighbours share after delivery"
     day = market.day(event.subject_s)
@@ -57,20 +72,38 @@ async def agree_on_day(market: Market, event: Event) -> str:
         if metered and not each.is_hosted and each.trades_on(day) and each.home in market.on_ledger
     ]
     agents = market.hosting.agents_of(trading)
-    unlimited = day_problems(agents, slots, at_s=event.at_s)
-    if trading and not unlimited:
+    left_out |= {each.household.home: each.model_fault for each in agents if each.model_fault}
+    agents = [each for each in agents if not each.model_fault]
+    unlimited = day_problems(agents, slots, at_s=event.at_s, left_out=left_out)
+    if len(trading) > len(left_out) and not unlimited:
         if len(at_home) < 2:
             return NOTHING_KNOWN
         return await plan_day(market, period, [], at_home)
-    if len(trading) + len(at_home) < 2:
-        return "no session: fewer than two homes trade"
     homes = [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
+    left_out |= await _unsolvable(homes, metered=metered)
+    homes = [each for each in homes if each.home_id not in left_out]
+    if len(homes) + len(at_home) < 2:
+        return "no session: fewer than two homes trade"
     if metered:
-        return await plan_day(market, period, homes, at_home)
-    return await _trade_firmly(market, period, homes)
+        return await plan_day(market, period, homes, at_home, left_out)
+    return await _trade_firmly(market, period, homes, left_out)
 
 
-async def _trade_firmly(market: Market, period: Period, homes: list[Home]) -> str:
+async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]:
+    """Return the homes that have no plan by themselves, with the reason; a joint solve would fail for all."""
+
+    def solve(some: Sequence[Home]) -> object:
+        return FlowSolver(some).alone_kwh if metered else CommunitySolver.of(some).stand_alone()
+
+    solved, found = [each for each in homes if not (metered and is_fixed(each))], dict[str, str]()
+    for first in range(0, len(solved), BATCH):
+        some = solved[first : first + BATCH]
+        found |= {home.home_id: why for home, why in zip(some, faults_of(some, solve), strict=True) if why}
+        await asyncio.sleep(0)  # devices are steered meanwhile
+    return found
+
+
+async def _trade_firmly(market: Market, period: Period, homes: list[Home], left_out: dict[str, str]) -> str:
     day = market.day(period.slot_start_s)
     slots = market.slots_of(day)
     community = _community(market, homes, slots)
@@ -78,7 +111,9 @@ async def _trade_firmly(market: Market, period: Period, homes: list[Home]) -> st
         opening = open_by_admm(community, slot_start_s=slots.start)
     else:
         inside = np.array([price.inside for price in prices_of(period)]) * WH_PER_KWH / NANO
-        found = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=inside)
+        found = plan_together(
+            homes, community, slot_start_s=slots.start, inside_per_kwh=inside, failed=left_out
+        )
         if found is None:
             return "no session: nobody would gain"
         opening = found

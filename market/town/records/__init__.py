@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 from sqlalchemy import bindparam, delete, select
 
+from market.agents.bounds import decode_household
 from market.agents.household import Household
 from market.billing.customers import Customer
 from market.town.records.bills import BillRecords
@@ -60,12 +61,12 @@ class Records(BillRecords, PlanRecords, JournalRecords):
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""
         rows = self._database.rows(_HOUSEHOLD, home=home)
-        return msgspec.json.decode(rows[0].household, type=Household) if rows else None
+        return decode_household(rows[0].household) if rows else None
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
         """Return the homes with the given names."""
         rows = self._rows_of(homes, _HOUSEHOLDS, {})
-        return {home: msgspec.json.decode(household, type=Household) for home, household in rows}
+        return {home: decode_household(household) for home, household in rows}
 
     def put_households(
         self, homes: Iterable[Household], *, customers: Mapping[str, Customer] | None = None
@@ -83,7 +84,7 @@ class Records(BillRecords, PlanRecords, JournalRecords):
         """Change some fields of a home, without overwriting concurrent changes of other fields."""
         with self._database.writing() as connection:
             known = connection.execute(select(households.c.household).where(households.c.home == home))
-            changed = replace(msgspec.json.decode(known.scalar_one(), type=Household), **fields)
+            changed = replace(decode_household(known.scalar_one()), **fields)
             put_rows(connection, households, [{"home": home, "household": msgspec.json.encode(changed)}])
         return changed
 

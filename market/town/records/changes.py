@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 from sqlalchemy import Connection, Table, bindparam, delete, func, select
 
+from market.agents.bounds import decode_household
 from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer
@@ -105,7 +106,7 @@ class Transaction:
 def read_households(connection: Connection) -> list[Household]:
     """Return all homes, by name."""
     rows = connection.execute(select(households.c.household).order_by(households.c.home)).scalars().all()
-    return list(map(msgspec.json.Decoder(Household).decode, rows))
+    return list(map(decode_household, rows))
 
 
 def put_homes(connection: Connection, homes: Iterable[Household], people: Mapping[str, Customer]) -> None:

@@ -165,6 +165,7 @@ def test_set_up_takes_the_capacity_from_evcc_and_writes_settings_that_read_back(
     ("path", "given", "sentence"),
     [
         ("", {}, "add --set battery.power_kw=VALUE"),
+        ("", {"battery.power_kw": "0.000001"}, "--set battery.power_kw: .* from 0.01 to 100"),
         ("", {"battery.power_kw": "4,5"}, "--set battery.power_kw: .* with a point"),
         ("", {"grid": "sensor.grid"}, "--set grid: is unknown with --evcc"),
         ("/api", {}, "--evcc: has more than scheme, host and port"),

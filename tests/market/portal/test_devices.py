@@ -1,6 +1,6 @@
 import pytest
 
-from market.agents.household import Household
+from market.agents.household import HomeBattery, Household
 
 FORMS = {
     "battery": {"capacity_kwh": "7,5", "power_kw": "3.1", "reserve_percent": "20"},
@@ -43,6 +43,16 @@ def test_nonsense_in_any_field_changes_nothing_and_is_explained(browser, portal)
         assert (answer.status_code, answer.text.count('role="alert"')) == (422, 1), (field, value)
     assert browser.post("/home/devices/until", data={"remove": "1"}).status_code == 404
     assert portal.records.household("bare") == BARE
+
+
+@pytest.mark.parametrize("numbers", [{"efficiency": 1e-300}, {"capacity_kwh": float("nan")}])
+def test_a_family_sees_and_mends_a_stored_battery_that_is_out_of_bounds(browser, portal, numbers):
+    stored = HomeBattery(**{"capacity_kwh": 5, "power_kw": 2} | numbers)
+    portal.records.change_household("bare", battery=stored)
+    assert {browser.get(page).status_code for page in ("/today", "/home", "/home/devices")} == {200}
+    browser.post("/home/devices/battery", data=FORMS["battery"])
+    mended = HomeBattery(capacity_kwh=7.5, power_kw=3.1, reserve_share=0.2)
+    assert portal.records.household("bare").battery == mended
 
 
 def test_the_tariff_is_told_by_time_of_day(browser):

@@ -98,6 +98,10 @@ def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_nei
     confirm(family, "/home/keys/limits", LIMITS | {"limit_kwh": "3"}, **KNOWN)
     assert not can_act(portal, hosted)
     battery = HomeBattery(capacity_kwh=9, power_kw=3)
+    tiny = msgspec.structs.replace(battery, efficiency=1e-300)
+    refused = computer.call(pairing.LEAVE, HomeEquipment(battery=tiny))
+    assert refused.json["error"] == "home.toml, battery.efficiency: is 1e-300; write a number from 0.1 to 1"
+    assert (refused.status_code, can_act(portal, computer.key)) == (400, True)
     assert computer.call(pairing.LEAVE, HomeEquipment(battery=battery)).status_code == 200
     assert (can_act(portal, computer.key), can_act(portal, hosted)) == (False, True)
     assert portal.records.household(HOME) == msgspec.structs.replace(before, battery=battery)

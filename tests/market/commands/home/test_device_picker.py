@@ -99,6 +99,7 @@ def test_questions_give_the_same_as_options_and_what_is_written_reads_back(tmp_p
         ({"battery.level": None}, r"one of sensor.soc \(Level: 50 %\)"),
         ({"battery.normal": "c"}, "--set battery.normal: is 'c'; write one of a, b"),
         ({"battery.capacity_kwh": "10000"}, "--set battery.capacity_kwh: "),
+        ({"battery.capacity_kwh": "0.000001"}, "--set battery.capacity_kwh: .* from 0.01 to 1000"),
         ({"battery.capcity": "1"}, "--set battery.capcity: is unknown"),
         ({"heat_pump.low_c": "20"}, "Thermostat: Home Assistant has no entity that fits"),
     ],

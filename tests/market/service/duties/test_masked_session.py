@@ -15,7 +15,7 @@ from chaincode.registry.records import AgentKey, ClientId
 from identity.credentials import AgentIdentity, SigningKey
 from identity.tls import TlsIdentity
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, build_home_problem
+from market.agents.household import HomeBattery, Household, build_home_problem
 from market.agents.store import Reading, Source
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
@@ -243,3 +243,18 @@ async def test_a_service_that_is_stopped_in_mid_session_goes_on_from_its_records
         await run(market, from_s=NOON_S - 1, until_s=NOON_S)
         plans_wh = np.concatenate([*(each.plans_wh for each in await agents), await market.plans(FIRST)])
         assert np.abs(plans_wh.sum(axis=0)).max() < 20 < 2_000 < np.abs(plans_wh[-1]).sum()
+
+
+@pytest.mark.parametrize("settlement", ["metered", "firm"])
+async def test_homes_without_a_plan_are_named_and_the_others_share(tmp_path, monkeypatch, settlement):
+    async with overheard(tmp_path, monkeypatch, settlement) as (market, _):
+        battery, change = HomeBattery(capacity_kwh=5, power_kw=0.1), market.records.change_household
+        change("ann", battery=HomeBattery(capacity_kwh=5, power_kw=2, efficiency=1e-300))
+        change("bob", battery=HomeBattery(capacity_kwh=5_000, power_kw=2))  # which its type refuses
+        change("cleo", battery=battery, connection_kw=0.1)  # within bounds, but its load does not fit
+        _, note = await noon(market, {})
+        assert re.match(r"3 homes .* [1-9].* kWh; left out, because no plan is found: ann, bob, cleo$", note)
+        plans_wh = await (market.plans if settlement == "metered" else market.trades)(FIRST)
+        assert plans_wh.any(axis=1).tolist() == [False] * 3 + [True] * 3
+        [check] = [each for each in market.tasks.checks() if each.key == "market.steering"]
+        assert (check.state, check.sentence) == ("warning", "no plan is found for ann, bob, cleo")

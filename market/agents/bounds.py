@@ -1,0 +1,100 @@
+"""Bounds of a home's model: entrances refuse a new one beyond them, and a stored one is not steered.
+
+The records themselves take more, because programs build them, and earlier releases have stored them.
+"""
+
+from typing import Final, Protocol
+
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from market.agents.devices import MOST_WISH_WH, HeatPump, HomeCar
+from market.agents.household import HomeBattery, Household
+from wattloom.form import WrongField
+
+BOUNDS: Final[dict[str, dict[str, tuple[float, float]]]] = {
+    "battery": {
+        "capacity_kwh": (0.01, 1_000),
+        "power_kw": (0.01, 100),
+        "efficiency": (0.1, 1),
+        "wear_per_kwh": (0, 1),
+        "reserve_share": (0, 1),
+    },
+    "car": {"need_kwh": (0.01, 200), "power_kw": (0.01, 100), "min_power_kw": (0, 100)},
+    "heat_pump": {"low_c": (5, 30), "high_c": (5, 30), "power_kw": (0.01, 100)},
+}
+"""The least and the most of each number of each device."""
+
+CONNECTION_KW: Final = 0.01, 1_000
+
+_HOUSEHOLD: Final = msgspec.json.Decoder(Household)
+
+
+class Equipped(Protocol):
+    """Any record that holds a home's devices."""
+
+    @property
+    def battery(self) -> HomeBattery | None:
+        """The home's battery."""
+
+    @property
+    def car(self) -> HomeCar | None:
+        """The home's car."""
+
+    @property
+    def heat_pump(self) -> HeatPump | None:
+        """The home's heat pump."""
+
+
+def require_bounds(model: Equipped) -> None:
+    """Raise `WrongField` for the first number of a model that is out of bounds."""
+    for device, bounds in BOUNDS.items():
+        if (has := getattr(model, device)) is not None:
+            for name, (least, most) in bounds.items():
+                _require((device, name), getattr(has, name), least, most)
+    if (pump := model.heat_pump) is not None:
+        _require(("heat_pump", "high_c"), pump.high_c, pump.low_c, BOUNDS["heat_pump"]["high_c"][1])
+
+
+def steerable(home: Household) -> tuple[Household, str]:
+    """Return a home and ""; if its model is out of bounds, a copy with nothing to steer, and the reason."""
+    try:
+        _require(("connection_kw",), home.connection_kw, *CONNECTION_KW)
+        require_bounds(home)
+    except WrongField as wrong:
+        connection_kw = _clipped(home.connection_kw, *CONNECTION_KW)
+        plain = replace(home, **dict.fromkeys(BOUNDS), agent_orders=False, connection_kw=connection_kw)
+        return plain, str(wrong)
+    return home, ""
+
+
+def decode_household(stored: bytes) -> Household:
+    """Return a stored home, also one with a number that its record's type refuses.
+
+    Devices keep such a number, so that `steerable` names it; JSON has no NaN or infinity, which become 0.
+    A connection and a wish are clipped, because ledger and plans take no more.
+    """
+    try:
+        return _HOUSEHOLD.decode(stored)
+    except msgspec.ValidationError:
+        tree = msgspec.json.decode(stored)
+    numbers: dict[str, dict[str, float]] = {device: {} for device in BOUNDS if tree.get(device)}
+    for device, kept in numbers.items():
+        for name in BOUNDS[device].keys() & tree[device].keys():
+            kept[name] = tree[device][name] or 0.0
+            tree[device][name] = _clipped(kept[name], *BOUNDS[device][name])
+    tree["connection_kw"] = _clipped(tree["connection_kw"] or 0.0, *CONNECTION_KW)
+    if wish := tree.get("car_wish"):
+        wish["need_wh"] = _clipped(wish["need_wh"], 1, MOST_WISH_WH)
+    home = msgspec.convert(tree, Household)
+    return replace(home, **{each: replace(getattr(home, each), **kept) for each, kept in numbers.items()})
+
+
+def _require(place: tuple[str, ...], value: float, least: float, most: float) -> None:
+    if value is not UNSET and not least <= value <= most:  # type: ignore[comparison-overlap]
+        raise WrongField(place, f"is {value:g}; write a number from {least:g} to {most:g}")
+
+
+def _clipped(value: float, least: float, most: float) -> float:
+    return min(value, most) if value >= least else least  # also for NaN
