@@ -5,6 +5,7 @@ import unicodedata
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ __all__ = [
     "read_yaml",
 ]
 
+_MOST_REPEATED: Final = 200_000
 _TAG: Final = "tag:yaml.org,2002:"
 _NOT_DECIMAL: Final = re.compile(r"[-+]?0[0-9_]+|.*:.*")
 """YAML 1.1 takes 012 for ten, and 1:30 for ninety."""
@@ -151,7 +153,18 @@ def _load(text: str, kind: type[_StoredLoader]) -> tuple[yaml.Node | None, Any]:
     with _explaining(text):
         loader = kind(text)
         node = loader.get_single_node()
+        if node is not None and "*" in text and _unfolded(node, {}) > _MOST_REPEATED + 2 * len(text):
+            raise FieldError(WHOLE_FILE, "repeats too many values by aliases; write them out")
         return node, None if node is None else loader.construct_document(node)
+
+
+def _unfolded(node: yaml.Node, known: dict[int, int]) -> int:
+    """Count a node's values with each alias written out; ten lines of aliases can stand for a billion."""
+    if isinstance(node, yaml.CollectionNode) and id(node) not in known:
+        known[id(node)] = 1  # for an alias within its own anchor
+        inner = chain.from_iterable(node.value) if isinstance(node, yaml.MappingNode) else node.value
+        known[id(node)] += sum(_unfolded(each, known) for each in inner)
+    return known.get(id(node), 1)
 
 
 @contextmanager

@@ -1,6 +1,7 @@
 """Split a home's readings into local days, with whole Wh and a quality for each slot."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta, tzinfo
 from itertools import pairwise
@@ -10,9 +11,10 @@ from typing import NamedTuple
 import numpy as np
 
 from market.data.curves.quality import Quality
+from market.data.curves.recording import Answers
 from market.data.curves.series import MOST_BRIDGED_S, TimeSeries, bridged
-from market.data.meter_file import MeteredHome
-from market.data.tables.table import DataError
+from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
+from market.data.tables.table import DataError, Unclear
 from market.homes.checks import FloatArray
 from market.local_time import Ints, day_start_s, local_time
 from market.units import WH_PER_KWH
@@ -30,6 +32,40 @@ class MeterDay(NamedTuple):
     day_start_s: int
     net_wh: Ints
     quality: Ints
+
+
+def read_days(
+    file: Path,
+    *,
+    layouts: Sequence[Path],
+    defaults: Answers,
+    connections_kw: Mapping[str, float],
+    zone: tzinfo,
+    slot_s: int,
+) -> tuple[MeterFile, dict[str, list[MeterDay] | DataError]]:
+    """Read a file for a market: return it, and for each meter in `connections_kw` its days or their fault.
+
+    Other meters keep only their ID. `defaults` count only if the file is ambiguous. Raises `DataError`.
+    """
+
+    def read(answers: Answers) -> MeterFile:
+        answers = replace(answers, layouts=tuple(layouts))
+        return read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
+
+    found, has_defaults = None, defaults != Answers()
+    with suppress(*((Unclear,) if has_defaults else ())):
+        found = read(Answers())
+    if found is None or (has_defaults and any(isinstance(each, Unclear) for each in found.faults.values())):
+        found = read(defaults)
+    days: dict[str, list[MeterDay] | DataError] = {}
+    for home in found.homes:
+        try:
+            if home.home_id in connections_kw:
+                days[home.home_id] = list(days_of(file, home, zone, slot_s=slot_s))
+        except DataError as fault:
+            days[home.home_id] = fault
+    homes = (each if each.home_id in days else MeteredHome(each.home_id, None, None) for each in found.homes)
+    return replace(found, homes=tuple(homes)), days
 
 
 def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iterator[MeterDay]:

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -18,11 +19,14 @@ from msgspec.structs import replace
 
 from market.billing.bank import booking, follow_ups, posting
 from market.billing.bank.arrears import Arrears, MovementLine, find_arrears, line_of
-from market.billing.bank.camt import read_statements
+from market.billing.bank.camt import Delivery, read_statements
+from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import OpenItem, Receivables
 from market.billing.bank.journal import JournalStep, Summary, append
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import BANK, read_gap, require_resumed, state_format, writing
+from market.data.reader_process import ReaderAway, read_apart
+from market.data.tables.table import DataError
 from market.endpoint import LedgerClient
 from market.office.accounts import plan_write_off
 from market.office.customers import customers_in_file, customers_of
@@ -109,7 +113,7 @@ class BankDesk:
             written, newest = customers_in_file(self.town), books.heads[max(books.heads)]
             ibans = {each.utility.iban for each in books.heads.values()}
             ibans |= {written.utility.iban} if written else set()
-            delivery = read_statements(
+            delivery = _read_statements(
                 files, ibans=set(map(stdnum.iban.compact, ibans)), currency=newest.invoice.currency
             )
             plan = booking.plan_statements(books, delivery.statements, self.today)
@@ -235,3 +239,15 @@ async def catch_up(
         for sentence in await posting.count(books, client) if count else ():
             log.warning("the ledger lacks a payment", reason=sentence)
     return books
+
+
+def _read_statements(files: list[tuple[str, bytes]], *, ibans: set[str], currency: str) -> Delivery:
+    """Do `read_statements` in a reader's process; raise `BillingError`."""
+    names, size_bytes = ", ".join(name for name, _ in files), sum(len(data) for _, data in files)
+    read = partial(read_statements, files, ibans=ibans, currency=currency)
+    try:
+        return read_apart(Path(names), read, size_bytes=size_bytes)
+    except DataError as fault:
+        raise StatementError(names, fault.problem) from fault
+    except ReaderAway as away:
+        raise BillingError(str(away)) from away

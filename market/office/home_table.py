@@ -8,11 +8,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from market.data.meter_table.words import fold
+from market.data.reader_process import read_apart
 from market.data.tables.moments import DateOrder, NotAMoment
 from market.data.tables.sources import Intake, parts_of
 from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, clean, reading
@@ -112,7 +114,12 @@ def read_home_table(file: Path) -> HomeTable:
     ------
     DataError : the file cannot be read
     CellProblem : it has no table of homes, or more than one
+    ReaderAway : the process that reads files is not to be had
     """
+    return read_apart(file, partial(_read, file))
+
+
+def _read(file: Path) -> HomeTable:
     table, found = None, []
     with reading(file):
         for part in parts_of(file, Intake(as_shown=True)):

@@ -17,6 +17,7 @@ from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandl
 
 import numpy as np
 
+from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.sources import FilePart, Intake, parts_of
 from market.data.tables.table import DataError, NoReadings, Opener, lines_of, read_text, reading, too_long
 from market.local_time import Ints, local_time
@@ -205,7 +206,7 @@ class PriceSource:
             body = body.replace(token.encode(), b"***")  # an answer may quote it, and messages quote answers
 
         def read(wanted: Wanted) -> LoadedPrices:
-            series, problems, passed_over = _read(name, partial(io.BytesIO, body), wanted)
+            series, problems, passed_over = _read(name, body, wanted)
             # Packed or in UTF-16, the token is not masked yet.
             masked = [each.replace(token, "***") if is_secret else each for each in (*problems, *passed_over)]
             return LoadedPrices(series, masked, [])
@@ -227,14 +228,25 @@ def _read_file(file: Path, _stamp: tuple[int, int], wanted: Wanted) -> LoadedPri
     return _read(file, None, wanted)
 
 
-def _read(file: Path, content: Opener | None, wanted: Wanted) -> LoadedPrices:
+def _read(file: Path, body: bytes | None, wanted: Wanted) -> LoadedPrices:
+    """Read a file, or a download's `body`, in a reader's process; raise `NoPrice` if there is no reader."""
+    content, size_bytes = (None, None) if body is None else (partial(io.BytesIO, body), len(body))
+    try:
+        return read_apart(file, partial(_read_parts, file, content, wanted, MAX_BYTES), size_bytes=size_bytes)
+    except DataError as error:
+        return LoadedPrices({}, [str(error)], [])
+    except ReaderAway as away:  # raised, so that no cache keeps it
+        raise NoPrice(f"{file}: {away}") from away
+
+
+def _read_parts(file: Path, content: Opener | None, wanted: Wanted, most_bytes: int) -> LoadedPrices:
     """Read each member of a zip file, each sheet of a workbook, or the file itself."""
     found, count = LoadedPrices({}, [], []), 0
     try:
         with reading(file):
-            if content is None and file.stat().st_size > MAX_BYTES:
-                raise too_long(file, MAX_BYTES)
-            for part in parts_of(file, Intake(MAX_BYTES, json=True), content):
+            if content is None and file.stat().st_size > most_bytes:
+                raise too_long(file, most_bytes)
+            for part in parts_of(file, Intake(most_bytes, json=True), content):
                 if part.sheet and part.name != part.sheet:  # each could unpack to the limit once more
                     raise DataError(file=file, problem="has a workbook in a zip file", remedy="unpack it")
                 series = _read_part(file / part.name, part, wanted, found)

@@ -6,6 +6,7 @@ import msgspec
 from flask import Blueprint, Response, render_template, request
 from flask.typing import ResponseReturnValue
 
+from market.data.reader_process import ReaderAway
 from market.data.tables.table import DataError
 from market.office.cells import CellProblem
 from market.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
@@ -51,6 +52,8 @@ def upload() -> ResponseReturnValue:
     except (CellProblem, DataError) as fault:
         why = fault.said(gettext) if isinstance(fault, CellProblem) else _unreadable(fault)
         return render_template("import.html", figures=ImportPage(), problem=f"{sent.name}: {why}"), 422
+    except ReaderAway as away:
+        return render_template("import.html", figures=ImportPage(), problem=translated(str(away))), 503
     result = preview_or_apply(table)
     page = render_template("import.html", figures=ImportPage(), result=result, upload=sent, most=SHOWN)
     return page, status_of(result)

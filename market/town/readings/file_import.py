@@ -2,8 +2,8 @@
 
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -15,11 +15,11 @@ from market.agents.store import Reading, Source
 from market.data.curves.coverage import missing_intervals
 from market.data.curves.plausibility import BeyondConnection
 from market.data.curves.quality import Quality
-from market.data.curves.recording import Answers
 from market.data.curves.series import MOST_BRIDGED_S
-from market.data.meter_days import days_of
-from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
+from market.data.meter_days import MeterDay, read_days
+from market.data.meter_file import MeteredHome, MeterFile
 from market.data.meter_ids import ByMeter
+from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError, Unclear
 from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
@@ -27,7 +27,6 @@ from market.town.periods import CORRECTION, FOR_EVER_S, METERS, keep_readings, o
 from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom.errors import WattloomError
-from wattloom.logs import log
 from wattloom.processes import check_stop
 
 LAYOUTS: Final = "layouts"
@@ -35,6 +34,9 @@ LAYOUTS: Final = "layouts"
 
 MOST_NAMED: Final = 50
 """Largest number of meters that a note lists; a whole city's file may have many that are not ours."""
+
+LONGEST_NAMED: Final = 200
+"""Characters of a meter's ID that a note quotes; a cell may hold megabytes."""
 
 UNKNOWN: Final = "no home has the meter"
 """The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
@@ -82,11 +84,12 @@ def take_file(
     Raises
     ------
     DataError : the file cannot be read, or has none of the market's meters
+    ReaderAway : the process that reads files is not to be had
     """
     by_meter = homes_by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
-        found = _read(town, file, layouts, ByMeter(connections_kw))
+        found, days = _read(town, file, layouts, ByMeter(connections_kw))
     except DataError as fault:
         raise _advised(town, fault, by_meter) from None
     imported, by_day = ImportedFile(found.understood), dict[int, dict[str, Reading]]()
@@ -105,15 +108,15 @@ def take_file(
     best = Quality.ESTIMATED if uploaded_by else Quality.MEASURED
     for home in sorted(ours, key=lambda each: each.home_id == by_meter.spelling(each.home_id)):  # exact last
         check_stop()
-        try:
-            for day in days_of(file, home, town.settings.zone, slot_s=town.settings.slot_s):
-                marks = np.minimum(day.quality, best)
-                if corrected_s := found.corrected_s.get(home.home_id):
-                    marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
-                reading = Reading(net_wh=day.net_wh.tolist(), quality=marks.tolist())
-                by_day.setdefault(day.day_start_s, {})[by_meter.spelling(home.home_id)] = reading
-        except DataError as fault:
-            imported.left_out.append(str(fault))
+        if isinstance(own_days := days[home.home_id], DataError):
+            imported.left_out.append(str(own_days))
+            continue
+        for day in own_days:
+            marks = np.minimum(day.quality, best)
+            if corrected_s := found.corrected_s.get(home.home_id):
+                marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
+            reading = Reading(net_wh=day.net_wh.tolist(), quality=marks.tolist())
+            by_day.setdefault(day.day_start_s, {})[by_meter.spelling(home.home_id)] = reading
     imported.left_out += [
         str(_advised(town, fault, by_meter)) for meter, fault in found.faults.items() if meter in by_meter
     ]
@@ -231,32 +234,30 @@ def _keep(
 
 
 def _named(meters: Sequence[str]) -> str:
-    return ", ".join(meters[:MOST_NAMED]) + (", ..." if len(meters) > MOST_NAMED else "")
+    return ", ".join(each[:LONGEST_NAMED] for each in meters[:MOST_NAMED]) + (
+        ", ..." if len(meters) > MOST_NAMED else ""
+    )
 
 
-def _read(town: Town, file: Path, layouts: Sequence[Path], connections_kw: Mapping[str, float]) -> MeterFile:
-    """Read a file, using the defaults in the settings only if it is ambiguous; raise `DataError`."""
-    known = (*layouts, *filter(Path.is_dir, [town.path / LAYOUTS]))
-    defaults = town.settings.readings.answers
-
-    def read(answers: Answers) -> MeterFile:
-        answers = replace(answers, layouts=known)
-        return read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
-
+def _read(
+    town: Town, file: Path, layouts: Sequence[Path], connections_kw: Mapping[str, float]
+) -> tuple[MeterFile, dict[str, list[MeterDay] | DataError]]:
+    """Do `read_days` in a reader's process; raise `DataError` or `ReaderAway`."""
+    read = partial(
+        read_days,
+        file,
+        layouts=(*layouts, *filter(Path.is_dir, [town.path / LAYOUTS])),
+        defaults=town.settings.readings.answers,
+        connections_kw=connections_kw,
+        zone=town.settings.zone,
+        slot_s=town.settings.slot_s,
+    )
     try:
-        with suppress(*(() if defaults == Answers() else (Unclear,))):
-            found = read(Answers())
-            if defaults == Answers() or not any(isinstance(each, Unclear) for each in found.faults.values()):
-                return found
-        return read(defaults)
-    except DataError:
+        return read_apart(file, read)
+    except (DataError, ReaderAway):
         raise
     except WattloomError as fault:  # a faulty layout file
         raise DataError(file=file, problem=f"cannot be read: {fault}", remedy="correct this") from fault
-    except Exception as failure:  # a stranger's file must never end the service
-        log.exception("the reader of meter files fails", file=file.name)
-        problem = f"cannot be read: {type(failure).__name__}"
-        raise DataError(file=file, problem=problem, remedy="keep the file, and report this") from failure
 
 
 def _advised(town: Town, fault: DataError, by_meter: Mapping[str, Sequence[Household]]) -> DataError:

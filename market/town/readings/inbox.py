@@ -9,12 +9,14 @@ import os
 import re
 import sys
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
 from market.data.file_formats import stated_date_s
+from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError
 from market.town.folder import Town
 from market.town.readings.file_import import UNKNOWN, ImportedFile, homes_by_meter, take_file
@@ -75,9 +77,15 @@ def take_inbox(town: Town, records: Records) -> list[str]:
 def _oldest_first(waiting: list[Path]) -> list[Path]:
     """Sort files by their arrival; those that state a date, as MSCONS does, swap places to follow it."""
     arrived = sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name))
-    dates_s = {file: date_s for file in arrived if (date_s := stated_date_s(file))}
+    dates_s = {file: date_s for file in arrived if (date_s := _stated_date_s(file))}
     dated = iter(sorted(dates_s, key=dates_s.__getitem__))
     return [next(dated) if file in dates_s else file for file in arrived]
+
+
+def _stated_date_s(file: Path) -> int:
+    with suppress(DataError, OSError):  # importing it will tell why
+        return read_apart(file, partial(stated_date_s, file))
+    return 0
 
 
 def hand_in(town: Town, records: Records, name: str, content: bytes) -> ImportedFile:
@@ -88,7 +96,11 @@ def hand_in(town: Town, records: Records, name: str, content: bytes) -> Imported
     with _sorting(town):
         file = _free_place(town.inbox, _plain(name))
         files.replace(file, content, mode=files.PRIVATE)
-        imported = _take_waiting(town, records, file, keeps_faulty=False)
+        try:
+            imported = _take_waiting(town, records, file, keeps_faulty=False)
+        except ReaderAway as away:
+            file.unlink()
+            return ImportedFile("", left_out=[f"{_plain(name)}: {away}"])
     imported.left_out, imported.warnings = (
         [each.replace(str(file), _plain(name)) for each in sentences]
         for sentences in (imported.left_out, imported.warnings)
@@ -156,6 +168,10 @@ def _take_waiting(
         imported = take_file(town, records, file, uploaded_by=uploaded_by, replaces=not is_old)
     except DataError as fault:
         imported = ImportedFile("", left_out=[str(fault)])
+    except (ArithmeticError, ValueError, LookupError) as failure:  # or it would stop each morning's files
+        log.exception("a meter file cannot be stored", file=file.name)
+        problem = f"cannot be read: {type(failure).__name__}"
+        imported = ImportedFile("", left_out=[f"{file}: {problem}; keep the file, and report this"])
     again = [f"When this is mended, put the file into {origin} again."] if imported.left_out else []
     if imported.homes:
         _move(file, town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
@@ -196,7 +212,7 @@ def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
     to = file if file.parent == folder else _free_place(folder, file.name)
     note, text = to.with_name(f"{to.name}{NOTE}"), "\n".join(sentences).replace(str(file), str(to))
     if text:
-        note.write_text(f"{text}\n", encoding="utf-8")
+        note.write_text(f"{text}\n", encoding="utf-8", errors="replace")
     else:
         note.unlink(missing_ok=True)
     file.rename(to)

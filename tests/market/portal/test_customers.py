@@ -17,6 +17,7 @@ from market.portal.people.accounts import INVITED_S, Role
 from market.tariffs.invoice_lines import make_invoice
 from market.town.agenda import events_of
 from tests.market.billing.papers import issued_for, march
+from tests.market.data.test_reader_process import little_memory, on_linux, swollen
 from tests.market.portal.browsers import running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.test_notices import mail_server
@@ -42,6 +43,14 @@ def town(tmp_path):
 @pytest.fixture
 def staff(sign_in):
     return sign_in("", Role.STAFF)
+
+
+@on_linux
+def test_a_list_beyond_the_limits_is_refused_and_the_portal_goes_on(staff, monkeypatch):
+    with little_memory(monkeypatch):
+        refused = staff.post("/office/import", data={"file": (io.BytesIO(swollen()), "homes.zip")})
+    assert (refused.status_code, "memory" in refused.text) == (422, True)
+    assert preview(staff).status_code == 200
 
 
 def preview(browser, text=ROWS, **options):
