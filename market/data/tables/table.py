@@ -12,6 +12,7 @@ import codecs
 import csv
 import gzip
 import io
+import lzma
 import re
 import unicodedata
 import zipfile
@@ -85,6 +86,8 @@ LOOK_AT_LINES = 200
 BLOCK_CELLS = 100_000
 """Number of cells held in memory as text at one time."""
 READ_BYTES = 1 << 20
+DAMAGED_ARCHIVE = (EOFError, zlib.error, lzma.LZMAError, zipfile.BadZipFile, NotImplementedError)
+"""The last is for a zip file that names an unknown version."""
 
 Line = tuple[int, list[str]]
 """A line's number and its cells."""
@@ -146,7 +149,7 @@ def reading(file: Path) -> Iterator[None]:
         raise DataError(file=file, problem="does not exist", remedy="check the path") from None
     except IsADirectoryError:
         raise DataError(file=file, problem="is a folder", remedy="name a file in it") from None
-    except (EOFError, zlib.error, zipfile.BadZipFile, OSError, UnicodeError) as failure:
+    except (*DAMAGED_ARCHIVE, OSError, UnicodeError) as failure:
         remedy = "check that it is a whole file that may be read"
         raise DataError(file=file, problem=f"cannot be read: {failure}", remedy=remedy) from failure
     except MemoryError:

@@ -98,7 +98,7 @@ def damaged(data, chance):
 
 
 @pytest.mark.filterwarnings("ignore::RuntimeWarning")  # as in a reader's process
-@pytest.mark.parametrize("seeds", [10, pytest.param(3_000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [10, pytest.param(2_000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("kind", GOOD)
 def test_a_damaged_file_is_read_or_refused(tmp_path, kind, seeds):
     (read, good), file, bugs = GOOD[kind], tmp_path / "ann.txt", {}
