@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.ports import DeviceError, SetPoints
+from market.agents.store import MemoryStore
 from market.devices.back_off import PAUSE_S
 from market.devices.links import DeviceFaults, DeviceTraits
 from market.devices.record import DeviceRecord
@@ -70,8 +71,8 @@ def test_a_power_below_the_chargers_minimum_is_a_pause_and_no_fault():
 def test_a_device_that_is_left_out_is_in_no_plan_or_promise():
     home = Shaped(battery=lambda told: None)
     home.steer(guard := home.guarded(), 300, battery_w=0)
-    agent = Agent.__new__(Agent)
-    agent.household, agent.telemetry = HOUSEHOLD, guard.read(home.at_s)
+    agent = Agent(HOUSEHOLD, None, MemoryStore(), guard)
+    agent.telemetry = guard.read(home.at_s)
     assert agent.answering() == replace(HOUSEHOLD, battery=None)
 
 

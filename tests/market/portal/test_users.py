@@ -17,6 +17,8 @@ from market.portal.home.mandates import ASKED_AT_ONCE, FRESH_S, KnownMandates
 from market.portal.notices.subscriptions import Subscription
 from market.portal.people import codes
 from market.portal.people.accounts import AccountError, Accounts, Role
+from market.service.views import open_views
+from market.store.views import Views
 from network.client import NotAnswered
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
@@ -28,8 +30,8 @@ def office(tmp_path, monkeypatch):
     """A market without a ledger, whose homes are ann and bob."""
     monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
     town = make_town(tmp_path / "town")
-    records, accounts = town.records(), Accounts(town.accounts_url)
-    app = create_app(Portal(town, records, None, accounts, time.time, None))
+    records, views, accounts = town.records(), open_views(town), Accounts(town.accounts_url)
+    app = create_app(Portal(town, records, Views(views), accounts, time.time, None))
 
     def link(role, home="", **more):
         return accounts.invite(role, home, now_s=int(time.time()), **more)
@@ -51,8 +53,8 @@ def office(tmp_path, monkeypatch):
         is_open=lambda code: accounts.invitation(code, now_s=int(time.time())) is not None,
         run=lambda verb, *more: CliRunner().invoke(commands, [verb, str(town.path), *more]),
     )
-    records.close()
-    accounts.close()
+    for database in (records, views, accounts):
+        database.close()
 
 
 def ended(office):
