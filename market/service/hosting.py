@@ -162,7 +162,7 @@ class Hosting:
                 each.stop()
             return
         planned_s = max((each.plan.from_s for each in agents if each.plan is not None), default=start_s)
-        is_simulated = planned_s == end_s and self._is_counted(agents[0].household, start_s)
+        is_simulated = planned_s == end_s and self._has_reading(agents[0].household, start_s)
         if planned_s >= end_s and not is_simulated:  # a replay has got data for slots that it has passed
             await self._go_back(agents, start_s)
         at_s = end_s if is_simulated else start_s
@@ -174,10 +174,14 @@ class Hosting:
             batch.live_through(agents, start_s, signal_of=self.balance.signal)
             self._keep_counted(await houses.counted_wh(homes, start_s), start_s)
 
-    def _is_counted(self, home: Household, start_s: int) -> bool:
+    def _has_reading(self, home: Household, start_s: int) -> bool:
+        """Tell whether a home's meter or its devices have recorded a slot."""
         midnight, place = self._ledger.calendar.place(start_s)
-        found = self._store.readings(midnight, midnight + 1, source=Source.METER, home=home.home)
-        return any(len(each.net_wh) > place for each in found.get(midnight, {}).values())
+        for source in (Source.METER, Source.LIVE):
+            found = self._store.readings(midnight, midnight + 1, source=source, home=home.home)
+            if any(len(each.net_wh) > place for each in found.get(midnight, {}).values()):
+                return True
+        return False
 
     async def _go_back(self, agents: Sequence[Agent], start_s: int) -> None:
         """Put simulated devices into their state at the start of an earlier slot, and plan from there."""
