@@ -9,6 +9,7 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
+from market.agents.consent import Purpose, chosen
 from market.portal.people.accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
 from tests.market.portal.conftest import PASSWORD, hidden_fields
@@ -86,6 +87,9 @@ def test_commands_preview_write_and_send(office):
     assert json.loads(run(office, "remind", "--write", "--json").stdout)["reminders"][0]["cents"] == 2_600
     assert "has had a reminder" in " ".join(run(office, "remind", "ann", "--write").output.split())
     assert exported_reminders(signed_in(office, Role.HOME, "ann")) == ["reminders/1.pdf"]
+    office.portal.records.change_household("ann", consents=chosen((), [Purpose.SUPPORT], at_s=0))
+    (auditor := signed_in(office, Role.AUDITOR)).post("/homes", data={"home": "ann"})
+    assert exported_reminders(auditor) == []
     assert ("3 waiting" in run(office, "mail").output, office.inbox) == (True, [])
     office.inbox.answer = "451 4.3.0 Try again"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 1
