@@ -81,7 +81,8 @@ def bookkeeping() -> PageResponse[Export]:
     return answers.show("bookkeeping.html", _export())
 
 
-@bp.get("/office/bookkeeping/<any(invoices, bank, sums, 'write-offs'):table>.csv")
+@bp.get("/office/bookkeeping/<any(invoices, bank, sums):table>.csv")
+@bp.get("/office/bookkeeping/write-offs.csv", defaults={"table": "write-offs"})
 def bookkeeping_as_csv(table: str) -> Response:
     """Return one table of a `month`'s export."""
     export = _export()

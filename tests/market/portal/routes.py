@@ -147,7 +147,8 @@ TABLE = {
         GET /office/bank-files/<name>.xml
         GET,POST /office/bank-files/<name>/renew
         GET /office/bookkeeping[.json]
-        GET /office/bookkeeping/<any(invoices, bank, sums, 'write-offs'):table>.csv
+        GET /office/bookkeeping/<any(invoices, bank, sums):table>.csv
+        GET /office/bookkeeping/write-offs.csv
         GET /office/changes[.json]
         POST /office/changes/approve
         GET /office/changes/letters.csv

@@ -84,7 +84,7 @@ def test_an_order_that_cannot_be_is_refused_in_words(sign_in, form):
 
 
 def test_a_home_orders_nothing_for_days_on_which_it_is_not_billed(sign_in, portal, form):
-    portal.records.put_households([Household(home="later", meter="later", since=date.max)])
+    portal.records.put_households([Household(home="later", meter="later", since=date(2100, 1, 1))])
     answer = sign_in("later").post("/market/orders", data=form)
     assert (answer.status_code, "does not take part" in answer.text) == (422, True)
 
