@@ -1,7 +1,7 @@
 """Replace the private key of an officer or of a hosted agent, as after a theft.
 
-The new key is stored beside the old one, the ledger is told, and last it takes the old one's place. So every
-step can be done again after a kill.
+The new key is first stored beside the old one, then registered on the ledger, and only then moved into the
+old one's place. So every step can be done again after a kill.
 """
 
 import shutil
