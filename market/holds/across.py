@@ -16,8 +16,9 @@ from collections.abc import Callable
 from typing import Annotated, Final
 
 from msgspec import Meta
+from msgspec.structs import replace
 
-from chaincode.api import Record
+from chaincode.api import NotFound, Record
 from chaincode.api.records import HexDigest, Name, encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
 from chaincode.escrow.records import HoldNode, TermNumber
@@ -44,6 +45,7 @@ ASKED_S: Final = 90 * DAY_S
 
 AT_ONCE: Final = 500
 HOUR_S: Final = 3_600
+QUARTER_S: Final = 900
 
 
 class SalesQuestion(Record, frozen=True, kw_only=True):
@@ -73,20 +75,31 @@ class Agreements:
         self._ledger, self._trades, self._sign = ledger, trades, sign
 
     async def check_sale(self, trade: PrivateTrade) -> None:
-        """Refuse a sale to another organisation's home that the seller's connection could not carry.
+        """Refuse a sale that the seller's connection could not carry.
 
-        Else a home that never delivers, and pays no bills, could let its organisation owe any amount.
+        Else a home that never delivers, and pays no bills, could sell all that its friends draw. So it costs
+        its utility no more than by drawing that energy itself.
 
         Raises
         ------
         DeclarationRefused : together with what it has sold at that time, it is too much
-        Refused, NotAnswered : the home is not registered, or the ledger does not answer
+        Refused, NotAnswered : an unregistered home sells to another organisation's, or there is no answer
         """
-        if trade.energy_wh >= 0 or trade.partner == self._organisation:
+        if trade.energy_wh >= 0:
             return
-        home = await self._ledger.client.evaluate(
-            "registry:read_home", HomeId(party_id=trade.party_id), whole(Home)
-        )
+        try:
+            home = await self._ledger.client.evaluate(
+                "registry:read_home", HomeId(party_id=trade.party_id), whole(Home)
+            )
+        except Refused as refusal:
+            if refusal.code == NotFound.code and trade.partner == self._organisation:
+                return  # a market counts a sale only on days on which it bills the seller
+            raise
+        if trade.ends_at_s - trade.starts_at_s < QUARTER_S:  # bills count trades by the quarter hour
+            first_s, last_s = trade.starts_at_s, trade.ends_at_s
+            trade = replace(
+                trade, starts_at_s=first_s - first_s % QUARTER_S, ends_at_s=last_s + -last_s % QUARTER_S
+            )
         sold_wh = await asyncio.to_thread(self._trades.sold_during_wh, trade) - trade.energy_wh
         most_wh = home.limit_wh * (trade.ends_at_s - trade.starts_at_s) // HOUR_S
         if sold_wh > most_wh:

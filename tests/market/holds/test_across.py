@@ -261,6 +261,18 @@ async def test_a_home_sells_no_more_to_others_than_its_connection_carries(two):
     assert two.debt_wh() == before_wh
 
 
+async def test_a_home_sells_no_more_to_its_own_neighbours_than_its_connection_carries(two):
+    """Else its credit would pay for all that a street of friends draws, and it would keep their money."""
+    with two.client("hills", "office", "registrar") as office:
+        office.submit("registry:register_home", HomeOfLedger(party_id="hills.cat", limit_wh=1_000))
+    async with two.home("hills", "cat") as cat:
+        carried, beyond = [await two.buy(600, cat.wallet.open_for_payments(1)) for _ in range(2)]
+        await cat.declare(carried)
+        with pytest.raises(NodeRefused, match="its grid connection allows 1000"):
+            await cat.declare(beyond)
+    assert {name_of(carried), name_of(beyond)} & set(two.billed("hills")) == {name_of(carried)}
+
+
 @pytest.mark.long
 async def test_nodes_that_are_killed_at_any_time_agree_on_each_trade_once(two):
     draw, before_wh, names = random.Random(1), two.debt_wh(), []
