@@ -157,12 +157,26 @@ class FlowSolver:
             lower=stacked("lower", np.zeros(count)),
             upper=stacked("upper", np.full(count, np.inf)),
         )
-        result = _solved(set_up_piqp(whole), subject=f"the community of {len(programs)} homes")
+        subject = f"the community of {len(programs)} homes"
+        if not fits_piqp(whole):
+            raise SolveFailed(engine="piqp", status="TOO_LARGE", subject=subject)
+        result = _solved(set_up_piqp(whole), subject=subject)
         duals = np.zeros(bounds.size)
         duals[held] = result.z_u[own_g.shape[0] :]
         rising, falling = duals.reshape(2, len(limits), slots)
         plan = JointPlan(result.x[trades], result.x[flows], np.array(result.y[-slots:]), rising - falling)
         return plan, np.split(result.x[:size], starts[1:-1])
+
+
+def fits_piqp(program: QuadraticProgram) -> bool:
+    """Tell whether PIQP can order a programme's system of equations.
+
+    Its ordering, Eigen's AMD, adds up the indices of a row's entries in 32 bits, and crashes or hangs if that
+    overflows. A home's peak has an entry for each slot. It skips rows above ten times the size's root.
+    """
+    rows = sp.csr_matrix(sp.vstack([program.A, program.G]))
+    size, entries = sum(rows.shape), np.r_[np.diff(rows.indptr), np.bincount(rows.indices)]
+    return int(entries[entries <= 10 * np.sqrt(size)].max(initial=0)) * size < 2**31
 
 
 def _coupled(solver: HomeSolver) -> npt.NDArray[np.int64]:

@@ -32,6 +32,9 @@ ONE_PROBLEM_HOMES: Final = 200
 
 GROUP_HOMES: Final = 40
 
+PIQP_HOMES_BY_SQUARED_SLOTS: Final = 2**31 // 16
+"""Most homes times slots squared that PIQP can order, at 16 variables and rows for each home and slot."""
+
 
 class Cost(NamedTuple):
     """Homes' energy cost without VAT and fixed charges, and their battery wear, in the currency."""
@@ -89,12 +92,20 @@ def by_one_planner(tariff: Tariff, homes: Sequence[HomeScenario]) -> tuple[Cost,
     """Return the homes' total cost under one planner with perfect foresight, and whether it is minimal.
 
     It is the least possible if the second value is true. It may not be where the planner needs stand-ins for
-    the true prices or wear; see `at_one_meter` and `planned_wear`. Above `ONE_PROBLEM_HOMES` it plans groups
-    that are each like the whole town, which costs a little more than the least.
+    the true prices or wear; see `at_one_meter` and `planned_wear`. A large town is planned in groups,
+    which costs a little more than the least.
     """
-    groups = [homes] if len(homes) <= ONE_PROBLEM_HOMES else like_groups(tariff, homes)
-    found = [_plan_together(tariff, each) for each in groups]
+    found = [_plan_together(tariff, each) for each in planner_groups(tariff, homes)]
     return Cost.of([cost for cost, _ in found]), all(is_least for _, is_least in found)
+
+
+def planner_groups(tariff: Tariff, homes: Sequence[HomeScenario]) -> Sequence[Sequence[HomeScenario]]:
+    """Return all homes as one group if they fit one problem, else groups that are each like the town."""
+    most_homes = PIQP_HOMES_BY_SQUARED_SLOTS // len(homes[0].around.starts) ** 2
+    if len(homes) <= min(most_homes, ONE_PROBLEM_HOMES):
+        return [homes]
+    added_homes = 2  # see `_part_of`
+    return like_groups(tariff, homes, max(min(most_homes - added_homes, GROUP_HOMES), 1))
 
 
 def like_groups(

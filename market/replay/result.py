@@ -28,6 +28,7 @@ from market.replay.baselines import (
     by_inverter,
     by_one_planner,
     energy_cost,
+    planner_groups,
 )
 from market.replay.limits import KeptLimits, kept_limits
 from market.service.market import Market
@@ -56,6 +57,7 @@ class TownResult:
     sharing : of all homes, had they planned as `alone` and then shared
     perfect_is_least : whether the planner had the true prices and wear, and no stand-ins
     limits : how well the grid operator's limits were kept
+    perfect_in_groups : whether the planner split the town, which costs a little more than the least
     """
 
     homes: tuple[str, ...]
@@ -73,6 +75,7 @@ class TownResult:
     perfect_is_least: bool = True
     currency: str = ""
     limits: KeptLimits = field(default_factory=KeptLimits)
+    perfect_in_groups: bool = False
 
     @property
     def saved(self) -> FloatArray:
@@ -131,6 +134,7 @@ class TownResult:
             sharing=Cost.of([each.sharing for each in months]),
             perfect_is_least=all(each.perfect_is_least for each in months),
             currency=months[0].currency,
+            perfect_in_groups=any(each.perfect_in_groups for each in months),
         )
 
 
@@ -212,6 +216,7 @@ def month_result(
         ),
         perfect_is_least=is_least,
         currency=tariff.currency,
+        perfect_in_groups=len(planner_groups(tariff, situations)) > 1,
     )
 
 

@@ -171,10 +171,8 @@ def _changes(homes: "Sequence[Household]") -> str:
 
 
 def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
-    from market.replay.baselines import ONE_PROBLEM_HOMES
-
     ways, saved = found.ways, float(found.saved.sum())
-    if len(found.homes) > ONE_PROBLEM_HOMES:
+    if found.perfect_in_groups:
         tell("in so large a town the one planner works in groups, which costs a little more than the least")
     if as_json:
         facts = {

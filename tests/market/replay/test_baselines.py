@@ -4,12 +4,15 @@ from datetime import datetime
 
 import numpy as np
 import pytest
+import scipy.sparse as sp
 from msgspec.structs import replace
 
 from market.agents.devices import DeviceState
 from market.agents.household import Household
 from market.agents.simulated import Surroundings
-from market.replay.baselines import HomeScenario, by_inverter, by_one_planner, like_groups
+from market.homes.flows import fits_piqp
+from market.homes.program import QuadraticProgram
+from market.replay.baselines import HomeScenario, by_inverter, by_one_planner, like_groups, planner_groups
 from market.replay.town import BATTERY, EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from tests.market.replay.test_result import MORE_CHARGES
@@ -17,19 +20,23 @@ from tests.market.replay.test_result import MORE_CHARGES
 TARIFF = read_tariff(EXAMPLE_TARIFF)
 
 
-def town(count):
+def town(count, days=1, slot_s=3_600):
     """Return homes of which every second has sun, and every fourth a battery."""
     first_s, chance = (
         int(datetime.fromisoformat("2026-05-12T00:00+02:00").timestamp()),
         np.random.default_rng(1),
     )
-    starts, sky = range(first_s, first_s + 86_400, 3_600), np.maximum(np.sin((np.arange(24) - 6) / 4), 0)
+    starts = range(first_s, first_s + days * 86_400, slot_s)
+    sky = np.maximum(np.sin((np.arange(len(starts)) * slot_s / 3_600 % 24 - 6) / 4), 0)
     home = Household(home="", meter="")
     return [
         HomeScenario(
             replace(home, home=f"home{n}", battery=None if n % 4 else BATTERY),
             Surroundings(
-                starts, TARIFF.zone, chance.integers(100, 1_200, 24), (3_000 * sky * (n % 2 == 0)).astype(int)
+                starts,
+                TARIFF.zone,
+                chance.integers(100, 1_200, len(starts)),
+                (3_000 * sky * (n % 2 == 0)).astype(int),
             ),
             DeviceState(),
         )
@@ -69,3 +76,33 @@ def test_no_homes_are_added_up_where_each_pays_for_its_own_peak(tmp_path):
         each.household.home for each in homes
     ]
     assert [sum(each.household.is_flexible for each in group) for group in groups] == [1, 1]
+
+
+def test_a_month_of_quarter_hours_is_planned_in_smaller_groups():
+    assert [len(group) for group in planner_groups(TARIFF, town(100))] == [100]
+    assert [len(group) for group in planner_groups(TARIFF, town(100, 31, 900))] == [13 + 2, 12 + 2]
+
+
+@pytest.mark.parametrize(
+    ("slots", "size", "fits"), [(2_976, 700_000, True), (2_976, 730_000, False), (9_000, 730_000, True)]
+)
+def test_a_problem_whose_ordering_would_overflow_never_reaches_piqp(slots, size, fits):
+    free, nothing = np.zeros(size - slots), np.zeros(0)
+    peak = sp.csr_matrix((np.ones(slots), (range(slots), [0] * slots)), shape=(slots, free.size))
+    program = QuadraticProgram(
+        P=sp.csr_matrix((free.size, free.size)),
+        c=free,
+        A=sp.csr_matrix((0, free.size)),
+        b=nothing,
+        G=peak,
+        h=np.zeros(slots),
+        lower=free,
+        upper=free,
+    )
+    assert fits_piqp(program) is fits
+
+
+@pytest.mark.soak
+def test_a_month_of_a_hundred_homes_has_a_planner():
+    homes = town(100, 31, 900)
+    assert by_one_planner(TARIFF, homes)[0].total < sum(by_inverter(TARIFF, each).total for each in homes)
