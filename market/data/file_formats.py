@@ -1,4 +1,4 @@
-"""Each part of a file goes to the reader of its format: Green Button XML, MSCONS, NEM12, or a table."""
+"""Each part of a file goes to the reader of its format: one of `splits` or `standards`, or a table."""
 
 from collections.abc import Iterator
 from datetime import date
@@ -6,7 +6,7 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import NamedTuple
 
-from market.data.columns import Channel
+from market.data.columns import Channel, Label
 from market.data.curves.choice import choose_series
 from market.data.curves.misreads import doubt_file
 from market.data.curves.recording import Answers, Recording, read_options
@@ -15,14 +15,24 @@ from market.data.meter_table.layouts import OPEN, ColumnRole, Meaning, read_mean
 from market.data.meter_table.part_names import PartName, other_medium, read_part_name
 from market.data.meter_table.reader import record_table
 from market.data.meter_table.words import NOT_ELECTRICITY, read_name
+from market.data.splits.deliveries import Deliveries
+from market.data.splits.reading import REPORTS, read_part, record_points
 from market.data.standards.edifact import decoder_for, signs_of
 from market.data.standards.green_button import record_green_button
 from market.data.standards.mscons import Mscons, first_date_s
 from market.data.standards.nem12 import Nem12, is_nem12
 from market.data.standards.other_formats import READABLE, name_by_start
 from market.data.tables.moments import Moment
-from market.data.tables.sources import FilePart, parts_of
-from market.data.tables.table import HEADER_WITHIN_LINES, DataError, NoReadings, lines_of, opener, reading
+from market.data.tables.sources import FilePart, Intake, parts_of
+from market.data.tables.table import (
+    HEADER_WITHIN_LINES,
+    Block,
+    DataError,
+    NoReadings,
+    lines_of,
+    opener,
+    reading,
+)
 from wattloom import DAY_S
 
 START_BYTES = 4_096
@@ -34,6 +44,7 @@ class _Readers(NamedTuple):
 
     nem12: list[Nem12]
     mscons: Mscons
+    splits: Deliveries
 
 
 def record_file(
@@ -54,7 +65,10 @@ def record_file(
     around = None if day is None else range(_number(day) - 1, _number(day) + days + 2)
     recording = Recording(file, answers, days=around, leave_out_faults=leave_out_faults, weather=weather)
     with reading(file):
-        _record_parts(recording, parts_of(file))
+        streaming = REPORTS._replace(named=answers.part or REPORTS.named)
+        _record_parts(
+            recording, parts_of(file, Intake(streaming=streaming if _is_plain(recording) else None))
+        )
         choose_series(recording)
     recording.part = ""
     doubt_file(recording)
@@ -62,6 +76,11 @@ def record_file(
         _draft_later_questions(recording)
         raise recording.questions[0]
     return recording
+
+
+def _is_plain(recording: Recording) -> bool:
+    """Tell whether energy is read, and the user gives no column another meaning than its format does."""
+    return not (recording.weather or recording.meanings)
 
 
 def stated_date_s(file: Path) -> int:
@@ -95,7 +114,8 @@ def _number(day: date) -> int:
 
 def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     """Read all parts that have readings, which must share their time settings; report the other parts."""
-    chosen, readers, findings = recording.given.part, _Readers([], Mscons(recording)), recording.findings
+    chosen, findings = recording.given.part, recording.findings
+    readers = _Readers([], Mscons(recording), Deliveries(recording.file, findings, recording.leave_out))
     names, reasons, clocks = list[str](), list[NoReadings](), dict[object, str]()
     unwanted = list[str]()
     for part in parts:
@@ -120,6 +140,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     for reader in readers.nem12:
         reader.finish()
     readers.mscons.finish()
+    record_points(recording, readers.splits)
     if unwanted and not clocks:
         problem, remedy = f"holds no electric energy ({unwanted[0]})", "ask for readings of electricity"
         raise NoReadings(file=recording.file, problem=problem, remedy=remedy)
@@ -133,7 +154,11 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
         )
         raise recording.fail(None, None, f"has no part {chosen}" if names else "is empty", remedy)
     for reason in reasons:
-        if reason.part.lower().endswith((".csv", ".xml", ".gz", ".json")) or "EDIFACT" in reason.problem:
+        if (
+            reason.part.lower().endswith((".csv", ".xml", ".gz", ".json"))
+            or "EDIFACT" in reason.problem
+            or REPORTS.named in reason.part
+        ):
             findings.warn(f"{reason.part} does not count: {reason.problem}")
 
 
@@ -210,12 +235,18 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, readers:
             raise NoReadings(file=recording.file, part=part.name, problem=problem, remedy=READABLE)
     if isinstance(part.content, NoReadings):
         raise part.content
-    if isinstance(part.content, str):
-        record_green_button(recording, part.content)
+    content: Iterator[Block] | str | None = part.content
+    if isinstance(content, str) or _is_plain(recording):
+        content = read_part(readers.splits, part, zone=recording.zone)
+    if content is None:
+        recording.zone, recording.label = recording.zone or readers.splits.zone, Label.START
         return
-    first = list(islice(part.content, 1))
+    if isinstance(content, str):
+        record_green_button(recording, content)
+        return
+    first = list(islice(content, 1))
     is_records = is_nem12(list(islice(lines_of(first), HEADER_WITHIN_LINES)))
-    blocks = chain(iter(first), part.content)
+    blocks = chain(iter(first), content)
     del first  # lets go of the block once it is read
     if is_records:
         readers.nem12.extend([] if readers.nem12 else [Nem12(recording)])

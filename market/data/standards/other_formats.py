@@ -2,7 +2,9 @@
 
 import re
 
-READABLE = "ask for the readings as CSV, a workbook, MSCONS, NEM12 or Green Button XML"
+READABLE = (
+    "ask for the readings as CSV, a workbook, MSCONS, ConsumptionRecord, SDAT, NEM12 or Green Button XML"
+)
 EDIFACT_MESSAGES = {
     "APERAK": "an acknowledgement",
     "CONTRL": "a syntax report",
@@ -30,9 +32,8 @@ BY_START = {
     r"(?s).*UNH\+\w+\+[A-Z]{6}:\w+:": "EDIFACT with other text or a faulty header before its first message",
 }
 BY_XML = {
-    r"^ConsumptionRecord ": "Austria's ConsumptionRecord (CR_MSG)",
     r"^ESLBillingData": "Switzerland's ESL",
-    r"^ValidatedMeteredData|www\.strom\.ch": "Switzerland's SDAT",
+    r"www\.strom\.ch": "a message of Switzerland's SDAT other than E66",
     r"ebutilities\.at": "a message of Austria's ebUtilities",
     r"urn:no:elhub": "an XML message of Norway's Elhub",
     r"^\w+_MarketDocument ": "an IEC 62325 market document (ENTSO-E, DataHub)",
@@ -55,8 +56,13 @@ def name_by_start(start: str) -> str:
     return next((name for pattern, name in BY_START.items() if re.match(pattern, start)), "")
 
 
+def root_of(text: str) -> str:
+    """Return the name of an XML document's root without its prefix, a space, and its attributes."""
+    root = ROOT.search(re.sub(r"<!--.*?-->", "", text[:10_000], flags=re.DOTALL))
+    return "" if root is None else f"{root[1]} {root[2]}"
+
+
 def known_xml(text: str) -> str:
     """Return the name of an XML document's format; empty if it is none of these."""
-    root = ROOT.search(re.sub(r"<!--.*?-->", "", text[:10_000], flags=re.DOTALL))
-    tag = "" if root is None else f"{root[1]} {root[2]}"
+    tag = root_of(text)
     return next((name for pattern, name in BY_XML.items() if re.search(pattern, tag)), "")

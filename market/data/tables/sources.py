@@ -11,6 +11,7 @@ from typing import IO, NamedTuple
 from market.data.meter_table.part_names import paired
 from market.data.tables import table
 from market.data.tables.table import Block, DataError, NoReadings, Opener, open_text, read_blocks, too_long
+from market.data.tables.wide_sheets import Streaming, streamed_book
 from market.data.tables.workbooks import sheets_of
 
 ZIP, OLD_WORKBOOK = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
@@ -32,6 +33,7 @@ class FilePart(NamedTuple):
     beside_use : whether another part has the same name, but for a word for use
     content : its rows, its XML or JSON, or why it has neither
     source : opens its bytes, for formats that are neither; None for a sheet
+    created_s : when a streamed workbook says that it was made; else 0
     """
 
     name: str
@@ -40,6 +42,7 @@ class FilePart(NamedTuple):
     sheet: str = ""
     beside_use: bool = False
     source: Opener | None = None
+    created_s: int = 0
 
 
 class Intake(NamedTuple):
@@ -50,11 +53,13 @@ class Intake(NamedTuple):
     most_bytes : after unpacking; default `MAX_BYTES`
     json : whether JSON is given as one text, like XML
     as_shown : whether the cells of sheets that hold no text are `TypedCell`s
+    streaming : sheets that may be of any size; a workbook that has one is read for these alone
     """
 
     most_bytes: int | None = None
     json: bool = False
     as_shown: bool = False
+    streaming: Streaming | None = None
 
 
 def parts_of(file: Path, intake: Intake | None = None, content: Opener | None = None) -> Iterator[FilePart]:
@@ -70,6 +75,16 @@ def _parts(file: Path, content: Opener, name: str, home: str, intake: Intake) ->
         yield from _sheets(file, content, name, home, as_shown=intake.as_shown)
     elif start == ZIP:
         with content() as stream, zipfile.ZipFile(stream) as archive:
+            if intake.streaming and (book := streamed_book(archive, intake.streaming)):
+                for sheet, blocks in book.sheets.items():
+                    path = f"{name}/{sheet}" if name else sheet
+                    problem, remedy = (
+                        "stands beside the sheet with the readings",
+                        "give it as a file of its own",
+                    )
+                    content_of = blocks or NoReadings(file=file, part=path, problem=problem, remedy=remedy)
+                    yield FilePart(path, home, content_of, sheet, created_s=book.created_s)
+                return
             if sum(member.file_size for member in archive.infolist()) > most_bytes:
                 raise too_long(file, most_bytes)
             if not WORKBOOK_HAS.isdisjoint(archive.namelist()):

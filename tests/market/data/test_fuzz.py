@@ -10,7 +10,8 @@ import random
 import re
 import zipfile
 from contextlib import suppress
-from datetime import UTC
+from dataclasses import replace
+from datetime import UTC, date
 
 import pytest
 
@@ -18,12 +19,14 @@ from market.billing.bank.camt import read_statements
 from market.data.curves.recording import Answers
 from market.data.file_formats import stated_date_s
 from market.data.meter_days import read_days
+from market.data.splits.reading import read_split_file
 from market.office import home_table
 from market.tariffs import sources
 from market.tariffs.files import read_tariff
 from market.tariffs.series import Wanted
 from tests.market.billing.bank import statements
 from tests.market.data.samples import homes_csv
+from tests.market.data.splits import samples as splits
 from tests.market.data.standards import mscons_samples, samples
 from tests.market.tariffs import spot_samples
 from tests.market.tariffs.test_sources import AWATTAR, ENERGY_CHARTS, XML
@@ -43,6 +46,23 @@ def meter_file(file):
     return read_days(file, layouts=(), defaults=defaults, connections_kw=known, zone=UTC, slot_s=3_600)[1]
 
 
+def split_file(file):
+    with suppress(WattloomError):
+        meter_file(file)
+    return [(each.shared(), each.factor_percent()) for each in read_split_file(file).points]
+
+
+def split_sheet(file):
+    """Read a workbook whose sheet has the file's bytes."""
+    book = splits.write_sheet(file.with_suffix(".xlsx"), ())
+    with zipfile.ZipFile(book) as archive:
+        members = {name: archive.read(name) for name in archive.namelist()}
+    with zipfile.ZipFile(book, "w") as archive:
+        for name, content in (members | {"xl/worksheets/sheet1.xml": file.read_bytes()}).items():
+            archive.writestr(name, content)
+    return read_split_file(book).points
+
+
 def prices(file):
     return sources._read_parts(file, None, Wanted(spot_samples.VIENNA, "EUR"), sources.MAX_BYTES).series
 
@@ -55,7 +75,23 @@ TABLE = "\n".join(homes_csv()) + "\n"
 HOMES = (
     "meter;name;since;connection_kw;iban\nAT1;Ann;4.5.2026;14;AT611904300234573201\nAT2;Bob;2026-05-04;9,5;\n"
 )
+POINTS = [
+    replace(
+        each, starts=each.starts[:2], marks=["L1", "L3"], series={k: v[48:50] for k, v in each.series.items()}
+    )
+    for each in splits.community(date(2026, 10, 25), consumers=(50,))
+]
+SHEET = "".join(
+    f'<row r="{line}">'
+    + "".join(f'<c t="inlineStr"><is><t>{cell}</t></is></c>' for cell in row.split(";"))
+    + "</row>"
+    for line, row in enumerate(splits.report_csv(POINTS, 2023).splitlines(), 1)
+)
 GOOD = {
+    "eda-report": (split_file, splits.report_csv(POINTS)),
+    "eda-sheet": (split_sheet, f"<worksheet><sheetData>{SHEET}</sheetData></worksheet>"),
+    "consumption-record": (split_file, splits.consumption_record(POINTS[1])),
+    "sdat": (split_file, splits.sdat(splits.metering_data("ann", POINTS[0].starts[0], [0.25] * 4))),
     "table": (meter_file, TABLE),
     "nem12": (
         meter_file,

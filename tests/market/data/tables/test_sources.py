@@ -50,7 +50,11 @@ def test_the_report_of_an_austrian_community_is_read_with_its_quality_columns(tm
     found = read_meter_file(workbook(tmp_path / "report.xlsx", Übersicht=overview, Energiedaten=energy))
     assert sums(found) == {"AT001": (118.464, None), "AT002": (None, 48)}
     assert found.homes[0].load.qualities[19:21].tolist() == [Quality.MEASURED, Quality.ESTIMATED]
-    assert ("part Übersicht", "ignored", "has days without times") in found.findings.entries
+    assert (
+        "part Übersicht",
+        "ignored",
+        "stands beside the sheet with the readings",
+    ) in found.findings.entries
 
 
 def sheet(kwh):

@@ -1,0 +1,1 @@
+"""Grid operators' files about an energy community: Austria's EDA report and ConsumptionRecord, Swiss SDAT."""

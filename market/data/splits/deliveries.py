@@ -1,0 +1,160 @@
+"""Series as single messages and columns deliver them, and which one counts where they overlap."""
+
+from collections.abc import Callable, Iterator, Sequence
+from enum import IntEnum
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from market.data.curves.quality import Quality
+from market.data.findings import FileFindings
+from market.data.splits.points import STEP_S, EnergyCurve, PointCurves, PointDirection, SeriesKind
+from market.data.tables.table import DataError
+from market.data.tables.zones import Bools
+from market.local_time import Ints, local_time, time_zone
+
+MOST_VALUES: Final = 100_000_000
+"""Most values in one file, gaps included; a year of 500 metering points has 88 million."""
+MOST_KWH: Final = 250_000
+"""1 GW for a quarter of an hour."""
+AGAIN: Final = "ask the grid operator for the file again"
+
+
+class MessageRole(IntEnum):
+    """What a message does; of two with the same time of creation, the higher counts."""
+
+    CANCELLATION = 1
+    ORIGINAL = 2
+    REPLACEMENT = 3
+
+
+class SeriesDelivery(NamedTuple):
+    """One series of one message or column; `created_s` is 0 if it is not stated."""
+
+    point: str
+    direction: PointDirection
+    kind: SeriesKind
+    start_s: int
+    curve: EnergyCurve
+    created_s: int = 0
+    role: MessageRole = MessageRole.ORIGINAL
+    name: str = ""
+    community: str = ""
+
+    @property
+    def end_s(self) -> int:
+        """When its last quarter hour ends."""
+        return self.start_s + len(self.curve.quality) * STEP_S
+
+
+class Versioned(NamedTuple):
+    """A curve from `start_s` on, with the version of each quarter hour; 0 where nothing was delivered."""
+
+    start_s: int
+    curve: EnergyCurve
+    versions: Ints
+
+    @classmethod
+    def blank(cls, start_s: int, end_s: int) -> "Versioned":
+        """Return a span of time for which nothing was delivered."""
+        slots = (end_s - start_s) // STEP_S
+        return cls(start_s, EnergyCurve.blank(slots), np.zeros(slots, np.int64))
+
+    def take(self, delivery: SeriesDelivery) -> Bools:
+        """Take a delivery's values where it is newer, or as new and no worse.
+
+        Returns the quarter hours in which it has replaced another value of the same version and quality.
+        """
+        version, shift = 4 * delivery.created_s + delivery.role, (delivery.start_s - self.start_s) // STEP_S
+        first = min(max(shift, 0), len(self.versions))
+        stop = max(first, min(shift + len(delivery.curve.quality), len(self.versions)))
+        milli_wh, quality = (each[first - shift : stop - shift] for each in delivery.curve)
+        known_milli_wh, known_quality, versions = (each[first:stop] for each in (*self.curve, self.versions))
+        counts = (version > versions) | ((version == versions) & (quality >= known_quality))
+        if delivery.role is not MessageRole.CANCELLATION:
+            counts &= quality != Quality.MISSING
+        rivals = np.zeros(len(self.versions), bool)
+        rivals[first:stop] = (
+            counts & (version == versions) & (quality == known_quality) & (milli_wh != known_milli_wh)
+        )
+        known_milli_wh[counts], known_quality[counts] = milli_wh[counts], quality[counts]
+        versions[counts] = version
+        return rivals
+
+
+class Deliveries:
+    """All series of one file, which may be a zip file of many messages.
+
+    Attributes
+    ----------
+    part : the sheet, or the member of a zip file, that is being read
+    zone : the time zone of the format
+    leave_out : takes a metering point and its fault; it may raise it
+    """
+
+    def __init__(
+        self, file: Path, findings: FileFindings, leave_out: Callable[[str, DataError], None]
+    ) -> None:
+        self.file, self.findings, self.leave_out = file, findings, leave_out
+        self.part, self.zone = "", "UTC"
+        self.all: list[SeriesDelivery] = []
+        self._count = 0
+
+    def fail(
+        self, problem: str, remedy: str = AGAIN, *, line: int | None = None, column: str | None = None
+    ) -> DataError:
+        """Return a `DataError` for the part that is being read."""
+        return DataError(
+            file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
+        )
+
+    def require_room(self, values: int) -> None:
+        """Raise `DataError` if so many more values are too many."""
+        if self._count + values > MOST_VALUES:
+            problem = f"spans more than {MOST_VALUES:,} values"
+            raise self.fail(problem, "check its dates, or split it into files of fewer days")
+
+    def add(self, delivery: SeriesDelivery) -> None:
+        """Keep a series."""
+        self.require_room(len(delivery.curve.quality))
+        self._count += len(delivery.curve.quality)
+        self.all.append(delivery)
+
+    def points(self) -> Iterator[PointCurves]:
+        """Yield each direction of each metering point, ordered by ID."""
+        by_point: dict[tuple[str, PointDirection], list[SeriesDelivery]] = {}
+        for each in self.all:
+            by_point.setdefault((each.point, each.direction), []).append(each)
+        self.part, self._count = "", 0
+        for (point, direction), own in sorted(by_point.items()):
+            start_s, end_s = min(each.start_s for each in own), max(each.end_s for each in own)
+            kinds = dict.fromkeys(each.kind for each in own)
+            self.require_room(values := len(kinds) * (end_s - start_s) // STEP_S)
+            self._count += values
+            try:
+                series = {
+                    kind: self._merged([each for each in own if each.kind is kind], start_s, end_s)
+                    for kind in kinds
+                }
+            except DataError as fault:
+                self.leave_out(point, fault)
+                continue
+            if len(communities := sorted({each.community for each in own} - {""})) > 1:
+                problem = f"has {point} in several communities ({', '.join(communities)})"
+                self.leave_out(point, self.fail(problem, "give the files of one community"))
+                continue
+            yield PointCurves(point, direction, start_s, series, own[0].name, "".join(communities))
+
+    def _merged(self, own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> EnergyCurve:
+        if len(own) == 1 and (own[0].start_s, own[0].end_s) == (start_s, end_s):
+            return own[0].curve
+        found = Versioned.blank(start_s, end_s)
+        for each in sorted(own, key=lambda each: (each.created_s, each.role), reverse=True):
+            if (rivals := found.take(each)).any():
+                when = local_time(start_s + int(rivals.argmax()) * STEP_S, time_zone(self.zone))
+                problem = (
+                    f"has two equally new values of {each.point} ({each.kind}) for {when:%Y-%m-%d %H:%M}"
+                )
+                raise self.fail(problem, "give only the one that counts")
+        return found.curve

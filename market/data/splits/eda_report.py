@@ -1,0 +1,275 @@
+"""The report of Austria's EDA portal: a column for each series of each metering point, a row for each time.
+
+Column A labels the rows of the head, whose number and spelling differ between 2023, 2024 and 2026. A column
+`MM` gives the quality of the one before it. The columns `TOTAL` are the community's sums.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice, zip_longest
+from math import nan
+from operator import itemgetter
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from market.data.curves.quality import Quality, quality_in
+from market.data.meter_ids import ungrouped
+from market.data.meter_table.words import fold
+from market.data.splits.deliveries import MOST_KWH, Deliveries, SeriesDelivery
+from market.data.splits.points import MILLI_WH_PER_KWH, STEP_S, EnergyCurve, PointDirection, SeriesKind
+from market.data.tables.moments import DateOrder, Moment, NotAMoment, is_moment, read_moment
+from market.data.tables.numbers import GAPS, NotANumber, Notation
+from market.data.tables.table import BLOCK_CELLS, HEADER_WITHIN_LINES, Block, Line, clean
+from market.data.tables.zones import Bools, civil_times
+from market.homes.checks import FloatArray
+from market.local_time import Ints, time_zone
+from wattloom import DAY_S
+
+NAME, SHEET, ZONE = "Austrian energy community report", "Energiedaten", "Europe/Vienna"
+POINT, DIRECTION, SERIES = "meteringpointid", "energydirection", "metercode"
+KINDS: Final = {
+    r"teilnahmefaktor": SeriesKind.PARTICIPATING,
+    r"^gesamtverbrauch|^gesamte gemeinschaftliche erzeugung": SeriesKind.MEASURED,
+    r"^anteil gemeinschaftliche": SeriesKind.OFFERED,
+    r"^eigendeckung aus erneuerbarer": SeriesKind.RENEWABLE,
+    r"^eigendeckung( gemeinschaftliche| kwh)": SeriesKind.SHARED,
+    r"^restue?berschuss": SeriesKind.REST,
+    r"gemeinschaftsue?berschuss": SeriesKind.SURPLUS,
+}
+"""By words of the row `Metercode`; the first that fits counts. The direction stands in its own row."""
+DOWNLOAD: Final = "download the report from the EDA portal again, and do not edit it"
+SERIAL_DAY: Final = re.compile(r"[3-7][0-9]{4}(\.[0-9]+)?")
+"""A workbook's number for a time: days since 30 December 1899."""
+SERIAL_1970: Final = 25_569
+NOT_PLAIN: Final = re.compile(r"[^0-9.eE+|-]")
+
+
+class _ReportColumn(NamedTuple):
+    """A column of values; `quality_at` is that of its codes, or None."""
+
+    at: int
+    quality_at: int | None
+    point: str
+    direction: PointDirection
+    kind: SeriesKind
+    name: str
+
+    @property
+    def subject(self) -> str:
+        return f"{self.point} {self.kind}"
+
+
+def is_eda_report(blocks: Iterable[Block]) -> bool:
+    """Tell whether a table that begins so has the head of a report."""
+    labels = (_label(cells[0]) for _, cells in islice(_rows(blocks), HEADER_WITHIN_LINES))
+    return {POINT, DIRECTION, SERIES} <= set(labels)
+
+
+def read_eda_report(
+    found: Deliveries, blocks: Iterable[Block], *, zone: str = ZONE, is_sheet: bool, created_s: int = 0
+) -> None:
+    """Add all series of a report; `created_s` counts only if it is after its values.
+
+    Raises
+    ------
+    DataError : a row is cut off, or its time is unclear
+    """
+    found.zone, found.findings.layout = zone, NAME
+    rows, head = _rows(blocks), dict[str, Line]()
+    for line, cells in rows:
+        if SERIAL_DAY.fullmatch(first := clean(cells[0])) or is_moment(first):
+            rows = chain([(line, cells)], rows)
+            break
+        if head.setdefault(_label(first), (line, cells))[0] != line and _label(first) == POINT:
+            raise found.fail("has a second head", DOWNLOAD, line=line)
+    if lacking := {POINT, DIRECTION, SERIES} - head.keys():
+        raise found.fail(f"has times above its row {min(lacking)}", DOWNLOAD)
+    if not (columns := list(_columns(found, head))):
+        return
+    width = len(head[POINT][1]) if not is_sheet else 0
+    lines, moments, pieces = list[int](), list[Moment](), list[EnergyCurve]()
+    rows = _whole_rows(found, rows, max(each.quality_at or each.at for each in columns) + 1, width)
+    while some := list(islice(rows, max(1, BLOCK_CELLS // len(columns)))):
+        found.require_room((len(lines) + len(some)) * len(columns))
+        lines += [line for line, _ in some]
+        moments += [_moment(found, line, clean(cells[0])) for line, cells in some]
+        pieces.append(_values(found, some, columns))
+    if not pieces:
+        raise found.fail("has no rows below its head", "choose days with values in the EDA portal")
+    table = EnergyCurve(*(np.concatenate([each[part] for each in pieces]) for part in (0, 1)))
+    pieces.clear()
+    _deliver(found, columns, table, _starts_s(found, lines, moments, table), created_s)
+
+
+def _label(cell: str) -> str:
+    return fold(clean(cell[:100]).lower()).replace(" ", "")
+
+
+def _rows(blocks: Iterable[Block]) -> Iterator[Line]:
+    return ((line, row) for block in blocks for line, row in zip(*block, strict=True) if any(row))
+
+
+def _columns(found: Deliveries, head: dict[str, Line]) -> Iterator[_ReportColumn]:
+    """Yield the columns that hold a known series of a metering point."""
+    labels = (POINT, DIRECTION, SERIES, "name", "meteringinterval")
+    rows = (map(clean, head.get(label, (0, []))[1]) for label in labels)
+    cells = list(zip_longest(*rows, fillvalue=""))
+    for at, (point, direction, title, name, interval) in list(enumerate(cells))[1:]:
+        if point.upper() == "TOTAL":
+            found.findings.ignored("columns TOTAL", "the community's sums")
+            continue
+        if point.upper() == "MM" or not (point or title):
+            continue
+        point, words = ungrouped(point), fold(title[:200].lower())
+        kind = next((kind for pattern, kind in KINDS.items() if re.search(pattern, words)), None)
+        if words.startswith("keine daten"):
+            found.findings.warn(f"{point} has no values", home=point)
+            continue
+        if kind is None:
+            found.findings.ignored(f"columns {title[:200]}", "unknown")
+            found.findings.warn(f"the series {title[:200]!r} is unknown, and does not count")
+            continue
+        flaws = {
+            (POINT, "names no metering point"): not point,
+            (DIRECTION, f"{direction[:40]!r} is neither CONSUMPTION nor GENERATION"): (
+                direction.upper() not in PointDirection.__members__
+            ),
+            (SERIES, f"{title[:200]!r} is not in kWh"): not words.endswith(" kwh"),
+            ("meteringinterval", f"has intervals of {interval[:40]!r}, not quarter hours"): (
+                interval[:2].upper() not in ("", "QH")
+            ),
+        }
+        if flaw := next(filter(flaws.get, flaws), None):
+            column = point or f"number {at + 1}"
+            found.leave_out(column, found.fail(flaw[1], DOWNLOAD, line=head[flaw[0]][0], column=column))
+            continue
+        has_codes = at + 1 < len(cells) and cells[at + 1][0].upper() == "MM"
+        quality_at, name = at + 1 if has_codes else None, name.removesuffix(" null")[:200]
+        yield _ReportColumn(at, quality_at, point, PointDirection[direction.upper()], kind, name)
+
+
+def _whole_rows(found: Deliveries, rows: Iterator[Line], needed: int, width: int) -> Iterator[Line]:
+    """Yield the rows of values; in a text file, whose header has `width` cells, they must fit it."""
+    for line, cells in rows:
+        first = clean(cells[0])
+        if first[:1].isdigit():
+            if width and (len(cells) < needed or any(cells[width:])):
+                problem = f"has {len(cells)} cells where the header has {width}"
+                raise found.fail(problem, "check that it is a whole CSV file", line=line)
+            yield line, cells if len(cells) >= needed else cells + [""] * (needed - len(cells))
+        elif any(map(clean, cells[1:needed])) and not re.search("summe|^sum$|total|gesamt", _label(first)):
+            raise found.fail("has values, but no time", DOWNLOAD, line=line)
+
+
+def _moment(found: Deliveries, line: int, text: str) -> Moment:
+    if SERIAL_DAY.fullmatch(text):
+        return Moment(round((float(text) - SERIAL_1970) * DAY_S / 60) * 60, None)
+    try:
+        return read_moment(text, DateOrder.DAY_FIRST if "." in text[:6] else None)
+    except NotAMoment as failure:
+        raise found.fail(str(failure), "write times such as 01.07.2026 00:15", line=line) from None
+
+
+def _values(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportColumn]) -> EnergyCurve:
+    """Return the energy and quality of some rows, (rows, columns) each."""
+    kwh = _numbers(found, rows, columns).reshape(len(rows), -1)
+    for row, place in np.argwhere((kwh < 0) | (kwh > MOST_KWH)).tolist():
+        column, problem = columns[place], f"{kwh[row, place]:g} kWh is negative, or more than 1 GW"
+        found.leave_out(column.point, found.fail(problem, DOWNLOAD, line=rows[row][0], column=column.subject))
+        kwh[row, place] = nan
+    quality = np.full(kwh.shape, Quality.MEASURED, np.int8)
+    if coded := [place for place, each in enumerate(columns) if each.quality_at]:
+        codes = _picked(rows, [columns[place].quality_at or 0 for place in coded])
+        known = {code: quality_in(code[:40]).value for code in set(codes)}
+        quality[:, coded] = np.frombuffer(bytes(map(known.__getitem__, codes)), np.int8).reshape(
+            len(rows), -1
+        )
+    quality[np.isnan(kwh)] = Quality.MISSING
+    milli_wh = np.rint(np.where(quality == Quality.MISSING, 0, kwh) * MILLI_WH_PER_KWH)
+    return EnergyCurve(milli_wh.astype(np.int32 if milli_wh.max() < 2**31 else np.int64), quality)
+
+
+def _picked(rows: Sequence[Line], places: Sequence[int]) -> list[str]:
+    if len(places) == 1:
+        return [cells[places[0]] for _, cells in rows]
+    return list(chain.from_iterable(map(itemgetter(*places), map(itemgetter(1), rows))))
+
+
+def _numbers(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportColumn]) -> FloatArray:
+    """Return the cells of some rows one after the other. A single comma or point is the decimal mark."""
+    cells = _picked(rows, [each.at for each in columns])
+    joined = "|".join(cells)
+    if "," in joined and joined.count("|") < len(cells):
+        plain = (joined := joined.replace(",", ".")).split("|")
+    else:
+        plain = cells
+    if not NOT_PLAIN.search(joined):
+        try:
+            return np.array([float(cell) if cell else nan for cell in plain])
+        except ValueError:
+            pass  # the slow way names the cell
+    kwh = np.full(len(cells), nan)
+    for at, cell in enumerate(map(clean, cells)):
+        try:
+            if cell.lower() not in GAPS:
+                kwh[at] = Notation("," if "," in cell else ".").read(cell[:100])
+        except NotANumber as failure:
+            line, column = rows[at // len(columns)][0], columns[at % len(columns)]
+            found.leave_out(
+                column.point, found.fail(str(failure), DOWNLOAD, line=line, column=column.subject)
+            )
+    return kwh
+
+
+def _starts_s(found: Deliveries, lines: Sequence[int], moments: Sequence[Moment], table: EnergyCurve) -> Ints:
+    """Return when each row begins; -1 for an empty row of the hour that the clock skips in spring."""
+    clock_s = np.array([each.clock_s for each in moments])
+    starts_s, skipped = civil_times(clock_s, time_zone(found.zone))
+    if table.milli_wh[skipped].any():  # eegfaktura wrote reports so in 2023
+        starts_s, skipped = civil_times(clock_s, time_zone("+01:00"))
+        found.findings.warn("has energy in the hour that the clock skips, so all its times are read as UTC+1")
+    for at, each in enumerate(moments):
+        if each.offset_s is not None:
+            starts_s[at], skipped[at] = each.clock_s - each.offset_s, False
+    starts_s[skipped] = -1
+    _, firsts, places = np.unique(starts_s, return_index=True, return_inverse=True)
+    earlier = firsts[places]
+    differs: Bools = ~skipped & (earlier != np.arange(len(lines)))
+    differs[differs] = np.any(table.milli_wh[differs] != table.milli_wh[earlier[differs]], axis=1)
+    flaws = {
+        "has a time at which no quarter of an hour begins": ~skipped & (starts_s % STEP_S != 0),
+        "has the time of an earlier row, and other values": differs,
+    }
+    for problem, rows in flaws.items():
+        if rows.any():
+            raise found.fail(problem, DOWNLOAD, line=lines[int(rows.argmax())])
+    return starts_s
+
+
+def _deliver(
+    found: Deliveries, columns: Sequence[_ReportColumn], table: EnergyCurve, starts_s: Ints, created_s: int
+) -> None:
+    """Add each column; a metering point's columns span the time from its first value to its last."""
+    rows = np.flatnonzero(starts_s >= 0)
+    by_point: dict[tuple[str, PointDirection], list[int]] = {}
+    for place, each in enumerate(columns):
+        by_point.setdefault((each.point, each.direction), []).append(place)
+    last_s = starts_s[table.quality.any(axis=1)].max(initial=0)
+    for (point, direction), places in by_point.items():
+        own = rows[np.any(table.quality[np.ix_(rows, places)], axis=1)]
+        if not own.size:
+            found.findings.warn(f"{point} has no values", home=point)
+            continue
+        start_s = int(starts_s[own].min())
+        slots = (starts_s[own] - start_s) // STEP_S
+        for place in places:
+            curve = EnergyCurve(*(np.zeros(slots.max() + 1, each.dtype) for each in table))
+            curve.milli_wh[slots], curve.quality[slots] = (
+                table.milli_wh[own, place],
+                table.quality[own, place],
+            )
+            column, stated_s = columns[place], created_s * (created_s > int(last_s))
+            found.add(
+                SeriesDelivery(point, direction, column.kind, start_s, curve, stated_s, name=column.name)
+            )

@@ -1,0 +1,105 @@
+"""Read a grid operator's file: all its series for a community, or the measured ones for a market."""
+
+from collections.abc import Iterator
+from itertools import chain, islice
+from pathlib import Path
+from typing import Final, NoReturn
+
+import numpy as np
+
+from market.data.columns import Channel
+from market.data.curves.quality import Quality
+from market.data.curves.recording import Recording
+from market.data.findings import FileFindings
+from market.data.splits import eda_report
+from market.data.splits.deliveries import Deliveries
+from market.data.splits.eda_report import is_eda_report, read_eda_report
+from market.data.splits.messages import is_message, read_message
+from market.data.splits.points import MILLI_WH_PER_KWH, STEP_S, PointDirection, SeriesKind, SplitFile
+from market.data.standards.flows import MEANINGS, Flow, record_flows
+from market.data.tables.sources import FilePart, Intake, parts_of
+from market.data.tables.table import Block, DataError, NoReadings, reading
+from market.data.tables.wide_sheets import Streaming
+
+CHANNELS: Final = {PointDirection.CONSUMPTION: Channel.LOAD, PointDirection.GENERATION: Channel.PV}
+REPORTS: Final = Streaming(is_eda_report, eda_report.SHEET)
+FORMATS: Final = "give the EDA portal's report with the sheet Energiedaten, a ConsumptionRecord, or SDAT E66"
+
+
+def read_split_file(file: Path) -> SplitFile:
+    """Read an EDA report, a ConsumptionRecord or SDAT E66, or a zip file of these.
+
+    Raises
+    ------
+    NoReadings : it is none of these
+    DataError : it cannot be read, or one of its metering points has a fault
+    """
+    found, reasons = Deliveries(file, FileFindings(), _refuse), list[NoReadings]()
+    with reading(file):
+        for part in parts_of(file, Intake(streaming=REPORTS)):
+            try:
+                if read_part(found, part) is not None:
+                    problem = "holds no shares of an energy community"
+                    raise NoReadings(file=file, part=part.name, problem=problem, remedy=FORMATS)
+            except NoReadings as reason:
+                reasons.append(reason)
+                if not part.sheet or eda_report.SHEET in part.sheet:
+                    found.findings.warn(f"{part.name} does not count: {reason.problem}")
+        points = tuple(found.points())
+    if not points:
+        empty = NoReadings(file=file, problem="has no values of a metering point", remedy=FORMATS)
+        raise reasons[0] if reasons and not found.findings.layout else empty
+    for each in points:
+        if lacking := np.count_nonzero(each.measured().quality[each.shared().quality == Quality.MISSING]):
+            found.findings.warn(
+                f"{each.point} has no share that can be true in {lacking} measured quarter hours"
+            )
+    created_s = max(each.created_s for each in found.all) or None
+    return SplitFile(
+        found.findings.layout, created_s, points, tuple(each.text for each in found.findings.warnings)
+    )
+
+
+def _refuse(_point: str, fault: DataError) -> NoReturn:
+    raise fault
+
+
+def read_part(found: Deliveries, part: FilePart, *, zone: str | None = None) -> Iterator[Block] | str | None:
+    """Add the series of a part, and return None; of a part in another format, return its whole content."""
+    found.part = part.name
+    if isinstance(part.content, NoReadings):
+        raise part.content
+    if isinstance(part.content, str):
+        if not is_message(part.content):
+            return part.content
+        read_message(found, part.content)
+        return None
+    first = list(islice(part.content, 1))
+    blocks = chain(iter(first), part.content)
+    if not is_eda_report(first):
+        return blocks
+    zone = zone or eda_report.ZONE
+    read_eda_report(found, blocks, zone=zone, is_sheet=bool(part.sheet), created_s=part.created_s)
+    return None
+
+
+def record_points(recording: Recording, found: Deliveries) -> None:
+    """Record what each metering point's meter has counted; its shares do not count."""
+    for kind in sorted({each.kind for each in found.all} - {SeriesKind.MEASURED}):
+        recording.findings.ignored(f"series {kind}", "a share of the energy, which the total includes")
+    points = dict.fromkeys(each.point for each in found.all)
+    found.all = [each._replace(community="") for each in found.all if each.kind is SeriesKind.MEASURED]
+    for point in points.keys() - {each.point for each in found.all}:
+        problem = f"has shares of {point}, but not its measured energy"
+        recording.leave_out(point, found.fail(problem, "ask for all its series"))
+    for each in found.points():
+        (milli_wh, quality), channel = each.measured(), CHANNELS[each.direction]
+        starts_s = np.arange(each.start_s, each.end_s, STEP_S)
+        wanted = np.broadcast_to(recording.wanted(starts_s), starts_s.shape)
+        kwh = np.where(quality == Quality.MISSING, np.nan, milli_wh / MILLI_WH_PER_KWH)
+        flow = Flow(kwh, quality.astype(np.int64), np.ones(each.slots, np.int64)).at(wanted)
+        column = f"{each.point} {each.direction}"
+        recording.findings.understood(f"series {column}", f"{MEANINGS[channel]}, kWh per interval")
+        record_flows(
+            recording, each.point, {channel: flow}, starts_s=starts_s[wanted], step_s=STEP_S, column=column
+        )
