@@ -8,6 +8,7 @@ import ssl
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
@@ -163,12 +164,13 @@ def start(nodes: Sequence[NodeFolder], *, ready_s: float = READY_S, tell: Progre
 
 
 def spawn(node: NodeFolder) -> ProcessIdentity:
-    """Start a node's process in the background, in a session of its own."""
+    """Start a node's process in the background, in a session or process group of its own."""
     node.make_run_folders()
     node.stopped_path.unlink(missing_ok=True)
     appended = os.O_WRONLY | os.O_CREAT | os.O_APPEND
     with os.fdopen(os.open(node.log_path, appended, 0o600), "ab") as log:
-        pid = os.posix_spawn(
+        launch = partial(
+            os.posix_spawn,
             sys.executable,
             [sys.executable, "-m", "wattloom", "network", "node", str(node.path)],
             os.environ,
@@ -177,8 +179,11 @@ def spawn(node: NodeFolder) -> ProcessIdentity:
                 (os.POSIX_SPAWN_DUP2, log.fileno(), 1),
                 (os.POSIX_SPAWN_DUP2, log.fileno(), 2),
             ],
-            setsid=True,
         )
+        try:
+            pid = launch(setsid=True)
+        except NotImplementedError:  # a Python built for an old C library, such as conda-forge's
+            pid = launch(setpgroup=0)
     process = ProcessIdentity.of(pid)
     try:
         write_pid_file(node.pid_path, process)

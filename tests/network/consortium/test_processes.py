@@ -47,6 +47,21 @@ def test_a_node_that_is_stopped_has_ended_with_its_engine_and_starts_again(node)
     assert processes.process_of(node) != first
 
 
+@pytest.mark.long
+def test_a_node_starts_on_a_python_that_cannot_spawn_into_a_new_session(node, monkeypatch):
+    spawn = os.posix_spawn
+
+    def as_on_conda(*arguments, setsid=False, **options):
+        if setsid:
+            raise NotImplementedError("posix_spawn: setsid unavailable on this platform")
+        return spawn(*arguments, **options)
+
+    monkeypatch.setattr(os, "posix_spawn", as_on_conda)
+    processes.start([node])
+    pid = processes.process_of(node).pid
+    assert os.getpgid(pid) == pid, "else `kill` misses the engine, and Ctrl-C in the terminal ends the node"
+
+
 def test_a_node_that_does_not_end_in_time_is_killed_with_its_engine(node):
     processes.start([node])
     mark, told = processes.process_of(node), []
