@@ -108,6 +108,7 @@ def restore(
         if wishes.last_invoice is not None:
             invoices = lost_invoices.resume(town, wishes.last_invoice)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
+        notes += _users_to_check(town)
         # Otherwise sessions that ended after the backup would be valid again.
         (town.keys / "portal.key").unlink(missing_ok=True)
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
@@ -186,6 +187,16 @@ def _require_gone(town: Town, facts: Facts) -> None:
             where = f"at {own.addresses[0]}"
     if where:
         raise BackupError(f"the old market still runs {where}; stop it for good, then restore")
+
+
+def _users_to_check(town: Town) -> list[str]:
+    """Name the staff and auditors who can sign in: the backup cannot know who was removed after it."""
+    if not (town.path / "accounts.db").exists():
+        return []
+    with closing(Accounts(town.accounts_url)) as accounts:
+        names = [each.name for each in accounts.everybody() if not each.home]
+    remedy = "before you serve, repeat each `wattloom market remove-user` since the backup"
+    return [f"staff and auditors who can sign in: {', '.join(names)}; {remedy}"] if names else []
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:

@@ -12,7 +12,7 @@ from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesHeld
-from market.portal.people.accounts import Accounts
+from market.portal.people.accounts import Accounts, Role
 from market.town.agenda import INCOMPLETE, Duty, events_of
 from market.town.folder import Town
 from market.town.last_backup import check_backup, note_backup
@@ -142,6 +142,19 @@ def test_a_restore_needs_its_confirmation_a_possible_number_and_an_empty_folder(
         done = attempt(f"market restore {words}", lost.after, tmp_path / folder)
         assert (done.exit_code, told in done.output) == (2, True), done.output
     assert sorted(each.name for each in tmp_path.rglob("*")) == ["full", "notes"]
+
+
+def test_a_restore_names_the_staff_because_some_may_have_been_removed_since(lost, tmp_path):
+    town, _ = restored(lost.after, tmp_path / "town")
+    with closing(Accounts(town.accounts_url)) as accounts:
+        for name, role, home in (
+            ("clerk", Role.STAFF, ""),
+            ("eye", Role.AUDITOR, ""),
+            ("al", Role.HOME, "ann"),
+        ):
+            accounts.accept(accounts.invite(role, home, now_s=0), name, "four words in a row", now_s=0)
+    [note] = restored(back_up(town, tmp_path).file, tmp_path / "again")[1].notes
+    assert note.startswith("staff and auditors who can sign in: clerk, eye; before you serve")
 
 
 def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):
