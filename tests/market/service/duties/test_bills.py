@@ -5,7 +5,7 @@ import pytest
 from chaincode.api import Page
 from chaincode.metering.records import Quality
 from chaincode.registry.records import Home, PageOfHomes
-from market.agents.household import Household
+from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.billing.bills.statement import audit
 from market.service.duties.morning import run_morning
@@ -29,6 +29,16 @@ BILLED_NANO = 19 * 100_000_000 + 5 * 175_000_000
 @pytest.fixture
 def town(tmp_path):
     return make_town(tmp_path / "town")
+
+
+async def test_a_home_whose_stored_model_is_out_of_bounds_is_billed_like_its_neighbour(town):
+    async with opened(town) as market:
+        market.records.change_household(
+            "ann", battery=HomeBattery(capacity_kwh=5, power_kw=2, efficiency=1e-300)
+        )
+        write_readings(town.path / "readings" / "june.csv")
+        await morning_after(market, FIRST)
+        assert [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")] == [BILLED_NANO] * 2
 
 
 async def test_live_readings_count_until_the_meter_tells_and_corrections_come_weeks_later(town):
