@@ -257,7 +257,7 @@ def _deliver(
         by_point.setdefault((each.point, each.direction), []).append(place)
     last_s = starts_s[table.quality.any(axis=1)].max(initial=0)
     for (point, direction), places in by_point.items():
-        own = rows[np.any(table.quality[np.ix_(rows, places)], axis=1)]
+        own = rows[np.flatnonzero(table.quality[:, places][rows].any(axis=1))]
         if not own.size:
             found.findings.warn(f"{point} has no values", home=point)
             continue
