@@ -53,6 +53,28 @@ def withdraw_readings(ctx: Context, request: WithdrawReadings) -> None:
     NotFound : no such period
     NotYetDelivered, WindowClosed : it is too early or too late for readings
     """
+    _withdraw(ctx, request, Quality.MEASURED)
+    ctx.emit("readings_withdrawn", request)
+
+
+def withdraw_signed(ctx: Context, request: WithdrawReadings) -> None:
+    """Take back what meters have signed for homes, after a move that was entered late or a revocation.
+
+    Only the registrar may, who says which meter measures which home. The event names each home that has
+    lost a signature, so no signed reading is replaced unseen.
+
+    Raises
+    ------
+    Forbidden : a home is another organisation's
+    NotFound : no such period
+    NotYetDelivered, WindowClosed : it is too early or too late for readings
+    """
+    if lost := _withdraw(ctx, request, Quality.SIGNED):
+        ctx.emit("signed_withdrawn", WithdrawReadings(slot_start_s=request.slot_start_s, homes=lost))
+
+
+def _withdraw(ctx: Context, request: WithdrawReadings, quality: Quality) -> list[str]:
+    """Delete the homes' hashes of one quality; return the homes that had one."""
     # READ
     period = load_period(ctx, ctx.caller.organisation, request.slot_start_s)
     # CHECK
@@ -60,10 +82,12 @@ def withdraw_readings(ctx: Context, request: WithdrawReadings) -> None:
     for party_id in request.homes:
         require_own(ctx, organisation_of(party_id))
     # WRITE
+    lost = []
     for party_id in request.homes:
-        if ctx.state.exists(key := keys.commitment(party_id, period.slot_start_s, Quality.MEASURED)):
+        if ctx.state.exists(key := keys.commitment(party_id, period.slot_start_s, quality)):
             ctx.state.delete(key)
-    ctx.emit("readings_withdrawn", request)
+            lost.append(party_id)
+    return lost
 
 
 def check_time(ctx: Context, period: Period) -> None:

@@ -281,13 +281,13 @@ def _quality(ctx: Context, period: Period, stated: HomeAmount) -> Quality:
 
 
 def _still_vouched(ctx: Context, bill: HomeBill | None) -> Quality:
-    """Return the quality of a bill's reading; only stated once the metering agent has withdrawn its hash."""
+    """Return the quality of a bill's reading; only stated once its hash is withdrawn."""
     if bill is None:
         return Quality.STATED
-    if ctx.rules_version < 2 or bill.quality is not Quality.MEASURED:
+    if bill.quality is Quality.STATED or ctx.rules_version < (3 if bill.quality is Quality.SIGNED else 2):
         return bill.quality
-    is_vouched = ctx.state.exists(keys.commitment(bill.party_id, bill.slot_start_s, Quality.MEASURED))
-    return Quality.MEASURED if is_vouched else Quality.STATED
+    is_vouched = ctx.state.exists(keys.commitment(bill.party_id, bill.slot_start_s, bill.quality))
+    return bill.quality if is_vouched else Quality.STATED
 
 
 def _payer(owed: HomeBill) -> str:

@@ -34,9 +34,11 @@ _MAX_NUMBER: Final = 10**10
 
 
 def request_blind_signature(
-    database: Database, request: wire.RequestExistenceRequest, *, now_s: int
+    database: Database, request: wire.RequestExistenceRequest, *, now_s: int, witness_key: bytes | None = None
 ) -> bytes:
     """Take a question, or find it again, and return its answer (empty until there is one).
+
+    With a `witness_key` from the ledger, the witness may be another organisation's.
 
     Raises
     ------
@@ -48,7 +50,7 @@ def request_blind_signature(
     _check_form(request)
     with database.writing() as connection:
         # READ
-        keys = _keys(connection, request.lfdi.hex(), request.witness.hex())
+        keys = _keys(connection, request.lfdi.hex(), *(() if witness_key else (request.witness.hex(),)))
         before = connection.execute(select(questions).where(*_meant(request))).one_or_none()
         today = questions.c.lfdi == request.lfdi.hex(), questions.c.asked_at_s > now_s - DAY_S
         asked = connection.execute(select(func.count()).where(*today)).scalar_one()
@@ -77,7 +79,12 @@ def request_blind_signature(
 
 
 def submit_blind_signatures(
-    database: Database, request: wire.SignExistenceRequest, challenges: Challenges, *, now_s: int
+    database: Database,
+    request: wire.SignExistenceRequest,
+    challenges: Challenges,
+    *,
+    now_s: int,
+    witness_key: bytes | None = None,
 ) -> list[wire.RequestExistenceRequest]:
     """Store a witness's answers, and return the requests that it has not answered, by epoch, oldest first.
 
@@ -94,7 +101,7 @@ def submit_blind_signatures(
     nonce = challenges.check(request.nonce, now_s=now_s)
     with database.writing() as connection:
         # CHECK
-        key = _keys(connection, witness)[witness]
+        key = witness_key or _keys(connection, witness)[witness]
         check_possession(key, request.signature, answering(request.nonce, request), "signature")
         for signed in request.signed:
             if signed.blind_signature:

@@ -85,6 +85,17 @@ class NotFound(ServiceRefusal):
         super().__init__(f"there is no {what}", what=what)
 
 
+class NotServed(ServiceRefusal):
+    """Only a service that runs in a market takes deliveries."""
+
+    code, status = "NOT_SERVED", StatusCode.UNIMPLEMENTED
+
+    def __init__(self) -> None:
+        super().__init__(
+            "this identity service runs in no market; name the address in [meters] of market.toml"
+        )
+
+
 class NotValid(ServiceRefusal):
     """The certificate is revoked, replaced or expired."""
 

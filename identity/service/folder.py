@@ -136,7 +136,7 @@ class ServiceFolder:
         server = tls.issue_server(hosts, not_before_s=start_s)
         settings.write(path)
         issuing.save(path / ISSUING / "1", password=password)
-        _save_log_key(path, SigningKey.generate(), password)
+        save_log_key(path, SigningKey.generate(), password)
         tls.save(path / TLS)
         server.save(path / TLS)
         folder = cls(path, password=password)
@@ -154,6 +154,11 @@ class ServiceFolder:
         name = _manufacturer(root)
         files.write_new(self.path / MANUFACTURERS / f"{name}.pem", to_pem((root,)), mode=files.PUBLIC)
         return name
+
+    @staticmethod
+    def name_of(root: bytes) -> str:
+        """Return the name in a manufacturer's root certificate; raise `IdentityError` unless it is one."""
+        return _manufacturer(root)
 
     def manufacturers(self) -> dict[str, bytes]:
         """Return the DER roots that are trusted, by name."""
@@ -228,7 +233,8 @@ def _issuing(organisation: Authority, *, number: int, start_s: int) -> Authority
     return organisation.issue_intermediate(name, not_before_s=begins_s)
 
 
-def _save_log_key(path: Path, key: SigningKey, password: str | None) -> None:
+def save_log_key(path: Path, key: SigningKey, password: str | None) -> None:
+    """Write the log's key, and its public half for monitors."""
     key.save(path / LOG_KEY, password=password)
     public = key.public_key.native.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     files.write_new(path / LOG_PUBLIC, public, mode=files.PUBLIC)

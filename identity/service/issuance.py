@@ -124,8 +124,14 @@ Write = Callable[[Sequence[CertificateOrder], int], list[Outcome]]
 class IssuanceQueue:
     """Gathers orders while the last batch is written, one of each meter; on one event loop."""
 
-    def __init__(self, write: Write, written: Callable[[int], None] = lambda _: None) -> None:
-        self._write, self._written = write, written
+    def __init__(
+        self,
+        write: Write,
+        written: Callable[[int], None] = lambda _: None,
+        *,
+        clock: Callable[[], float] = time.time,
+    ) -> None:
+        self._write, self._written, self._clock = write, written, clock
         self._waiting: list[tuple[CertificateOrder, asyncio.Future[IssuedCertificate]]] = []
         self._writer: asyncio.Task[None] | None = None
 
@@ -164,7 +170,7 @@ class IssuanceQueue:
     ) -> None:
         orders = [order for order, _ in batch]
         try:
-            outcomes = await asyncio.to_thread(self._write, orders, int(time.time()))
+            outcomes = await asyncio.to_thread(self._write, orders, int(self._clock()))
         except Exception as error:  # noqa: BLE001 - raised again for each caller
             outcomes = [error] * len(batch)  # type: ignore[list-item]
         for (_, answer), outcome in zip(batch, outcomes, strict=True):

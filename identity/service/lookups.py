@@ -1,11 +1,11 @@
 """Answers that only read: certificates, pages of them, entries and proofs of the log."""
 
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, exists, select
 
 from identity.errors import InvalidRequest
-from identity.service.database import Database, certificates, outbox
+from identity.service.database import Database, certificates, meters, outbox
 from identity.service.errors import BadRequest, NotFound
 from identity.service.register import Register
 from identity.service.revocation import ListingPermit
@@ -31,6 +31,27 @@ def certificate(database: Database, certificate_id: bytes) -> bytes:
     if der is None:
         raise NotFound(what=f"certificate {certificate_id.hex()}")
     return der
+
+
+class PresentCertificate(NamedTuple):
+    """The certificate through which a meter acts, and whether the ledger was told of it."""
+
+    certificate_id: bytes
+    is_revoked: bool
+    is_announced: bool
+
+
+def present_certificates(database: Database) -> dict[str, PresentCertificate]:
+    """Return each enrolled meter's newest certificate, by LFDI."""
+    asked = select(meters.c.lfdi, meters.c.certificate_id, certificates.c.revoked_at_s).join(
+        certificates, certificates.c.certificate_id == meters.c.certificate_id
+    )
+    with database.reading() as connection:
+        waiting = set(connection.scalars(select(outbox.c.certificate_id).where(outbox.c.done_at_s.is_(None))))
+        return {
+            lfdi: PresentCertificate(own, revoked_at_s is not None, own not in waiting)
+            for lfdi, own, revoked_at_s in connection.execute(asked)
+        }
 
 
 def entries(database: Database, first_index: int, limit: int) -> list[bytes]:

@@ -15,7 +15,7 @@ from identity.service.folder import ServiceFolder
 from identity.service.outbox import RETRY_S, Outbox
 from identity.service.register import Register
 from identity.service.revocation import CrlKeeper
-from identity.service.service import MAX_REQUEST_BYTES, IdentityService, Limits
+from identity.service.service import MAX_REQUEST_BYTES, Host, IdentityService, Limits
 from identity.tls import TlsIdentity
 from identity.wire import identity_pb2
 from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
@@ -46,6 +46,7 @@ class IdentityServer:
     publisher : tells the ledger; without one, announcements wait in the database
     address : host:port to listen on; port 0 takes a free one, which `address` then names
     retry_s : how long to wait after the ledger could not be told
+    host, clock : as in `IdentityService`
     """
 
     def __init__(
@@ -56,6 +57,8 @@ class IdentityServer:
         address: str = ANY_PORT,
         metrics_port: int | None = None,
         retry_s: float = RETRY_S,
+        host: Host | None = None,
+        clock: Callable[[], float] | None = None,
     ) -> None:
         self._folder = folder
         self._database = folder.database()
@@ -66,7 +69,14 @@ class IdentityServer:
         self.outbox: Final = Outbox(self._database, publisher, retry_s=retry_s)
         limits = Limits(per_second=settings.calls_per_second, burst=settings.burst)
         self._service = IdentityService(
-            self.register, _terms(folder), self.outbox, CrlKeeper(self.register), limits, publisher
+            self.register,
+            _terms(folder),
+            self.outbox,
+            CrlKeeper(self.register),
+            limits,
+            publisher,
+            host=host,
+            clock=clock,
         )
         self._rpc = RpcServer(
             SERVICE,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from time import perf_counter
-from typing import Final, ParamSpec, TypeVar
+from typing import Final, ParamSpec, Protocol, TypeVar
 from weakref import WeakValueDictionary
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
@@ -18,7 +18,7 @@ from identity.digests import LFDI_BYTES
 from identity.service import blind_signing, lookups
 from identity.service.announcements import Publisher
 from identity.service.enrolment import Terms, judge_enrolment, judge_renewal, require_id, require_length
-from identity.service.errors import LedgerSilent, TooOften
+from identity.service.errors import LedgerSilent, NotServed, TooOften
 from identity.service.issuance import IssuanceQueue, IssuedCertificate
 from identity.service.nonces import Challenges
 from identity.service.outbox import Outbox
@@ -53,6 +53,18 @@ class Limits:
     burst: int = 100
     idle_calls: int = 2_048
     grace_s: float = 5.0
+
+
+class Host(Protocol):
+    """The market in whose process the service runs."""
+
+    async def deliver(self, request: wire.DeliverRequest) -> wire.DeliverResponse:
+        """Take a meter's reading or tree; raise `ServiceRefusal`."""
+        ...
+
+    async def witness_key(self, lfdi: bytes) -> bytes | None:
+        """Return a meter's public key from the ledger, where witnesses of all organisations are drawn."""
+        ...
 
 
 class Metrics:
@@ -115,6 +127,8 @@ class IdentityService:
     ----------
     terms : which meters are taken
     publisher : asks the ledger whether a registrar's certificate still holds; without one, its dates decide
+    host : takes deliveries; without one, witnesses must be enrolled here
+    clock : the time by which the ledger judges certificates, Unix seconds
     """
 
     def __init__(
@@ -125,14 +139,18 @@ class IdentityService:
         crls: CrlKeeper,
         limits: Limits,
         publisher: Publisher | None,
+        *,
+        host: Host | None = None,
+        clock: Callable[[], float] | None = None,
     ) -> None:
+        self._host, self._clock = host, clock
         self._register, self.terms = register, terms
         self._outbox, self._crls, self._publisher = outbox, crls, publisher
         self._challenges = Challenges(register.secret())
         self._limits = limits
         self._limiter = RateLimiter(per_second=limits.per_second, burst=limits.burst)
         self._turns = WeakValueDictionary[str, Turns]()
-        self._queue = IssuanceQueue(register.write, self._written)
+        self._queue = IssuanceQueue(register.write, self._written, clock=self._now_s)
         self._readers = asyncio.Semaphore(READERS)
         self.metrics = Metrics(waiting=lambda: len(self._queue), unpublished=outbox.waiting)
 
@@ -140,7 +158,7 @@ class IdentityService:
         """Give a nonce, and to a meter what else it signs to join the organisation."""
         self._limit_rate()
         registration = await self._registration(request.lfdi) if request.lfdi else None
-        nonce, expires_at_s = self._challenges.make(now_s=_now_s())
+        nonce, expires_at_s = self._challenges.make(now_s=self._now_s())
         return wire.ChallengeResponse(
             nonce=nonce,
             expires_at_s=expires_at_s,
@@ -152,7 +170,7 @@ class IdentityService:
     async def Enrol(self, request: wire.EnrolRequest) -> wire.EnrolResponse:  # noqa: N802
         """Give a genuine meter its certificate."""
         self._limit_rate()
-        order = judge_enrolment(request, self._challenges, self.terms, now_s=_now_s())
+        order = judge_enrolment(request, self._challenges, self.terms, now_s=self._now_s())
         with self.metrics.issuing("enrol"):
             issued = await self._queue.issue(order)
         return wire.EnrolResponse(issued=_issued(issued))
@@ -164,7 +182,7 @@ class IdentityService:
         present = await asyncio.to_thread(
             lookups.certificate, self._register.database, request.certificate_id
         )
-        order = judge_renewal(request, present, self._challenges, now_s=_now_s())
+        order = judge_renewal(request, present, self._challenges, now_s=self._now_s())
         with self.metrics.issuing("renew"):
             issued = await self._queue.issue(order)
         return wire.RenewResponse(issued=_issued(issued))
@@ -172,7 +190,7 @@ class IdentityService:
     async def Revoke(self, request: wire.RevokeRequest) -> wire.RevokeResponse:  # noqa: N802
         """Revoke a certificate."""
         self._limit_rate()
-        roots, now_s = self._register.issuers.roots, _now_s()
+        roots, now_s = self._register.issuers.roots, self._now_s()
         permit = judge_revocation(request, self._challenges, roots, now_s=now_s)
         await require_accepted(permit, self._publisher)
         await asyncio.to_thread(revoke, self._register.database, permit, now_s=now_s)
@@ -183,7 +201,7 @@ class IdentityService:
     async def List(self, request: wire.ListRequest) -> wire.ListResponse:  # noqa: N802
         """List issued certificates."""
         self._limit_rate()
-        roots, now_s = self._register.issuers.roots, _now_s()
+        roots, now_s = self._register.issuers.roots, self._now_s()
         permit = judge_listing(request, self._challenges, roots, now_s=now_s)
         await require_accepted(permit, self._publisher)
         return await self._read(lookups.listing, self._register.database, permit, now_s=now_s)
@@ -192,12 +210,12 @@ class IdentityService:
         """Return the newest list of revoked certificates."""
         wanted = request.issuer_id or self._register.issuers.current_id
         require_id("issuer_id", wanted)
-        der, next_update_s = await self._read(self._crls.newest, wanted, now_s=_now_s())
+        der, next_update_s = await self._read(self._crls.newest, wanted, now_s=self._now_s())
         return wire.GetCRLResponse(crl=der, next_update_s=next_update_s)
 
     async def GetLogRoot(self, _request: wire.GetLogRootRequest) -> wire.GetLogRootResponse:  # noqa: N802
         """Return the log's newest head."""
-        head = await self._read(self._register.head, now_s=_now_s())
+        head = await self._read(self._register.head, now_s=self._now_s())
         key = self._register.log_key.public_key.spki
         return wire.GetLogRootResponse(tree_head=_head(head), log_key=key)
 
@@ -221,9 +239,9 @@ class IdentityService:
     ) -> wire.RequestExistenceResponse:
         """Ask one witness for one blind signature."""
         self._limit_rate()
-        database = self._register.database
+        database, key = self._register.database, await self._witness_key(request.witness)
         answer = await asyncio.to_thread(
-            blind_signing.request_blind_signature, database, request, now_s=_now_s()
+            blind_signing.request_blind_signature, database, request, now_s=self._now_s(), witness_key=key
         )
         return wire.RequestExistenceResponse(blind_signature=answer)
 
@@ -235,9 +253,23 @@ class IdentityService:
             self._register.database,
             request,
             self._challenges,
-            now_s=_now_s(),
+            now_s=self._now_s(),
+            witness_key=await self._witness_key(request.lfdi),
         )
         return wire.SignExistenceResponse(asked=asked)
+
+    async def Deliver(self, request: wire.DeliverRequest) -> wire.DeliverResponse:  # noqa: N802
+        """Pass a signed reading or tree to the market."""
+        self._limit_rate()
+        if self._host is None:
+            raise NotServed
+        return await self._host.deliver(request)
+
+    async def _witness_key(self, lfdi: bytes) -> bytes | None:
+        return await self._host.witness_key(lfdi) if self._host and len(lfdi) == LFDI_BYTES else None
+
+    def _now_s(self) -> int:
+        return int(time.time() if self._clock is None else self._clock())
 
     async def _read(self, read: Callable[P, R], *arguments: P.args, **options: P.kwargs) -> R:
         """Run a long read in a thread: one of each address at a time, and a few in all.
@@ -287,7 +319,3 @@ def _head(head: TreeHead) -> wire.TreeHead:
         timestamp_s=head.timestamp_s,
         signature=head.signature,
     )
-
-
-def _now_s() -> int:
-    return int(time.time())

@@ -857,3 +857,53 @@ class SignExistenceResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SignExistenceResponse: _TypeAlias = SignExistenceResponse  # noqa: Y015
+
+@_typing.final
+class DeliverRequest(_message.Message):
+    """Both carry their own signatures. docs/how-to/utility/certified-meters.md"""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    READING_FIELD_NUMBER: _builtins.int
+    TREE_FIELD_NUMBER: _builtins.int
+    reading: _builtins.bytes
+    """JSON of one whole day, as `wattloom meter reading` prints it"""
+    tree: _builtins.bytes
+    """JSON of a tree with its signers' signatures, as in a relay's outbox"""
+    def __init__(
+        self,
+        *,
+        reading: _builtins.bytes = ...,
+        tree: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "reading", b"reading", "tree", b"tree"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "reading", b"reading", "tree", b"tree"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_content: _TypeAlias = _typing.Literal["reading", "tree"]  # noqa: Y015
+    _WhichOneofArgType_content: _TypeAlias = _typing.Literal["content", b"content"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_content) -> _WhichOneofReturnType_content | None: ...
+
+Global___DeliverRequest: _TypeAlias = DeliverRequest  # noqa: Y015
+
+@_typing.final
+class DeliverResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    LACKING_S_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def lacking_s(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """after a reading: starts of earlier days that the market lacks of this meter"""
+
+    def __init__(
+        self,
+        *,
+        lacking_s: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lacking_s", b"lacking_s"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeliverResponse: _TypeAlias = DeliverResponse  # noqa: Y015

@@ -94,6 +94,11 @@ class IdentityStub:
                 request_serializer=identity_dot_wire_dot_identity__pb2.SignExistenceRequest.SerializeToString,
                 response_deserializer=identity_dot_wire_dot_identity__pb2.SignExistenceResponse.FromString,
                 _registered_method=True)
+        self.Deliver = channel.unary_unary(
+                '/wattloom.identity.v1.Identity/Deliver',
+                request_serializer=identity_dot_wire_dot_identity__pb2.DeliverRequest.SerializeToString,
+                response_deserializer=identity_dot_wire_dot_identity__pb2.DeliverResponse.FromString,
+                _registered_method=True)
 
 
 class IdentityServicer:
@@ -183,6 +188,13 @@ class IdentityServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Deliver(self, request, context):
+        """Hands a signed reading or a signed tree to the market in which the service runs.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_IdentityServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -245,6 +257,11 @@ def add_IdentityServicer_to_server(servicer, server):
                     servicer.SignExistence,
                     request_deserializer=identity_dot_wire_dot_identity__pb2.SignExistenceRequest.FromString,
                     response_serializer=identity_dot_wire_dot_identity__pb2.SignExistenceResponse.SerializeToString,
+            ),
+            'Deliver': grpc.unary_unary_rpc_method_handler(
+                    servicer.Deliver,
+                    request_deserializer=identity_dot_wire_dot_identity__pb2.DeliverRequest.FromString,
+                    response_serializer=identity_dot_wire_dot_identity__pb2.DeliverResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -571,6 +588,33 @@ class Identity:
             '/wattloom.identity.v1.Identity/SignExistence',
             identity_dot_wire_dot_identity__pb2.SignExistenceRequest.SerializeToString,
             identity_dot_wire_dot_identity__pb2.SignExistenceResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Deliver(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.identity.v1.Identity/Deliver',
+            identity_dot_wire_dot_identity__pb2.DeliverRequest.SerializeToString,
+            identity_dot_wire_dot_identity__pb2.DeliverResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -55,6 +55,8 @@ class IdentityStub:
     """Asks one drawn witness for a blind signature; the same request again tells whether it is there."""
     SignExistence: _grpc.UnaryUnaryMultiCallable[_identity_pb2.SignExistenceRequest, _identity_pb2.SignExistenceResponse]
     """Hands in a witness's blind signatures, if any, and returns what is still asked of it."""
+    Deliver: _grpc.UnaryUnaryMultiCallable[_identity_pb2.DeliverRequest, _identity_pb2.DeliverResponse]
+    """Hands a signed reading or a signed tree to the market in which the service runs."""
 
 @_typing.type_check_only
 class IdentityAsyncStub(IdentityStub):
@@ -83,6 +85,8 @@ class IdentityAsyncStub(IdentityStub):
     """Asks one drawn witness for a blind signature; the same request again tells whether it is there."""
     SignExistence: _aio.UnaryUnaryMultiCallable[_identity_pb2.SignExistenceRequest, _identity_pb2.SignExistenceResponse]  # type: ignore[assignment]
     """Hands in a witness's blind signatures, if any, and returns what is still asked of it."""
+    Deliver: _aio.UnaryUnaryMultiCallable[_identity_pb2.DeliverRequest, _identity_pb2.DeliverResponse]  # type: ignore[assignment]
+    """Hands a signed reading or a signed tree to the market in which the service runs."""
 
 class IdentityServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -180,5 +184,13 @@ class IdentityServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identity_pb2.SignExistenceResponse, _abc.Awaitable[_identity_pb2.SignExistenceResponse]]:
         """Hands in a witness's blind signatures, if any, and returns what is still asked of it."""
+
+    @_abc_1.abstractmethod
+    def Deliver(
+        self,
+        request: _identity_pb2.DeliverRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identity_pb2.DeliverResponse, _abc.Awaitable[_identity_pb2.DeliverResponse]]:
+        """Hands a signed reading or a signed tree to the market in which the service runs."""
 
 def add_IdentityServicer_to_server(servicer: IdentityServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

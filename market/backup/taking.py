@@ -35,12 +35,13 @@ PLAIN_COPY: Final = "backup.new"
 """Where in the market's folder an encrypted backup is put together, so that its target sees nothing plain."""
 
 LEFT_OUT: Final = re.compile(
-    rf"(run|health-[^/]*|ledger/data|{re.escape(LAST_BACKUP)}|lost\+found)"
+    rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
     r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-journal|db\.format-.*)"
 )
 """Files that belong to a running process, or are copied in another way.
 
-A copy from before a migration is left out too: it may hold homes that were erased since.
+A copy from before a migration is left out too: it may hold homes that were erased since. So are meters'
+rollback counters, by whose absence a restored meter knows that its one-time keys may have been used.
 """
 
 COUPLED: Final = re.compile(r"(keys|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)")

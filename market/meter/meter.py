@@ -114,10 +114,17 @@ class Meter:
     ----------
     folder : with `meter.key` and `meter.pem`, as the manufacturer has made them, and `meter.db`
     counter : the file of the meter's rollback counter; keep it out of backups
+    wait : whether to wait for another process that has it open
     """
 
     def __init__(
-        self, folder: Path, *, counter: Path | None = None, password: str | None = None, keys: str = "openssl"
+        self,
+        folder: Path,
+        *,
+        counter: Path | None = None,
+        password: str | None = None,
+        keys: str = "openssl",
+        wait: bool = False,
     ) -> None:
         self.folder = folder
         if not (folder / STATE_FILE).exists():
@@ -128,7 +135,7 @@ class Meter:
         self._secret = hmac.digest(private.to_bytes(32, "big"), b"wattloom/existence/secret/v1", "sha256")
         self.lfdi: Final = lfdi(certificate_of(files.read_public(folder / CHAIN_FILE)))
         with ExitStack() as stack:
-            stack.enter_context(_locked(folder))
+            stack.enter_context(_locked(folder, wait=wait))
             self._store = MeterStore(folder / STATE_FILE, RollbackCounter(counter or _own_counter(folder)))
             stack.callback(self._store.close)
             self._open = stack.pop_all()
@@ -203,6 +210,10 @@ class Meter:
         return SignedMeterReading(
             self.lfdi, slot_start_s, slot_s, energy, salt, digest, self._own.sign(signed)
         )
+
+    def net_wh(self, slots: range) -> dict[int, int]:
+        """Return the net energy of those of these slots that the meter has read, by their starts."""
+        return self._store.net_wh(slots)
 
     def questions(self, epoch: Epoch, trees: int) -> Iterator[BlindQuestion]:
         """Create the epoch's missing key trees, and yield the unanswered requests for blind signatures.
@@ -328,9 +339,9 @@ def _public_keys(tree: KeptTree) -> list[bytes]:
     return [tree.public_keys[at : at + size] for at in range(0, len(tree.public_keys), size)]
 
 
-def _locked(folder: Path) -> IO[str]:
+def _locked(folder: Path, *, wait: bool) -> IO[str]:
     """Return the lock of a folder, held until it is closed; raise `MeterUnusable` if another has it."""
     try:
-        return files.lock(folder / LOCK_FILE)
+        return files.lock(folder / LOCK_FILE, wait=wait)
     except BlockingIOError:
         raise MeterUnusable(f"{folder}: another process has this meter open") from None

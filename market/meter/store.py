@@ -205,6 +205,14 @@ class MeterStore:
         with self._step():
             self._db.executemany("INSERT OR IGNORE INTO slot VALUES (?, ?, ?, ?)", rows)
 
+    def net_wh(self, slots: range) -> dict[int, int]:
+        """Return the net energy of those of these slots that were read, by their starts."""
+        query = "SELECT starts_at_s, ends_at_s, net_wh FROM slot WHERE starts_at_s >= ? AND starts_at_s < ?"
+        found = self._db.execute(query, (slots.start, slots.stop))
+        return {
+            start_s: wh for start_s, end_s, wh in found if start_s in slots and end_s - start_s == slots.step
+        }
+
     def use_key(self, epoch: int, subject: bytes, energy_wh: int, contract: str, *, received: range) -> Use:
         """Reserve a one-time key for a receipt's subject, or return the one that it already has.
 

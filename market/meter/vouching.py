@@ -7,6 +7,7 @@ of all meters.
 
 import time
 from collections.abc import Callable, Iterable
+from functools import cache, partial
 from hashlib import sha256
 from itertools import islice
 from pathlib import Path
@@ -212,6 +213,7 @@ class WitnessMeter:
 
     def __init__(self, folder: Path, lfdi: str, *, password: str | None = None) -> None:
         self._folder, self._lfdi, self._password = folder, lfdi, password
+        self._load_key = cache(partial(WitnessKey.load, password=password))  # checking one takes 50 ms
         path = folder / STATE_FILE
         path.touch(mode=0o600, exist_ok=True)
         self._db = WITNESS_FORMAT.open(path)
@@ -237,13 +239,16 @@ class WitnessMeter:
 
     def answering(self, client: Client) -> Callable[[BlindQuestion], bytes]:
         """Return a function that reads a question's meter and epoch from the ledger, and answers it."""
+        drawn: dict[int, Epoch] = {}  # their witnesses do not change
 
         def answer(question: BlindQuestion) -> bytes:
             try:
-                epoch = read_epoch(client, question.epoch)
+                epoch = drawn.get(question.epoch) or read_epoch(client, question.epoch)
                 asked = read_requested_trees(client, question.epoch, question.lfdi)
             except Refused as refusal:
                 raise NotVouched(f"meter {question.lfdi}, epoch {question.epoch}: {refusal}") from None
+            if epoch.drawn:
+                drawn[epoch.number] = epoch
             return self.answer(question, asked, epoch)
 
         return answer
@@ -285,7 +290,7 @@ class WitnessMeter:
         # (4) once for each tree; the same question has the same answer
         self._remember(question)
         drawn = epoch.witnesses[position].blind_key
-        return WitnessKey.load(self._path(drawn), password=self._password).blind_sign(question.blinded)
+        return self._load_key(self._path(drawn)).blind_sign(question.blinded)
 
     def _remember(self, question: BlindQuestion) -> None:
         row = (question.epoch, question.lfdi, question.tree)

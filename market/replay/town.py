@@ -25,6 +25,7 @@ from market.data.tables.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
 from market.local_time import Ints, day_start_s
 from market.replay.houses import MeasuredHouses
+from market.replay.meters import certify_homes
 from market.replay.network import fitting_speed, make_network, network_of
 from market.tariffs.files import read_tariff, tariff_file
 from market.tariffs.sources import PriceSource
@@ -88,11 +89,13 @@ def open_town(
     most_homes: int,
     network_speed: int | None = None,
     live_balance: bool = False,
+    signed_meters: int = 0,
 ) -> Replayed:
     """Open the replay town at `path`, or create it from the measured homes in `data`.
 
     With a `network_speed` it gets a network whose contracts live so much faster; 0: as fast as they can.
-    With `live_balance` the homes of a new town consent to follow it.
+    With `live_balance` the homes of a new town consent to follow it. Its first `signed_meters` homes
+    get certified meters.
 
     Raises
     ------
@@ -131,7 +134,10 @@ def open_town(
         households = [replace(each, consents=WITH_BALANCE) for each in households]
     with whole_folder(path) as folder:
         made = Replayed(_make(folder, whole, tariff, first, place), houses, whole, first, days)
-        made.town.add_homes(households, now_s=made.start_s if place is None else int(time.time()))
+        now_s = made.start_s if place is None else int(time.time())
+        made.town.add_homes(households, now_s=now_s)
+        if signed_meters:
+            certify_homes(made.town, [each.home for each in households[:signed_meters]], now_s=now_s)
         _remember(made, households)
     return Replayed(Town(path), houses, whole, first, days)
 

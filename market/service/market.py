@@ -24,6 +24,7 @@ from market.local_time import Ints, local_time
 from market.office.invoice_runs.process import Invoicing
 from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses
+from market.service.meters.service import MeterService
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.town.clock import Clock
 from market.town.folder import Town
@@ -46,6 +47,7 @@ class Market:
     ----------
     homes : those that take part on the day that is worked on, in the order of all arrays
     hosting : the agents of the homes that run none themselves
+    meters : the identity service, and the market's other work for certified meters
     tasks : supervises the service's background tasks; their checks join the health checks
     slot_work : times the duty of each slot
     on_ledger : names of the homes that the ledger knows
@@ -91,10 +93,12 @@ class Market:
         self.reader: LedgerClient = self.utility
         self._plans: dict[tuple[date, int], dict[str, Ints]] = {}
         self._members: dict[str, AsyncClient] = {}
+        self.meters: Final = MeterService(self, endpoint, houses)
 
     async def close(self) -> None:
         """Return all devices to their normal mode, stop any run of invoices, and close the connection."""
         self.hosting.close()
+        await self.meters.close()
         if self.invoicing is not None:
             await self.invoicing.close()
         await self.utility.close()

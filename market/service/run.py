@@ -62,6 +62,7 @@ async def run(
     await prepare(market)
     await set_prices(market)
     await _count_payments(market)
+    await market.meters.keep_up()
     market.tasks.works(AGENDA)
     after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
     log.info("duties begin", after_s=after[0])
@@ -153,6 +154,7 @@ async def _slot_duty(market: Market, event: Event) -> DutyResult:
     notes = await set_prices(market)
     with market.slot_work.timing():
         ordered = await live_slot(market, event)
+    await market.meters.keep_up()
     await check_limits(market, event.at_s)
     return DutyResult.join([ordered, *map(DutyResult, notes)])
 

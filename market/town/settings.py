@@ -16,6 +16,7 @@ from market.data.curves.recording import Answers
 from market.data.tables.moments import DateOrder
 from market.devices.settings import BrokerSettings, DevicesSettings
 from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
+from market.meter.addresses import Address, ServiceAddress
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
@@ -176,6 +177,19 @@ class MonitoringSettings(_Section, frozen=True, kw_only=True):
     block_age_s: Annotated[int, Meta(ge=10, le=3_600)] = 30
 
 
+class MetersSettings(_Section, frozen=True, kw_only=True):
+    """The `[meters]` section: the identity service, which runs in the market once it trusts a manufacturer.
+
+    Fields
+    ------
+    address : where certified meters reach it; None: 127.0.0.1:7470, and in a simulation any free port
+    peers : the identity services of the ledger's other utilities, for whose meters ours may have to witness
+    """
+
+    address: Address | None = None
+    peers: tuple[ServiceAddress, ...] = ()
+
+
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
     """Defaults for ambiguous meter files, and how long to wait for readings before estimating them.
 
@@ -215,6 +229,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     accounts: AccountsSettings = AccountsSettings()
     trading: TradingSettings = TradingSettings()
     readings: ReadingsSettings = ReadingsSettings()
+    meters: MetersSettings = MetersSettings()
     monitoring: MonitoringSettings = MonitoringSettings()
     mail: MailSettings | None = None
     mqtt: BrokerSettings | None = None
@@ -303,6 +318,9 @@ gate_closure_minutes = 5      # until so long before delivery
 # dates = "day-first"
 estimate = true               # silent meters are estimated; false: their bills and invoices wait
 estimate_after_days = 3       # when their readings are so late, and in any case before the invoices
+
+# [meters]                    # certified meters; see docs/how-to/utility/certified-meters.md
+# address = "127.0.0.1:7470"  # where they reach the identity service, which runs inside the service
 
 # [mqtt]                      # steers hosted homes' devices; see docs/how-to/family/evcc-and-mqtt.md
 # host = "broker.example.org" # on port 8883, with TLS

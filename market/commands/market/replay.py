@@ -81,6 +81,14 @@ def replay(
         float | None,
         typer.Option(min=0, max=10**6, help="Grid limit on their feed-in, in kW, such as 8. Default: none."),
     ] = None,
+    signed_meters: Annotated[
+        int,
+        typer.Option(
+            min=0,
+            max=10_000,
+            help="Number of homes of a new replay whose meters are certified, and sign their readings.",
+        ),
+    ] = 0,
 ) -> None:
     """Simulate a market on past meter data, and show what each home paid.
 
@@ -91,6 +99,7 @@ def replay(
     from market.homes.community_solver import compile_solvers
     from market.replay.generated import generated_homes
     from market.replay.grid import standing_limit
+    from market.replay.meters import admit_manufacturers
     from market.replay.network import network_of, running_network
     from market.replay.run import replay as run_replay
     from market.replay.town import EXAMPLE_TARIFF, open_town
@@ -111,6 +120,7 @@ def replay(
             most_homes=homes,
             network_speed=network_speed,
             live_balance=live_balance,
+            signed_meters=signed_meters,
         )
         zone = replayed.town.settings.zone
 
@@ -126,6 +136,7 @@ def replay(
                 shown.show(f"{local_time(event.at_s, zone):%Y-%m-%d %H:%M}")
 
         with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
+            admit_manufacturers(network_of(to), replayed.town)
             was_finished = replayed.is_finished()
             grid = standing_limit(replayed, import_kw=import_limit_kw, export_kw=export_limit_kw)
             found = asyncio.run(run_replay(replayed, speed=speed, told=on_duty, grid=grid))

@@ -23,6 +23,7 @@ from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.duties.opening import AHEAD, admit_late
 from market.service.duties.private_trades import trades_of_day
+from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
@@ -79,6 +80,10 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     if refused := await admit_late(market, new, day):
         known = {home: reading for home, reading in known.items() if home not in refused}
         warning += f"; the ledger has closed {_some(refused)} for good: add each under a new name"
+    signed, lost = await commit_signed(market, day, known, before)
+    if lost:
+        known = {home: reading for home, reading in known.items() if home not in lost}
+        warning += f"; the records lack the signed readings of {_some(lost)}, whose bills stay"
     if not known:
         return DutyResult(
             f"no bills: no home's readings are complete{warning}", INCOMPLETE if warning else DONE
@@ -89,7 +94,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         PeriodRef(organisation=market.settings.organisation, slot_start_s=slots.start),
         parties,
         np.array([each.net_wh for each in known.values()], dtype=np.int64),
-        salts={party: market.town.secret_of(f"{party}/{slots.start}") for party in parties},
+        salts={party: market.town.secret_of(f"{party}/{slots.start}") for party in parties} | signed,
         private_wh=per_slot(private, parties, slots) if private else None,
         private_nano=paid_per_slot(private, slots) if period.by_meter else None,
     )
@@ -101,12 +106,14 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     await _withdraw(market, [each for each in statements if each.party_id not in measured], before)
     market.records.put_statements(statements)
     vouched = {each.digest for each in before.values() if each.quality is Vouching.MEASURED}
+    unsigned = measured - signed.keys()
     await _vouch(
-        market, [each for each in statements if each.party_id in measured and each.digest not in vouched]
+        market, [each for each in statements if each.party_id in unsigned and each.digest not in vouched]
     )
     amounts = await settle(market.utility, statements, keep=market.records.put_statements)
     counts = {
         "by their meters": len(measured),
+        "of them signed": len(signed),
         "by estimates": sum(bool(each.estimated) for each in statements),
         "for nothing after a move": len(known.keys() & absent),
     }

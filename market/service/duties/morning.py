@@ -24,6 +24,7 @@ from market.town.agenda import INCOMPLETE, DutyResult, Event
 from market.town.periods import LATE_DAYS
 from market.town.readings.estimates import estimate_day, estimated_on
 from market.town.readings.inbox import take_inbox
+from market.town.readings.signed import apply_signed
 from network.client import Refused, whole
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -64,6 +65,17 @@ Step = Callable[[Morning], Awaitable[list[DutyResult] | None]]
 async def _import_meter_files(morning: Morning) -> list[DutyResult]:
     notes = await asyncio.to_thread(take_inbox, morning.market.town, morning.market.records)
     return list(map(DutyResult, notes))
+
+
+async def _apply_signed_readings(morning: Morning) -> None:
+    """Put what certified meters have signed in the place of what files say."""
+    market, now_s = morning.market, int(morning.market.clock.seconds())
+    if market.records.certified_meters():
+        await market.meters.before_bills()
+        for start_s in market.records.due_days():
+            await asyncio.to_thread(
+                apply_signed, market.town, market.records, market.day(start_s), now_s=now_s
+            )
 
 
 async def _erase_homes(morning: Morning) -> list[DutyResult]:
@@ -137,8 +149,10 @@ async def _estimate_silent_meters(morning: Morning) -> None:
 
 
 async def _delete_unassigned_readings(morning: Morning) -> None:
-    """Delete the readings that belong to no home, once they are too old for any bill."""
-    morning.market.records.forget_set_aside(before_s=morning.event.at_s - (LATE_DAYS + 2) * DAY_S)
+    """Delete the readings that are kept by meter and not by home, once they are too old for any bill."""
+    before_s = morning.event.at_s - (LATE_DAYS + 2) * DAY_S
+    morning.market.records.forget_set_aside(before_s=before_s)
+    morning.market.records.forget_signed(before_s=before_s)
 
 
 async def _bill_due_days(morning: Morning) -> list[DutyResult]:
@@ -183,6 +197,7 @@ async def _follow_invoice_periods(morning: Morning) -> list[DutyResult]:
 
 STEPS: Final[Sequence[Step]] = (
     _import_meter_files,
+    _apply_signed_readings,
     _erase_homes,
     _set_spot_prices,
     _estimate_savings,

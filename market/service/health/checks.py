@@ -11,7 +11,7 @@ import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.service.duties.private_trades import declared_trades
-from market.service.health import bank, files, ledger, payments, release, servers, work
+from market.service.health import bank, files, ledger, meters, payments, release, servers, work
 from market.service.health.moment import CheckMoment
 from market.service.views import CATCH_UP, lag_of, open_views
 from market.store.views import Views
@@ -139,6 +139,7 @@ def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterato
     yield from work.check_journal(moment, records)
     if views is not None:
         yield from work.check_days(moment, records, views, homes)
+    yield from meters.check_meters(moment, records)
     yield from payments.check_payments(moment, records)
     if customers := files.check_customers(moment.town, records, homes):
         yield customers

@@ -152,6 +152,30 @@ change_notices = Table(
     Column("state", String(16), nullable=False),
     Column("notice", LargeBinary, nullable=False),
 )
+certified_meters = Table(
+    "certified_meters",
+    metadata,
+    Column("lfdi", String(40), primary_key=True),
+    Column("meter", LargeBinary, nullable=False),
+    Column("chain", LargeBinary, nullable=False),
+)
+signed_days = Table(
+    "signed_days",
+    metadata,
+    Column("lfdi", String(40), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("day", LargeBinary, nullable=False),
+    Index(None, "day_start_s"),
+)
+meter_findings = Table(
+    "meter_findings",
+    metadata,
+    Column("lfdi", String(40), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("kind", String(16), primary_key=True),
+    Column("at_s", BigInteger, nullable=False),
+    Column("detail", String(200), nullable=False),
+)
 
 
 def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]]) -> None:

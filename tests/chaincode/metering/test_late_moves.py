@@ -3,6 +3,7 @@
 import pytest
 
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
+from chaincode.api.records import decode
 from chaincode.metering.errors import AlreadyMeasured, WindowClosed
 from chaincode.metering.records import Quality, WithdrawReadings
 from chaincode.registry.errors import ClientRevoked, PartyBound
@@ -38,7 +39,7 @@ def test_only_the_metering_agent_lets_a_stated_reading_replace_a_measured_one(wo
         withdraw(world, home)
 
 
-def test_what_a_meter_has_signed_cannot_be_withdrawn(world):
+def test_what_a_meter_has_signed_is_withdrawn_by_its_registrar_alone_and_in_public(world):
     home = world.homes[0]
     meter = world.install(home)
     world.deliver(world.open_period())
@@ -47,6 +48,16 @@ def test_what_a_meter_has_signed_cannot_be_withdrawn(world):
     withdraw(world, home)
     with pytest.raises(AlreadyMeasured):
         world.bill_for(home, [0])
+    request = WithdrawReadings(slot_start_s=DELIVERY_S, homes=[home.party_id, world.homes[1].party_id])
+    for who in (home, AGENT, UTILITY):
+        with pytest.raises(Forbidden):
+            world.submit(who, "metering:withdraw_signed", request)
+    with pytest.raises((Forbidden, NotFound)):
+        world.submit(caller("south.desk", "registrar"), "metering:withdraw_signed", request)
+    world.submit(caller("north.desk", "registrar"), "metering:withdraw_signed", request)
+    assert world.events[-1].name == "signed_withdrawn"
+    assert decode(world.events[-1].data, WithdrawReadings).homes == [home.party_id]
+    assert world.bill_for(home, [0]).quality is Quality.STATED
 
 
 class TestMoveBack:

@@ -1,0 +1,237 @@
+"""A meter that looks after itself: it enrols, signs its days, has its trees certified, and witnesses.
+
+Each step is safe to repeat. The folder is open only during a step, so the home's agent can ask for receipts
+in between.
+"""
+
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from chaincode.api import AlreadyExists, NotFound
+from chaincode.api.records import encode
+from chaincode.existence.errors import RequestsClosed
+from chaincode.existence.records import Epoch, TreeRequestView
+from identity import files
+from identity.client import IdentityClient
+from identity.client import Refused as RefusedByService
+from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
+from identity.parsing import parse
+from identity.wire import identity_pb2 as wire
+from market.meter import vouching
+from market.meter.errors import MeterError
+from market.meter.meter import Meter
+from market.meter.outbox import QueuedTree
+from network.client import Client, Refused
+from wattloom import DAY_S
+from wattloom.logs import log
+
+TREES: Final = 1
+"""Trees that a meter asks for in each epoch; all ask for the same number, which hides each of them best."""
+
+RENEWS_BEFORE_S: Final = 30 * DAY_S
+DELIVERS_AGAIN_S: Final = 3_600
+"""How long a meter waits for its tree to be published, before it hands it in again, s."""
+
+SIGNED: Final = "signed"
+"""The meter's subfolder with a file for each signed day."""
+
+WAITING, SENT = ".json", ".sent"
+KEPT_S: Final = 60 * DAY_S
+
+
+def open_meter(folder: Path, *, password: str | None = None) -> Meter:
+    """Open a meter's folder for a moment, once no other process or thread has it open."""
+    return Meter(folder, password=password, wait=True)
+
+
+class OpenEpoch:
+    """An epoch that is not over, as it stands now; the meters of one process share it."""
+
+    def __init__(self, epoch: Epoch, client: Client) -> None:
+        self.epoch, self._client = epoch, client
+        self._reading, self._roots = threading.Lock(), list[frozenset[str]]()
+
+    def published(self) -> frozenset[str]:
+        """Return the roots of everybody's trees; a query for its own would give a meter away."""
+        with self._reading:
+            if not self._roots:
+                self._roots.append(frozenset(vouching.published_roots(self._client, self.epoch)))
+            return self._roots[0]
+
+
+def open_epochs(client: Client, at_s: int) -> list[OpenEpoch]:
+    """Return the epoch that runs and the one that is prepared, as far as there are any."""
+    found = []
+    with _unless(NotFound.code):
+        found.append(vouching.newest_epoch(client))
+        if found[0].number > 1 and at_s < found[0].starts_at_s:
+            found.insert(0, vouching.read_epoch(client, found[0].number - 1))
+    return [OpenEpoch(each, client) for each in found if at_s <= each.ends_at_s]
+
+
+def running_epoch(client: Client, at_s: int) -> Epoch | None:
+    """Return the epoch whose keys sign receipts at a time; None if none runs."""
+    return next((each.epoch for each in open_epochs(client, at_s) if each.epoch.starts_at_s <= at_s), None)
+
+
+class RunningMeter:
+    """The duties of the meter in a folder; one thread at a time does them."""
+
+    def __init__(self, folder: Path, *, password: str | None = None) -> None:
+        self.folder, self._password = folder, password
+        self._identity = MeterIdentity.load(folder, password=password)
+        self.lfdi: Final = self._identity.lfdi
+        self._asked: set[int] = set()
+        self._done: set[int] = set()
+        self._answered: set[int] = set()
+        self._delivered: dict[int, tuple[int, set[str]]] = {}
+        self._enlisted_in: tuple[int, bool] | None = None
+
+    def open(self) -> Meter:
+        """Open the meter's folder."""
+        return open_meter(self.folder, password=self._password)
+
+    def enrol(self, service: IdentityClient, *, now_s: int) -> ClientIdentity:
+        """Return the meter's operational certificate; ask for a new one if it has none, or that ends soon."""
+        key_file, chain_file = (self.folder / f"{ClientIdentity.STEM}.{end}" for end in ("key", "pem"))
+        new = None
+        if key_file.exists() and chain_file.exists():
+            own = ClientIdentity.load(self.folder, password=self._password)
+            if now_s < parse(own.certificate).not_after_s - RENEWS_BEFORE_S:
+                return own
+            with suppress(RefusedByService):  # such as one that has ended
+                new = service.renew(own, key=SigningKey.generate())
+        made_at_s = parse(self._identity.certificate).not_before_s
+        new = new or service.enrol(self._identity, manufactured_at_s=made_at_s, key=SigningKey.generate())
+        for file in (chain_file, key_file):  # after a crash in between, the meter enrols again
+            file.unlink(missing_ok=True)
+        new.save(self.folder, password=self._password)
+        return new
+
+    def sign_day(self, slots: range, net_wh: Sequence[int] | None = None) -> bool:
+        """Sign a day once, from `net_wh` or from the slots read so far; tell whether it is signed now."""
+        file = self.folder / SIGNED / f"{slots.start}{WAITING}"
+        if file.exists() or file.with_suffix(SENT).exists():
+            return True
+        with self.open() as meter:
+            if net_wh is None:
+                read = meter.net_wh(slots)
+                if len(read) < len(slots):
+                    return False
+                net_wh = [read[start_s] for start_s in slots]
+            signed = meter.read(slot_start_s=slots.start, slot_s=slots.step, net_wh=net_wh)
+        as_json = msgspec.json.encode(signed._asdict() | {"signature": signed.signature.hex()})
+        files.replace(file, as_json, mode=files.PRIVATE)
+        for old in file.parent.iterdir():
+            if old.stem.isdecimal() and int(old.stem) < slots.start - KEPT_S:
+                old.unlink()
+        return True
+
+    def deliver_days(self, service: IdentityClient) -> int:
+        """Deliver the days that wait, and again those that the market lacks; return how many it took.
+
+        Raises
+        ------
+        NotAnswered, Refused : of the identity service; the day is kept for the next attempt
+        """
+        folder, taken, tried = self.folder / SIGNED, 0, set[Path]()
+        while file := min(set(folder.glob(f"*{WAITING}")) - tried, default=None):
+            tried.add(file)
+            try:
+                answer = service.call(service.stub.Deliver, wire.DeliverRequest(reading=file.read_bytes()))
+            except RefusedByService as refusal:
+                if refusal.code != "BAD_REQUEST":
+                    raise
+                log.warning("the market refuses a signed day", meter=self.lfdi, reason=str(refusal))
+            else:
+                taken += 1
+                for start_s in answer.lacking_s:
+                    with suppress(FileNotFoundError):
+                        (folder / f"{start_s}{SENT}").rename(folder / f"{start_s}{WAITING}")
+            file.rename(file.with_suffix(SENT))
+        return taken
+
+    def has_work_in(self, epoch: Epoch) -> bool:
+        """Tell whether `certify` may have anything to do in an epoch as it stands."""
+        if not epoch.drawn:
+            return epoch.number not in self._asked
+        return epoch.number not in self._done and bool(epoch.signers or epoch.number not in self._answered)
+
+    def certify(self, now: OpenEpoch, client: Client, service: IdentityClient, *, now_s: int) -> None:
+        """Take the next step towards the meter's certificate of existence for an epoch."""
+        epoch = now.epoch
+        if not self.has_work_in(epoch):
+            return
+        if not epoch.drawn:
+            with self.open() as meter:
+                request = meter.ask(epoch.number, TREES)
+            with _unless(AlreadyExists.code, RequestsClosed.code):
+                client.submit("existence:request_trees", request)
+            self._asked.add(epoch.number)
+            return
+        delivered_s, roots = self._delivered.get(epoch.number, (0, set()))
+        if roots and not roots <= now.published() and now_s < delivered_s + DELIVERS_AGAIN_S:
+            return
+        with _unless(NotFound.code):  # it came too late to ask
+            if len(epoch.witnesses) >= epoch.needed:
+                asked = vouching.read_requested_trees(client, epoch.number, self.lfdi)
+                if not self._collect(now, asked, client, service, now_s=now_s):
+                    return
+        self._done.add(epoch.number)
+
+    def _collect(
+        self, now: OpenEpoch, asked: TreeRequestView, client: Client, service: IdentityClient, *, now_s: int
+    ) -> bool:
+        """Ask the witnesses, and hand signed trees to the relay; tell whether all trees are published."""
+        epoch = now.epoch
+        with self.open() as meter:
+            for root in now.published().intersection(meter.roots(epoch.number)) if epoch.signers else ():
+                meter.mark_published(root)
+            awaited, refused = vouching.ask_witnesses(meter, meter.questions(epoch, asked.trees), service)
+            vouching.report_silence(meter, epoch, asked, client)
+            trees = meter.signed_trees(epoch)
+        for tree in trees:
+            queued = encode(QueuedTree(epoch=epoch.number, tree=tree))
+            service.call(service.stub.Deliver, wire.DeliverRequest(tree=queued))
+        self._delivered[epoch.number] = now_s, {tree.root for tree in trees}
+        if refused:
+            raise MeterError(f"epoch {epoch.number}: {refused[0]}")
+        if not awaited:
+            self._answered.add(epoch.number)
+        return bool(epoch.signers) and not awaited and not trees
+
+    def enlist(self, epochs: Sequence[OpenEpoch], client: Client) -> None:
+        """Stay on the roll of witnesses: each draw uses up the keys that it picks."""
+        stage = (epochs[-1].epoch.number, epochs[-1].epoch.drawn) if epochs else (0, False)
+        if stage != self._enlisted_in:
+            with self.open() as meter, self._as_witness() as witness:
+                witness.enlist(meter, client)
+            self._enlisted_in = stage
+
+    def witness(self, epochs: Sequence[OpenEpoch], client: Client, service: IdentityClient) -> int:
+        """If the meter was drawn, sign the trees that wait at one identity service; return how many."""
+        if not any(drawn.lfdi == self.lfdi for each in epochs for drawn in each.epoch.witnesses):
+            return 0
+        with self._as_witness() as witness:
+            signed, refused = vouching.answer_questions(self._identity, witness.answering(client), service)
+        for reason in refused:
+            log.warning("a tree is not signed", witness=self.lfdi, reason=reason)
+        return signed
+
+    def _as_witness(self) -> "closing[vouching.WitnessMeter]":
+        return closing(vouching.WitnessMeter(self.folder, self.lfdi, password=self._password))
+
+
+@contextmanager
+def _unless(*codes: str) -> Iterator[None]:
+    """Leave the block if the ledger refuses with one of these codes."""
+    try:
+        yield
+    except Refused as refusal:
+        if refusal.code not in codes:
+            raise

@@ -1,0 +1,76 @@
+"""Checks of certified meters; each states the rule by which the homes concerned are billed."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Final
+
+from market.service.health.moment import CheckMoment, some_of
+from market.town.meters import homes_of_meters
+from market.town.records import Records
+from market.town.records.meters import FindingKind
+from wattloom import DAY_S
+from wattloom.health import Check, Concern, Part
+
+SHOWN_S: Final = 7 * DAY_S
+"""How long a finding or a revocation stays in the checks, s."""
+
+SILENT_DAYS: Final = 2
+
+SIGNED: Final = Concern(
+    Part.MARKET,
+    "signed_readings",
+    "The meters named: their days without a signed reading are billed by files, or else by estimates.",
+    "See that `wattloom meter run` runs for each, and read its log. A refusal shows for a week.",
+)
+REVOKED: Final = Concern(
+    Part.MARKET,
+    "revoked_meters",
+    "The meters named: earlier signed days stay. Later ones are billed by files, or else by estimates.",
+    "Fit and enrol another meter, or deliver files. This warning ends after a week.",
+)
+REPLAYED: Final = Concern(
+    Part.MARKET,
+    "replayed_readings",
+    "No bill: a day counts once, by the first reading that its meter has signed for it.",
+    "Once is harmless, as after a lost answer. If it goes on, find the sender. It shows for a week.",
+)
+CONTRADICTED: Final = Concern(
+    Part.MARKET,
+    "contradicted_meters",
+    "The meters named: the day is billed by the signed reading, and not by the file.",
+    "If the file is right, revoke the meter from that day on. This warning ends after a week.",
+)
+
+
+def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
+    """Yield the checks of a market that has certified meters."""
+    meters = {each.lfdi: each for each in records.certified_meters()}
+    if not meters:
+        return
+    since_s, found = moment.market_s - SHOWN_S, {kind: list[str]() for kind in FindingKind}
+    for each in records.meter_findings(since_s=since_s):
+        if each.kind is not FindingKind.REFUSED or meters[each.lfdi].revoked_s is None:
+            found[each.kind].append(
+                f"{meters[each.lfdi].meter} on {moment.day(each.day_start_s)} ({each.detail})"
+            )
+    homes, last_s = homes_of_meters(records.households(), moment.today), records.last_signed_days()
+    silent = [
+        f"{each.meter} has signed nothing after {last}"
+        for each in meters.values()
+        if each.revoked_s is None
+        and each.meter in homes
+        and (last := moment.day(last_s.get(each.lfdi, each.enrolled_s)))
+        < moment.today - timedelta(days=SILENT_DAYS)
+    ]
+    revoked = [
+        f"{each.meter}, whose signatures count before {moment.day(each.void_from_s or each.revoked_s)}"
+        for each in meters.values()
+        if each.revoked_s is not None and each.revoked_s >= since_s
+    ]
+    for concern, faults, fine in (
+        (SIGNED, [*found[FindingKind.REFUSED], *silent], "no certified meter is silent or refused"),
+        (REVOKED, revoked, "no meter was revoked in the last week"),
+        (REPLAYED, found[FindingKind.REPLAYED], "no signed reading came twice, or changed"),
+        (CONTRADICTED, found[FindingKind.CONTRADICTED], "no file contradicts a signed reading"),
+    ):
+        yield concern.warning(some_of(faults)) if faults else concern.ok(fine)

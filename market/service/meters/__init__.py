@@ -1,0 +1,1 @@
+"""The service's work for certified meters: identity service, the ledger's registry, simulated meters."""

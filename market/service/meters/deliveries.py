@@ -1,0 +1,94 @@
+"""What meters deliver to the market through its identity service: signed days, and trees for the relay."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from chaincode.api import NotFound
+from chaincode.api.records import MalformedRecord, decode
+from chaincode.existence.records import Epoch, EpochRef
+from chaincode.registry.records import Meter, MeterId
+from identity.errors import IdentityRejected
+from identity.existence.receipts import tree_statement
+from identity.service import errors
+from identity.verify import verify_voucher
+from identity.wire import identity_pb2 as wire
+from market.billing.bills.signed_readings import SignedReading
+from market.meter.outbox import QueuedTree, queue_tree
+from market.town.folder import Town
+from market.town.meters import IDENTITY, MeterRefused
+from market.town.readings.signed import MeterUnknown, take_signed
+from market.town.records import Records
+from network.client import AsyncClient, ClientError, Refused, whole
+
+
+class Deliveries:
+    """The `Host` of the market's identity service.
+
+    Attributes
+    ----------
+    manufacturers : the DER roots that are trusted, by name
+    outbox : the folder in which trees wait for the relay
+    """
+
+    def __init__(
+        self, town: Town, records: Records, registrar: AsyncClient, seconds: Callable[[], float]
+    ) -> None:
+        self._town, self._records, self._registrar, self._seconds = town, records, registrar, seconds
+        self.manufacturers: dict[str, bytes] = {}
+        self.outbox: Final = town.path / IDENTITY / "outbox"
+        self._keys: dict[bytes, bytes] = {}
+        self._epochs: dict[int, tuple[Epoch, set[str]]] = {}
+
+    async def deliver(self, request: wire.DeliverRequest) -> wire.DeliverResponse:
+        """Take a reading or a tree; raise `BadRequest`, or for what may work later another refusal."""
+        field = request.WhichOneof("content") or "reading"
+        try:
+            if field == "tree":
+                await self._take_tree(decode(request.tree, QueuedTree))
+                return wire.DeliverResponse()
+            reading, now_s = decode(request.reading, SignedReading), int(self._seconds())
+            lacking_s = await asyncio.to_thread(
+                take_signed, self._town, self._records, reading, self.manufacturers, now_s=now_s
+            )
+        except MeterUnknown as error:
+            raise errors.NotFound(what=str(error)) from None
+        except (MalformedRecord, MeterRefused, IdentityRejected, Refused) as error:
+            raise errors.BadRequest(field=field, reason=f"is refused: {error}") from None
+        except ClientError as error:
+            raise errors.LedgerSilent(reason=str(error)) from error
+        return wire.DeliverResponse(lacking_s=lacking_s)
+
+    async def _take_tree(self, queued: QueuedTree) -> None:
+        """Queue a tree once, if all signers have signed it: so strangers cannot fill the outbox."""
+        if queued.epoch not in self._epochs:
+            ref = EpochRef(number=queued.epoch)
+            epoch = await self._registrar.evaluate("existence:read_epoch", ref, whole(Epoch))
+            if not epoch.signers or self._seconds() > epoch.ends_at_s:
+                raise MeterRefused(f"epoch {epoch.number} takes no trees now")
+            self._epochs = {
+                number: kept for number, kept in self._epochs.items() if number >= epoch.number - 1
+            }
+            self._epochs.setdefault(epoch.number, (epoch, set()))
+        (epoch, roots), tree = self._epochs[queued.epoch], queued.tree
+        if len(tree.signatures) != len(epoch.signers):
+            raise MeterRefused(f"it needs the signatures of {len(epoch.signers)} signers")
+        root, chain_id = bytes.fromhex(tree.root), self._town.settings.chain_id
+        statement = tree_statement(chain_id, epoch=epoch.number, depth=epoch.depth, root=root)
+        for position, signature in zip(epoch.signers, tree.signatures, strict=True):
+            verify_voucher(epoch.witnesses[position].blind_key, statement, signature)
+        if tree.root not in roots:
+            await asyncio.to_thread(queue_tree, self.outbox, epoch.number, tree)
+            roots.add(tree.root)
+
+    async def witness_key(self, lfdi: bytes) -> bytes | None:
+        """Return the public key of any organisation's meter; None if the ledger has no such meter."""
+        if lfdi not in self._keys:
+            try:
+                meter = await self._registrar.evaluate("registry:read_meter", MeterId(lfdi=lfdi.hex()), Meter)
+            except ClientError as error:
+                if isinstance(error, Refused) and error.code == NotFound.code:
+                    return None
+                raise errors.LedgerSilent(reason=str(error)) from error
+            self._keys[lfdi] = meter.public_key
+        return self._keys[lfdi]

@@ -1,0 +1,130 @@
+"""Keep the ledger in step with the market's certified meters: manufacturers, installations and epochs."""
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from chaincode.api import AlreadyExists, NotFound
+from chaincode.api.records import decode
+from chaincode.existence import keys as existence_keys
+from chaincode.existence.errors import EpochNotReady
+from chaincode.existence.records import Epoch, EpochRef
+from chaincode.governance.errors import NeedsVote
+from chaincode.registry import keys
+from chaincode.registry.records import Installation, Manufacturer
+from market.town.meters import homes_of_meters, late_officer
+from market.town.proofs import read_lineage
+from market.town.records.meters import CertifiedMeter
+from network.client import Refused, whole
+
+if TYPE_CHECKING:
+    from market.service.market import Market
+
+AGAIN_S: Final = 3_600
+"""Pause before a refused transaction is tried again, s; each attempt takes room in a block."""
+
+
+class MeterRegistry:
+    """The registrar's work for meters; methods return what the ledger refuses, in sentences."""
+
+    def __init__(self, market: "Market") -> None:
+        self._market = market
+        self._trusted: set[bytes] = set()
+        self._needs_vote: set[bytes] = set()
+        self._refused: dict[tuple[str, str], tuple[float, str]] = {}
+
+    async def add_manufacturers(self, roots: Mapping[str, bytes]) -> list[str]:
+        """Put trusted manufacturers on the ledger, where the utility alone decides that."""
+        faults = []
+        for name, root in roots.items():
+            if root not in self._trusted and (fault := await self._add(name, root)):
+                faults.append(fault)
+        return faults
+
+    async def _add(self, name: str, root: bytes) -> str:
+        market = self._market
+        found = await self._values([("registry", keys.manufacturer(name))])
+        if any(decode(each.encode(), Manufacturer).root_certificate != root for each in found.values()):
+            return f"the ledger has another root certificate of the manufacturer {name}"
+        if not found and root not in self._needs_vote:
+            admin = market.utility.acting_as(late_officer(market.town, "meter-admin", "consortium-admin"))
+            try:
+                await admin.submit(
+                    "governance:add_manufacturer", Manufacturer(manufacturer=name, root_certificate=root)
+                )
+            except Refused as refusal:
+                if refusal.code not in (NeedsVote.code, AlreadyExists.code):
+                    raise
+                if refusal.code == NeedsVote.code:
+                    self._needs_vote.add(root)
+        if not found and root in self._needs_vote:
+            return f"the ledger's members have not voted for the manufacturer {name}"
+        self._trusted.add(root)
+        return ""
+
+    def installations(self, meters: Sequence[CertifiedMeter]) -> list[tuple[CertifiedMeter, str]]:
+        """Return each meter that the ledger does not have at its present home, with that home."""
+        market = self._market
+        homes = homes_of_meters(market.records.households(), market.day(int(market.clock.seconds())))
+        pairs = ((each, homes[each.meter].home) for each in meters if each.meter in homes)
+        return [
+            (meter, home) for meter, home in pairs if meter.installed_for != home and home in market.on_ledger
+        ]
+
+    async def install(self, meter: CertifiedMeter, home: str) -> str:
+        """Tell the ledger that a meter measures a home from now on."""
+        market, now_s = self._market, self._market.clock.seconds()
+        refused_s, fault = self._refused.get((meter.lfdi, home), (0.0, ""))
+        if now_s < refused_s + AGAIN_S:
+            return fault
+        request = Installation(party_id=market.town.party(home), lfdi=meter.lfdi)
+        try:
+            since_s = (
+                await market.member("registrar").submit("registry:install_meter", request)
+            ).block_time_s
+        except Refused as refusal:
+            if refusal.code != AlreadyExists.code:
+                fault = f"the meter {meter.meter} is not installed for {home}: {refusal}"
+                self._refused[meter.lfdi, home] = now_s, fault
+                return fault
+            since_s = 0
+        market.records.change_meter(meter.lfdi, installed_for=home, installed_s=since_s)
+        return ""
+
+    async def revoked(self, certificates: Mapping[str, bytes]) -> set[str]:
+        """Return the meters that were revoked on the ledger itself; given each one's certificate by LFDI."""
+        organisation, asked = self._market.settings.organisation, {}
+        for lfdi, certificate_id in certificates.items():
+            asked["registry", keys.revocation(organisation, certificate_id.hex())] = lfdi
+            asked["existence", existence_keys.revoked(organisation, lfdi)] = lfdi
+        return {asked[key] for key in await self._values(list(asked))}
+
+    async def _values(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], str]:
+        market = self._market
+        proof = await market.member("registrar").prove_state(asked, read_lineage(market.town))
+        return {(each.contract, each.key): each.value for each in proof.values}
+
+    async def open_epoch(self) -> None:
+        """Open the next epoch once the newest has begun, unless another utility does."""
+        newest = await self._newest()
+        if newest is None or newest.starts_at_s <= self._market.clock.seconds():
+            try:
+                await self._market.member("registrar").submit("existence:open_epoch")
+            except Refused as refusal:
+                if refusal.code != EpochNotReady.code:
+                    raise
+
+    async def running_epoch(self) -> Epoch | None:
+        """Return the epoch whose keys sign receipts now."""
+        epoch, now_s = await self._newest(), self._market.clock.seconds()
+        if epoch is not None and epoch.number > 1 and now_s < epoch.starts_at_s:
+            before = EpochRef(number=epoch.number - 1)
+            epoch = await self._market.utility.evaluate("existence:read_epoch", before, whole(Epoch))
+        return epoch if epoch is not None and epoch.starts_at_s <= now_s <= epoch.ends_at_s else None
+
+    async def _newest(self) -> Epoch | None:
+        try:
+            return await self._market.utility.evaluate("existence:newest_epoch", None, whole(Epoch))
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+            return None

@@ -1,0 +1,222 @@
+"""Run the market's identity service, and look after its certified meters in rounds."""
+
+import asyncio
+import time
+from contextlib import AsyncExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from chaincode.existence.records import Epoch
+from identity.client import IdentityClient
+from identity.credentials import load_roots
+from identity.service import lookups
+from identity.service.server import IdentityServer
+from identity.tls import extend_tls
+from identity.wire import identity_pb2 as wire
+from market.agents.household import Household
+from market.endpoint import Endpoint
+from market.meter.relay import Relay
+from market.service.health.moment import some_of
+from market.service.hosting import Houses, SimulatedHouses
+from market.service.meters.deliveries import Deliveries
+from market.service.meters.registry import MeterRegistry
+from market.service.meters.simulated import SimulatedMeters
+from market.town import meters as enrolment
+from market.town.clock import ReplayClock
+from market.town.records.meters import CertifiedMeter
+from network.client import Client
+from network.identity_publishing import LedgerPublisher
+from wattloom.health import Part, State
+from wattloom.processes import check_stop
+from wattloom.rpc.server import ANY_PORT
+from wattloom.supervision import Task
+
+if TYPE_CHECKING:
+    from market.service.market import Market
+
+ROUND_S: Final = 10
+"""Interval of a live service's rounds, s."""
+
+RELAYS_EVERY_S: Final = 900
+"""Trees are published in batches, so that the time tells little about the meter, s."""
+
+ANNOUNCED_WITHIN_S: Final = 60
+INSTALLED_AT_ONCE: Final = 200
+
+METERS: Final = Task(
+    Part.MARKET,
+    "meter_service",
+    "Homes with certified meters: they may be billed by files or estimates, and get no keys for receipts.",
+    "Remove the cause that the check names. Meters deliver their days again by themselves.",
+    does="the identity service runs, and the ledger knows the certified meters",
+    fails_as=State.WARNING,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Started:
+    folder: enrolment.MarketIdentityFolder
+    server: IdentityServer
+    deliveries: Deliveries
+    service: IdentityClient
+    relay: Relay
+    simulated: SimulatedMeters | None
+
+
+class MeterService:
+    """Does nothing until the market trusts a manufacturer. No fault of it holds up a duty."""
+
+    def __init__(self, market: "Market", endpoint: Endpoint, houses: Houses) -> None:
+        self._market, self._endpoint = market, endpoint
+        self._simulates = isinstance(houses, SimulatedHouses)
+        self._registry = MeterRegistry(market)
+        self._stack, self._busy = AsyncExitStack(), asyncio.Lock()
+        self._started: _Started | None = None
+        self._rounds: asyncio.Task[None] | None = None
+        self._relayed_s = 0
+
+    @property
+    def address(self) -> str | None:
+        """host:port of the identity service, while it runs."""
+        return None if self._started is None else self._started.server.address
+
+    async def keep_up(self) -> None:
+        """In a simulation do a round; else see that rounds go on beside the duties."""
+        if self._simulates or isinstance(self._market.clock, ReplayClock):
+            await self._round()
+        elif self._rounds is None:
+            self._rounds = asyncio.create_task(self._repeat())
+
+    async def before_bills(self) -> None:
+        """Do a round that also asks the ledger for revocations."""
+        await self._round(asks_ledger=True)
+
+    async def close(self) -> None:
+        """Stop the rounds and the identity service."""
+        if self._rounds is not None:
+            self._rounds.cancel()
+            await asyncio.wait([self._rounds])
+        await self._stack.aclose()
+
+    async def epoch(self) -> Epoch | None:
+        """Return the epoch whose keys sign receipts now."""
+        return await self._registry.running_epoch()
+
+    async def reach(self, home: Household) -> Path | None:
+        """Return the folder of a home's certified meter, if that runs on this machine."""
+        market = self._market
+        meter = enrolment.certified_meter(market.records, home)
+        if meter is None or not (folder := enrolment.device_folder(market.town, meter.lfdi)).exists():
+            return None
+        if self._started is not None and self._started.simulated is not None:
+            today = market.day(int(market.clock.seconds()))
+            await asyncio.to_thread(self._started.simulated.read_slots, meter.lfdi, home, today)
+        return folder
+
+    async def _repeat(self) -> None:
+        while True:
+            await self._round()
+            await asyncio.sleep(max(ROUND_S / self._market.clock.pace, 1.0))
+
+    async def _round(self, *, asks_ledger: bool = False) -> None:
+        if not enrolment.has_identity_service(self._market.town):
+            return
+        tasks = self._market.tasks
+        async with self._busy:
+            try:
+                self._started = self._started or await self._start()
+                faults = await self._work(self._started, asks_ledger=asks_ledger)
+            except Exception as error:  # noqa: BLE001 - whatever it is, homes are billed
+                check_stop()
+                tasks.fails(METERS, error)
+            else:
+                tasks.report(METERS.warning(some_of(faults)) if faults else METERS.ok(METERS.does))
+
+    async def _start(self) -> _Started:
+        market, town, endpoint = self._market, self._market.town, self._endpoint
+        folder = enrolment.MarketIdentityFolder(town)
+        address = town.settings.meters.address or (ANY_PORT if town.is_simulated else enrolment.USUAL_ADDRESS)
+        deliveries = Deliveries(town, market.records, market.member("registrar"), market.clock.seconds)
+        async with AsyncExitStack() as stack:
+            extend_tls(folder.tls_path, now_s=int(time.time()))
+            publisher = LedgerPublisher(endpoint.client(town.member("registrar")))
+            stack.push_async_callback(publisher.close)
+            server = IdentityServer(folder, publisher, address=address, host=deliveries, clock=endpoint.clock)
+            stack.callback(server.register.database.close)
+            await server.start()
+            stack.push_async_callback(server.stop)
+            roots = load_roots(folder.tls_path / "tls-ca.pem")
+            own_address = server.address.replace("0.0.0.0:", "127.0.0.1:").replace("[::]:", "[::1]:")
+            service = stack.enter_context(IdentityClient(own_address, ca_certificate=roots))
+            relayer = enrolment.relayer(town)
+            client = stack.enter_context(
+                Client(
+                    endpoint.addresses,
+                    ca_certificate=endpoint.ca_certificate,
+                    identity=relayer,
+                    clock=endpoint.clock,
+                )
+            )
+            simulated = SimulatedMeters(town, market.records, client, service) if self._simulates else None
+            if simulated is not None:
+                stack.callback(simulated.stop)
+            self._stack = stack.pop_all()
+        return _Started(folder, server, deliveries, service, Relay(deliveries.outbox, client), simulated)
+
+    async def _work(self, own: _Started, *, asks_ledger: bool) -> list[str]:
+        market, now_s = self._market, int(self._market.clock.seconds())
+        if (roots := own.folder.manufacturers()) != own.deliveries.manufacturers:
+            own.deliveries.manufacturers = roots
+            own.server.reload()
+        if asks_ledger:
+            extend_tls(own.folder.tls_path, now_s=int(time.time()))
+        faults = await self._registry.add_manufacturers(roots)
+        meters = await asyncio.to_thread(market.records.certified_meters)
+        if own.simulated is not None and not faults:
+            valid = [each for each in meters if each.revoked_s is None]
+            faults += await asyncio.to_thread(own.simulated.enrol, valid, now_s=int(self._endpoint.clock()))
+            with suppress(TimeoutError):
+                await asyncio.wait_for(own.server.outbox.drained(), ANNOUNCED_WITHIN_S)
+        enrolled = await self._follow_revocations(own, meters, asks_ledger=asks_ledger)
+        if own.simulated is not None:
+            faults += await asyncio.to_thread(own.simulated.sign_days, market.day(now_s))
+        waiting = self._registry.installations(enrolled)
+        for first in range(0, len(waiting), INSTALLED_AT_ONCE):
+            some = (self._registry.install(*each) for each in waiting[first : first + INSTALLED_AT_ONCE])
+            faults += filter(None, await asyncio.gather(*some))
+        if enrolled:
+            await self._registry.open_epoch()
+        if own.simulated is not None:
+            faults += await asyncio.to_thread(own.simulated.certify, now_s=now_s)
+        if now_s >= self._relayed_s + RELAYS_EVERY_S and any(own.deliveries.outbox.glob("*.json")):
+            self._relayed_s, relayed = now_s, await asyncio.to_thread(own.relay.run)
+            faults += [f"the ledger refuses a meter's tree: {code}" for code in set(relayed.refused.values())]
+        return faults + [
+            each.sentence for each in own.server.outbox.tasks.checks() if each.state is not State.OK
+        ]
+
+    async def _follow_revocations(
+        self, own: _Started, meters: list[CertifiedMeter], *, asks_ledger: bool
+    ) -> list[CertifiedMeter]:
+        """Make records and identity service agree on who is revoked; return the meters on the ledger."""
+        market, enrolled = self._market, []
+        present = await asyncio.to_thread(lookups.present_certificates, own.server.register.database)
+        valid = {
+            each.lfdi: present[each.lfdi].certificate_id
+            for each in meters
+            if each.lfdi in present and each.revoked_s is None
+        }
+        on_ledger = await self._registry.revoked(valid) if asks_ledger and valid else set()
+        for meter in (each for each in meters if each.lfdi in present):
+            certificate = present[meter.lfdi]
+            if meter.revoked_s is None and (certificate.is_revoked or meter.lfdi in on_ledger):
+                enrolment.revoke_meter(market.town, market.records, meter, now_s=int(market.clock.seconds()))
+            elif meter.revoked_s is None:
+                enrolled += [meter] if certificate.is_announced else []
+            elif not certificate.is_revoked:
+                registrar, reason = market.town.member("registrar"), wire.REASON_UNSPECIFIED
+                await asyncio.to_thread(
+                    own.service.revoke, registrar, certificate.certificate_id, reason=reason
+                )
+        return enrolled

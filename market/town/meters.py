@@ -1,0 +1,203 @@
+"""A market's certified meters: the manufacturers that it trusts, and a clerk's enrolments and revocations."""
+
+import shutil
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import date
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from identity import files
+from identity.certificates import BACKDATE_S, Authority
+from identity.credentials import ClientIdentity, SigningKey
+from identity.errors import IdentityError
+from identity.parsing import parse
+from identity.service.folder import TLS, ServiceFolder, Settings, save_log_key
+from identity.tls import LOOPBACK, TlsAuthority
+from identity.verify import Meter, unsafe_organisation, verify_meter
+from market.agents.household import Household
+from market.town.folder import KEY_DAYS, Town
+from market.town.records import Records
+from market.town.records.meters import CertifiedMeter
+from wattloom.errors import WattloomError
+
+if TYPE_CHECKING:
+    from identity.service.issuance import Issuers
+
+IDENTITY: Final = "identity"
+"""The identity service's folder in the market folder."""
+
+DEVICES: Final = "meters"
+"""The folder of meters that run on the market's machine, each under its LFDI."""
+
+USUAL_ADDRESS: Final = "127.0.0.1:7470"
+
+SIMULATED_CALLS: Final = 10**6
+"""Rate limit of a simulation, in which all meters call from one address."""
+
+
+class MeterRefused(WattloomError):
+    """A meter or a manufacturer cannot be entered as asked; nothing was changed."""
+
+
+class MarketIdentityFolder(ServiceFolder):
+    """The folder of a market's identity service; it issues under the market's CA, which allows none below."""
+
+    def __init__(self, town: Town) -> None:
+        super().__init__(town.path / IDENTITY)
+        self._ca = town.keys / "ca"
+
+    def issuers(self) -> "Issuers":
+        """Return the market's CA."""
+        from identity.service.issuance import Issuers  # loads the database, which only the service needs
+
+        return Issuers([Authority.load(self._ca)], days=self.settings.certificate_days)
+
+
+def has_identity_service(town: Town) -> bool:
+    """Tell whether the market runs an identity service, as it does once it trusts a manufacturer."""
+    return (town.path / IDENTITY).exists()
+
+
+def manufacturers_of(town: Town) -> dict[str, bytes]:
+    """Return the DER root certificates that the market trusts, by name."""
+    return MarketIdentityFolder(town).manufacturers() if has_identity_service(town) else {}
+
+
+def trust_manufacturer(town: Town, root: bytes) -> str:
+    """Trust a manufacturer's root certificate (DER), and return its name; raise `MeterRefused`."""
+    try:
+        name = ServiceFolder.name_of(root)
+    except IdentityError as error:
+        raise MeterRefused(
+            f"this is no manufacturer's root certificate ({error}); ask for its ca.pem"
+        ) from None
+    with files.lock(town.path / "keys.lock", wait=True):
+        if (known := manufacturers_of(town).get(name)) not in (None, root):
+            raise MeterRefused(f"another root certificate of {name} is trusted already; it stays")
+        if not has_identity_service(town):
+            _make_identity_folder(town)
+        if known is None:
+            MarketIdentityFolder(town).trust(root)
+    return name
+
+
+def _make_identity_folder(town: Town) -> None:
+    draft, since_s = town.path / f"{IDENTITY}.new", int(time.time()) - BACKDATE_S
+    shutil.rmtree(draft, ignore_errors=True)
+    settings = Settings(chain_id=town.settings.chain_id)
+    if town.is_simulated:
+        settings = replace(settings, calls_per_second=SIMULATED_CALLS, burst=SIMULATED_CALLS)
+    settings.write(draft)
+    save_log_key(draft, SigningKey.generate(), None)
+    tls = TlsAuthority.create(f"{town.settings.organisation} identity TLS", not_before_s=since_s)
+    tls.save(draft / TLS)
+    tls.issue_server(LOOPBACK, not_before_s=since_s).save(draft / TLS)
+    draft.rename(town.path / IDENTITY)
+
+
+def genuine_meter(chain: Sequence[bytes], manufacturers: Mapping[str, bytes]) -> Meter:
+    """Check a meter's certificates back to a trusted manufacturer; raise `MeterRefused`."""
+    try:
+        name = unsafe_organisation(chain[0])
+        if name not in manufacturers:
+            raise MeterRefused(
+                f"the market does not trust the manufacturer {name}; "
+                "add its root certificate with `wattloom market meters trust`"
+            )
+        return verify_meter(chain, manufacturers[name], manufactured_at_s=parse(chain[0]).not_before_s)
+    except IdentityError as error:
+        raise MeterRefused(f"this is no genuine meter's certificate ({error}); use its meter.pem") from None
+
+
+def enrol_meters(
+    town: Town, records: Records, chains: Mapping[str, Sequence[bytes]], *, now_s: int
+) -> list[CertifiedMeter]:
+    """Enter the certificates of homes' newest meters, given by home: all of them, or none.
+
+    Raises
+    ------
+    MeterRefused : no such home; the meter is not genuine, is revoked or is another home's; the home has one
+    """
+    homes, manufacturers = {each.home: each for each in records.households()}, manufacturers_of(town)
+    owners, made = {each.meter: each.home for each in homes.values()}, []
+    with files.lock(town.path / "keys.lock", wait=True):
+        known = {each.lfdi: each for each in records.certified_meters()}
+        in_use = {each.meter: each for each in known.values() if each.revoked_s is None}
+        for home, chain in chains.items():
+            if home not in homes:
+                raise MeterRefused(f"there is no home {home[:80]}; choose one of the market's homes")
+            found, meter_id = genuine_meter(chain, manufacturers), homes[home].meter
+            before = known.get(found.lfdi)
+            if before is not None and before.revoked_s is not None:
+                raise MeterRefused(f"the meter {found.serial} is revoked for good; fit another one")
+            if before is not None and before.meter != meter_id and before.meter in owners:
+                raise MeterRefused(
+                    f"the meter {found.serial} is that of {owners[before.meter]}; change its meter first"
+                )
+            if (other := in_use.get(meter_id)) is not None and other.lfdi != found.lfdi:
+                raise MeterRefused(
+                    f"{home} has the certified meter {other.serial}; enter a meter change, or revoke it first"
+                )
+            meter = before or CertifiedMeter(
+                lfdi=found.lfdi,
+                meter="",
+                serial=found.serial,
+                manufacturer=found.manufacturer,
+                enrolled_s=now_s,
+            )
+            known[found.lfdi] = in_use[meter_id] = meter = replace(meter, meter=meter_id)
+            made.append((meter, chain))
+        records.put_meters(made)
+    return [meter for meter, _ in made]
+
+
+def revoke_meter(
+    town: Town, records: Records, meter: CertifiedMeter, *, now_s: int, distrust_from: date | None = None
+) -> None:
+    """Revoke a meter for good. What it has signed stays, except from the day `distrust_from` on."""
+    since_s = now_s if distrust_from is None else town.settings.slots_of(distrust_from).start
+    void_from_s = min(since_s, now_s if meter.void_from_s is None else meter.void_from_s)
+    days = (town.settings.calendar.day(start_s) for start_s in records.days_signed_by(meter.lfdi))
+    due_s = [slots.start for slots in map(town.settings.slots_of, days) if slots.stop > void_from_s]
+    records.change_meter(meter.lfdi, due_s=due_s, revoked_s=meter.revoked_s or now_s, void_from_s=void_from_s)
+
+
+def certified_meter(records: Records, household: Household) -> CertifiedMeter | None:
+    """Return a home's newest meter, if that is certified and not revoked."""
+    found = (each for each in records.certified_meters() if each.revoked_s is None)
+    return next((each for each in found if each.meter == household.meter), None)
+
+
+def homes_of_meters(households: Iterable[Household], today: date) -> dict[str, Household]:
+    """Return the home that has each meter ID today, or else gets it next."""
+    coming = [each for each in households if (each.until or date.max) >= max(today, each.since or today)]
+    return {
+        each.meter: each for each in sorted(coming, key=lambda each: each.since or date.min, reverse=True)
+    }
+
+
+def device_folder(town: Town, lfdi: str) -> Path:
+    """Return the folder of a meter that runs on the market's machine."""
+    return town.path / DEVICES / lfdi
+
+
+def relayer(town: Town) -> ClientIdentity:
+    """Return the key with which the market publishes meters' trees and receipts."""
+    return late_officer(town, "meter-relay", "relayer")
+
+
+def late_officer(town: Town, name: str, role: str) -> ClientIdentity:
+    """Return an officer's key that is made at first use, and valid as long as the utility's own."""
+    with files.lock(town.path / "keys.lock", wait=True):
+        if (town.keys / name / "agent.key").exists():
+            raise MeterRefused(f"a home is named {name}, as an officer for certified meters must be")
+        if not (town.keys / name).exists():
+            draft, since_s = town.keys / "officer.new", parse(town.member("utility").certificate).not_before_s
+            shutil.rmtree(draft, ignore_errors=True)
+            authority = Authority.load(town.keys / "ca")
+            authority.issue_client(name, role=role, not_before_s=since_s, days=KEY_DAYS).save(draft)
+            draft.rename(town.keys / name)
+    return town.member(name)

@@ -1,0 +1,197 @@
+"""Signed readings: check each back to the meter's manufacturer, and put it in the place of what files say."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import date, timedelta
+from typing import Final
+
+from msgspec.structs import replace
+
+from identity.errors import IdentityError
+from identity.existence.receipts import reading_digest, reading_statement
+from identity.signatures import VerifyingKey
+from market.agents.household import Household, MeterPeriod
+from market.agents.store import Reading, Source, whole_day
+from market.billing.bills.signed_readings import SignedReading
+from market.data.curves.quality import Quality
+from market.town.folder import Town
+from market.town.meters import MeterRefused, genuine_meter
+from market.town.periods import CORRECTION, METERS, earliest_day, keep_readings
+from market.town.records import Records
+from market.town.records.meters import CertifiedMeter, FindingKind, MeterFinding, SignedDay
+from market.units import WH_PER_KWH
+
+TOLERANCE_WH: Final = 10
+"""Largest difference in a slot between a file and the meter that counts as rounding."""
+
+MOST_WH: Final = 10**9
+OVERLOAD: Final = 2
+"""A slot's energy above this multiple of the home's connection limit is taken for a fault of the meter."""
+
+EARLY_S: Final = 300
+"""How far a meter's clock may be ahead of the market's, s."""
+
+
+class MeterUnknown(MeterRefused):
+    """No clerk has enrolled the meter; it may deliver again later."""
+
+
+def take_signed(
+    town: Town, records: Records, reading: SignedReading, manufacturers: Mapping[str, bytes], *, now_s: int
+) -> list[int]:
+    """Store a day that a meter delivers; return the starts of earlier days that are lacking of it.
+
+    Raises
+    ------
+    MeterUnknown, MeterRefused : nothing is stored but a finding
+    """
+    found = records.meter_with_chain(reading.lfdi) if reading.lfdi.isalnum() else None
+    if found is None:
+        raise MeterUnknown(f"enrolled meter {reading.lfdi[:40]!a}; a clerk must enrol it first")
+    (meter, chain), calendar = found, town.settings.calendar
+    first = earliest_day(calendar.day(now_s))
+    is_recent = calendar.slots_of(first).start <= reading.slot_start_s <= now_s
+    day = calendar.day(reading.slot_start_s if is_recent else now_s)
+    slots = calendar.slots_of(day)
+
+    def refuse(kind: FindingKind, reason: str) -> MeterRefused:
+        records.put_findings([MeterFinding(meter.lfdi, slots.start, kind, now_s, reason[:200])])
+        return MeterRefused(reason)
+
+    # (1) of a meter that still counts, and leads to a manufacturer that is still trusted
+    if meter.revoked_s is not None:
+        raise refuse(FindingKind.REFUSED, "the meter is revoked")
+    try:
+        key = VerifyingKey(genuine_meter(chain, manufacturers).public_key)
+    except MeterRefused as error:
+        raise refuse(FindingKind.REFUSED, str(error)) from None
+    # (2) of one whole day that is over, and can still be billed
+    if not is_recent:
+        raise refuse(FindingKind.REFUSED, f"it is of no day from {first} until now")
+    if (reading.slot_start_s, reading.slot_s, len(reading.net_wh)) != (slots.start, slots.step, len(slots)):
+        raise refuse(FindingKind.REFUSED, "it is not one whole day; check the meter's time zone and slots")
+    if slots.stop > now_s + EARLY_S:
+        raise refuse(FindingKind.REFUSED, "its day is not over; check the meter's clock")
+    # (3) signed by it for this ledger, this day and these values
+    if not _is_signed(reading, key, town.settings.chain_id):
+        raise refuse(FindingKind.REPLAYED, "the signature is not for this day and these values")
+    # (4) for the first time
+    if (before := records.add_signed(reading)) is not None:
+        same = before.digest == reading.digest
+        raise refuse(
+            FindingKind.REPLAYED, "it came before" if same else "the meter has signed the day before"
+        )
+    own, first = records.days_signed_by(meter.lfdi), max(first, calendar.day(meter.enrolled_s))
+    earlier = (calendar.slots_of(first + timedelta(days=more)).start for more in range((day - first).days))
+    return [start_s for start_s in earlier if start_s not in own]
+
+
+def _is_signed(reading: SignedReading, key: VerifyingKey, chain_id: str) -> bool:
+    statement = reading_statement(
+        chain_id,
+        lfdi=reading.lfdi,
+        slot_start_s=reading.slot_start_s,
+        slot_s=reading.slot_s,
+        digest=reading.digest,
+    )
+    try:
+        key.verify(bytes.fromhex(reading.signature), statement)
+        is_formed = max(map(abs, reading.net_wh)) <= MOST_WH and 32 <= len(reading.salt) <= 64
+        salt = bytes.fromhex(reading.salt).hex()  # statements take it in this form alone
+        return is_formed and salt == reading.salt and reading_digest(reading.net_wh, salt) == reading.digest
+    except (IdentityError, ValueError):
+        return False
+
+
+def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None:
+    """Make a day's signed readings those of the homes that had the meters, and note contradicting files.
+
+    Where a revocation has made one void, the file's values come back. Without a file the meter's stay, as
+    provisional values that any file replaces.
+    """
+    slots = town.settings.slots_of(day)
+    if not (days := records.signed_days(slots.start)):
+        return
+    homes, places = records.households(), defaultdict(list)
+    for home in (each for each in homes if each.takes_part(day)):
+        for period in home.meters_between(slots.start, slots.stop):
+            places[period.meter].append((home, period))
+    stored = records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start, {})
+    findings: list[MeterFinding] = []
+    taken: list[tuple[CertifiedMeter, SignedDay]] = []
+    for meter in records.certified_meters():
+        signed, counts = days.get(meter.lfdi), meter.counts_until(slots.stop)
+        if signed is None or signed.is_undone or (not counts and signed.filed is None):
+            continue
+        own, most_kw = (
+            places[meter.meter],
+            max(map(abs, signed.reading.net_wh)) * 3600 / slots.step / WH_PER_KWH,
+        )
+        if own and most_kw > OVERLOAD * max(home.connection_kw for home, _ in own):
+            reason = f"{most_kw:,.0f} kW are more than the home's connection can carry"
+            findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, reason))
+            continue
+        filed = _filed(signed, own, stored, slots)
+        if counts and (difference := _difference(filed, signed.reading)):
+            findings.append(
+                MeterFinding(meter.lfdi, slots.start, FindingKind.CONTRADICTED, now_s, difference)
+            )
+        newest = whole_day(signed.filed, len(slots))
+        taken.append((meter, replace(signed, filed=newest.improved_by(filed))))
+    records.put_findings(findings)
+    records.put_signed(
+        signed for meter, signed in taken if signed != days[meter.lfdi]
+    )  # before they are lost
+    void = [(meter, signed) for meter, signed in taken if not meter.counts_until(slots.stop)]
+    rounds = (
+        {meter.meter: _marked(signed, CORRECTION) for meter, signed in void},
+        {meter.meter: whole_day(signed.filed, len(slots)) for meter, signed in void},
+        {
+            meter.meter: _marked(signed, Quality.MEASURED)
+            for meter, signed in taken
+            if meter.counts_until(slots.stop)
+        },
+    )
+    with (
+        records.transaction() as change,
+        change.day(slots.start, [each.home for each in homes], METERS) as rows,
+    ):
+        for readings in filter(None, rounds):
+            keep_readings(rows, readings, homes, day, slots, sets_aside=True)
+    records.put_signed(replace(signed, is_undone=True) for _, signed in void)
+
+
+def _marked(signed: SignedDay, quality: int) -> Reading:
+    return Reading(net_wh=signed.reading.net_wh, quality=[int(quality)] * len(signed.reading.net_wh))
+
+
+def _filed(
+    signed: SignedDay,
+    own: Sequence[tuple[Household, MeterPeriod]],
+    stored: Mapping[str, Reading],
+    slots: range,
+) -> Reading:
+    """Return the slots of a meter that have come from files since its signed day was last applied."""
+    net_wh, quality = [0] * len(slots), [int(Quality.MISSING)] * len(slots)
+    for home, period in own:
+        known = whole_day(None if period.feed_in else stored.get(home.home), len(slots))
+        for place, start_s in enumerate(slots):
+            is_new = signed.filed is None or known.net_wh[place] != signed.reading.net_wh[place]
+            if is_new and period.start_s <= start_s < period.end_s:
+                net_wh[place], quality[place] = known.net_wh[place], int(known.quality[place])
+    return Reading(net_wh=net_wh, quality=quality)
+
+
+def _difference(filed: Reading, signed: SignedReading) -> str:
+    """Say by how much a file contradicts a meter; nothing if it does not, or only estimates."""
+    slots = zip(filed.net_wh, signed.net_wh, filed.quality, strict=True)
+    apart = [
+        (theirs, ours)
+        for theirs, ours, quality in slots
+        if quality > Quality.ESTIMATED and abs(theirs - ours) > TOLERANCE_WH
+    ]
+    if not apart:
+        return ""
+    file_kwh, meter_kwh = (sum(each) / WH_PER_KWH for each in zip(*apart, strict=True))
+    share = f"{len(apart)} of {len(filed.net_wh)} slots"
+    return f"in {share} the file has {file_kwh:.3f} kWh, the meter {meter_kwh:.3f}"

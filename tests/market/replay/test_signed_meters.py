@@ -1,0 +1,44 @@
+import asyncio
+from hashlib import sha256
+
+import pytest
+
+from chaincode.metering.records import Quality
+from market.billing.bills.statement import audit
+from market.meter.running import open_meter
+from market.replay.run import simulating
+from market.replay.town import open_town
+from market.service.duties.bills import bills_on_ledger
+from market.town.meters import relayer
+from tests.market.replay.days import write_days
+
+pytestmark = pytest.mark.long
+
+
+async def test_simulated_meters_sign_their_days_and_get_keys_for_receipts_beside_a_home_with_files(tmp_path):
+    data = write_days(tmp_path / "data", days=10, homes=4)
+    made = open_town(
+        tmp_path / "town", data, days=1, tariff=str(data / "tariff.yaml"), most_homes=4, signed_meters=3
+    )
+    slots = made.town.settings.slots_of(made.first)
+    async with simulating(made.town, made.houses, start_s=made.start_s) as simulation:
+        market = simulation.market
+        await simulation.run_until(slots[20], lambda *_: None)
+        homes, epoch = market.records.households(), await market.meters.epoch()
+        assert epoch.number == 2  # the witnesses of the first have enlisted again
+        assert await market.meters.reach(homes[3]) is None
+        with open_meter(await market.meters.reach(homes[2])) as meter:
+            subject, evening = sha256(b"a trade").digest(), range(slots[19], slots[20])
+            receipt = meter.receipt(epoch=epoch.number, subject=subject, energy_wh=900, received=evening)
+        await market.utility.acting_as(relayer(made.town)).submit("existence:spend", receipt)
+
+        await simulation.run_until(made.end_s, lambda *_: None)
+        bills = await bills_on_ledger(market, made.first)
+        assert [each.quality for each in bills.values()] == [*[Quality.SIGNED] * 3, Quality.MEASURED]
+        statements = await asyncio.to_thread(market.records.statements, slots.start, slots.stop)
+        assert [each.wrong for each in await audit(market.member("auditor"), statements)] == [[]] * 4
+        assert [
+            each.sentence
+            for each in market.tasks.checks()
+            if each.name == "meter_service" and each.state != "ok"
+        ] == []

@@ -1,0 +1,169 @@
+import asyncio
+import json
+from datetime import timedelta
+
+import pytest
+
+from chaincode.existence.records import MeterRef
+from chaincode.metering.records import Quality
+from identity.client import Refused
+from identity.credentials import ClientIdentity
+from identity.wire import identity_pb2 as wire
+from market.billing.bills.statement import audit
+from market.office.moves import Move, move
+from market.town.meters import revoke_meter
+from market.town.periods import METERS
+from tests.market.service.meters.fitted import fitted, town_with_meter
+from tests.market.service.town import FIRST, bill_of, morning_after, start_s, write_readings
+
+pytestmark = pytest.mark.long
+
+SECOND, THIRD, FOURTH, FIFTH = (FIRST + timedelta(days=more) for more in range(1, 5))
+NANO_PER_WH_A_DAY = 19 * 200_000 + 5 * 350_000
+"""What one Wh in each hour costs: 20 cents per kWh, and 35 in five of them."""
+
+
+@pytest.fixture
+def town(tmp_path):
+    return town_with_meter(tmp_path / "town")
+
+
+async def billed(market, home, day=FIRST):
+    """Return who vouches for a bill, and the Wh in each hour that its amount pays for."""
+    bill = await bill_of(market, home, day)
+    return bill.quality, bill.amount_nano / NANO_PER_WH_A_DAY
+
+
+async def wrong_bills(market, day):
+    statements = market.records.statements(start_s(day), start_s(day) + 1)
+    return [wrong for check in await audit(market.member("auditor"), statements) for wrong in check.wrong]
+
+
+async def test_the_meter_goes_before_a_file_which_shows_in_the_checks_and_counts_after_a_revocation(town):
+    async with fitted(town) as own:
+        market = own.market
+        assert await own.sign(FIRST, 400) == 1
+        write_readings(town.inbox / "first.csv", meters=["AT2"])
+        assert "2 by their meters, 1 of them signed" in await morning_after(market, FIRST)
+        assert await billed(market, "ann") == (Quality.SIGNED, 400)
+        assert await billed(market, "bob") == (Quality.MEASURED, 500)
+        assert own.warnings() == {}
+
+        write_readings(town.inbox / "late.csv", meters=["AT1"], kwh="0.7")
+        write_readings(town.inbox / "second.csv", SECOND, meters=["AT2"])
+        await own.sign(SECOND, 300)
+        await morning_after(market, SECOND)
+        assert await billed(market, "ann") == (Quality.SIGNED, 400)
+        assert await wrong_bills(market, FIRST) == []
+        difference = "in 24 of 24 slots the file has 16.800 kWh, the meter 9.600"
+        assert own.warnings() == {"contradicted_meters": f"AT1 on {FIRST} ({difference})"}
+
+        revoke_meter(town, market.records, own.record, now_s=own.now_s, distrust_from=FIRST)
+        assert await own.sign(THIRD, 100) == 0
+        write_readings(town.inbox / "third.csv", THIRD)
+        await morning_after(market, THIRD)
+        assert await billed(market, "ann") == (Quality.MEASURED, 700)
+        assert await billed(market, "ann", SECOND) == (Quality.STATED, 300)
+        assert await billed(market, "ann", THIRD) == (Quality.MEASURED, 500)
+        assert await wrong_bills(market, FIRST) == []
+        assert own.warnings()["revoked_meters"] == f"AT1, whose signatures count before {FIRST}"
+        [certificate] = await asyncio.to_thread(list, own.service.list(town.member("registrar")))
+        assert certificate.revoked_at_s
+
+
+@pytest.mark.parametrize("where", ["identity service", "ledger"])
+async def test_a_meter_that_is_revoked_elsewhere_keeps_its_earlier_days_and_signs_no_more(town, where):
+    async with fitted(town) as own:
+        await own.sign(FIRST, 400)
+        if where == "ledger":
+            await own.market.member("registrar").submit(
+                "existence:revoke_meter", MeterRef(lfdi=own.meter.lfdi)
+            )
+        else:
+            certificate_id = bytes.fromhex(ClientIdentity.load(own.meter.folder).client_id)
+            reason = wire.REASON_KEY_COMPROMISE
+            await asyncio.to_thread(
+                own.service.revoke, town.member("registrar"), certificate_id, reason=reason
+            )
+        await morning_after(own.market, FIRST)
+        assert await billed(own.market, "ann") == (Quality.SIGNED, 400)
+        assert await own.sign(SECOND, 400) == 0
+        assert own.warnings()["revoked_meters"] == f"AT1, whose signatures count before {SECOND}"
+
+
+async def test_replayed_and_changed_readings_are_refused_and_the_first_counts_once(town):
+    async with fitted(town) as own:
+        await own.sign(FIRST, 400)
+        await own.market.clock.wait_until(start_s(THIRD))
+        first = json.loads(own.sent(FIRST))
+        with own.meter.open() as meter:
+            again = meter.read(slot_start_s=start_s(FIRST), slot_s=3_600, net_wh=[400] * 24)
+        for changes, reason in [
+            ({"net_wh": [1] * 24}, "the signature is not for"),
+            ({"salt": "zz"}, "the signature is not for"),
+            ({"slot_start_s": start_s(SECOND)}, "the signature is not for"),
+            ({"slot_start_s": start_s(SECOND) + 3_600}, "not one whole day"),
+            ({"slot_start_s": start_s(THIRD)}, "not over"),
+            ({"slot_start_s": -(10**17)}, "of no day from"),
+            ({"lfdi": "0" * 40}, "a clerk must enrol it"),
+            ({"net_wh": "many"}, "net_wh"),
+            (again._asdict() | {"signature": again.signature.hex()}, "has signed the day before"),
+            ({}, "it came before"),
+        ]:
+            with pytest.raises(Refused, match=reason):
+                await own.deliver(reading=json.dumps(first | changes).encode())
+        with pytest.raises(Refused, match="tree is refused"):
+            await own.deliver(
+                tree=json.dumps({"epoch": 1, "tree": {"root": "0" * 64, "signatures": []}}).encode()
+            )
+        await morning_after(own.market, SECOND)
+        assert await billed(own.market, "ann") == (Quality.SIGNED, 400)
+        assert own.market.records.billed_homes(start_s(SECOND)) == set()
+        assert f"AT1 on {FIRST} (it came before)" in own.warnings()["replayed_readings"]
+        assert f"AT1 on {SECOND} (the signature is not" in own.warnings()["replayed_readings"]
+        assert f"AT1 on {SECOND} (it is not one whole day" in own.warnings()["signed_readings"]
+
+
+async def test_a_move_that_is_entered_late_takes_signed_days_to_the_next_tenant(town):
+    async with fitted(town) as own:
+        market = own.market
+        for day in (FIRST, SECOND):
+            await own.sign(day, 400)
+            await morning_after(market, day)
+        move(town, market.records, Move(home="ann", last_day=FIRST, next_home="cleo"), today=THIRD, save=True)
+        for day in (THIRD, FOURTH, FIFTH):
+            await own.sign(day, 300)
+            await morning_after(market, day)
+        assert await billed(market, "ann") == (Quality.SIGNED, 400)
+        assert await billed(market, "ann", SECOND) == (Quality.STATED, 0)
+        assert await billed(market, "cleo", SECOND) == (Quality.MEASURED, 400)
+        assert await billed(market, "cleo", FIFTH) == (Quality.SIGNED, 300)
+        assert await wrong_bills(market, SECOND) == []
+        assert market.records.due_days() == {}
+
+
+async def test_a_meter_delivers_again_what_the_records_have_lost_and_the_bill_stays_meanwhile(town):
+    async with fitted(town) as own:
+        market = own.market
+        await own.sign(FIRST, 400)
+        write_readings(town.inbox / "first.csv", meters=["AT2"])
+        await morning_after(market, FIRST)
+        market.records.forget_signed(before_s=own.now_s)
+        with market.records.transaction() as change, change.day(start_s(FIRST), ["ann"], METERS) as rows:
+            rows.clear()
+        write_readings(town.inbox / "guess.csv", meters=["AT1"], status="L3")
+        assert "lack the signed readings of ann" in await morning_after(market, SECOND)
+        assert await billed(market, "ann") == (Quality.SIGNED, 400)
+        assert await own.sign(SECOND, 300) == 2
+        assert "lack" not in await morning_after(market, THIRD)
+        assert await billed(market, "ann") == (Quality.SIGNED, 400)
+        assert await wrong_bills(market, FIRST) == []
+
+
+async def test_a_signed_day_that_no_connection_could_carry_is_not_billed(town):
+    async with fitted(town) as own:
+        await own.sign(FIRST, 900_000)
+        write_readings(town.inbox / "first.csv")
+        await morning_after(own.market, FIRST)
+        assert await billed(own.market, "ann") == (Quality.MEASURED, 500)
+        assert "900 kW are more than" in own.warnings()["signed_readings"]
