@@ -24,6 +24,7 @@ from market.local_time import Ints, local_time
 from market.office.invoice_runs.process import Invoicing
 from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses
+from market.service.meters.registry import MarketParts
 from market.service.meters.service import MeterService
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.town.clock import Clock
@@ -93,7 +94,10 @@ class Market:
         self.reader: LedgerClient = self.utility
         self._plans: dict[tuple[date, int], dict[str, Ints]] = {}
         self._members: dict[str, AsyncClient] = {}
-        self.meters: Final = MeterService(self, endpoint, houses)
+        parts = MarketParts(
+            town, records, clock, self.tasks, self.utility, self.member, lambda home: home in self.on_ledger
+        )
+        self.meters: Final = MeterService(parts, endpoint, houses)
 
     async def close(self) -> None:
         """Return all devices to their normal mode, stop any run of invoices, and close the connection."""

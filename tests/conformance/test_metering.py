@@ -130,6 +130,7 @@ def test_a_home_is_billed_for_what_its_meter_shows_and_corrections_move_the_diff
     assert home.refusal("metering:commit_readings", forged).code == "NOT_FOUND"  # it has no meter
     withdrawn = WithdrawReadings(slot_start_s=period.slot_start_s, homes=[home.party_id])
     agent.submit("metering:withdraw_readings", withdrawn)
+    town.member("signatures", "registrar").submit("metering:withdraw_signed", withdrawn)
     assert billed(desk, home, period, 900).quality == "stated"
 
 

@@ -1,7 +1,9 @@
 """Keep the ledger in step with the market's certified meters: manufacturers, installations and epochs."""
 
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date
+from typing import Final
 
 from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.records import decode
@@ -11,22 +13,40 @@ from chaincode.existence.records import Epoch, EpochRef
 from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
 from chaincode.registry.records import Installation, Manufacturer
+from market.town.clock import Clock
+from market.town.folder import Town
 from market.town.meters import homes_of_meters, late_officer
 from market.town.proofs import read_lineage
+from market.town.records import Records
 from market.town.records.meters import CertifiedMeter
-from network.client import Refused, whole
-
-if TYPE_CHECKING:
-    from market.service.market import Market
+from network.client import AsyncClient, Refused, whole
+from wattloom.supervision import Supervisor
 
 AGAIN_S: Final = 3_600
 """Pause before a refused transaction is tried again, s; each attempt takes room in a block."""
 
 
+@dataclass(frozen=True, slots=True)
+class MarketParts:
+    """What the work for meters needs of a `Market`, under the same names."""
+
+    town: Town
+    records: Records
+    clock: Clock
+    tasks: Supervisor
+    utility: AsyncClient
+    member: Callable[[str], AsyncClient]
+    is_on_ledger: Callable[[str], bool]
+
+    def today(self) -> date:
+        """Return the market's local day."""
+        return self.town.settings.calendar.day(int(self.clock.seconds()))
+
+
 class MeterRegistry:
     """The registrar's work for meters; methods return what the ledger refuses, in sentences."""
 
-    def __init__(self, market: "Market") -> None:
+    def __init__(self, market: MarketParts) -> None:
         self._market = market
         self._trusted: set[bytes] = set()
         self._needs_vote: set[bytes] = set()
@@ -64,10 +84,12 @@ class MeterRegistry:
     def installations(self, meters: Sequence[CertifiedMeter]) -> list[tuple[CertifiedMeter, str]]:
         """Return each meter that the ledger does not have at its present home, with that home."""
         market = self._market
-        homes = homes_of_meters(market.records.households(), market.day(int(market.clock.seconds())))
+        homes = homes_of_meters(market.records.households(), market.today())
         pairs = ((each, homes[each.meter].home) for each in meters if each.meter in homes)
         return [
-            (meter, home) for meter, home in pairs if meter.installed_for != home and home in market.on_ledger
+            (meter, home)
+            for meter, home in pairs
+            if meter.installed_for != home and market.is_on_ledger(home)
         ]
 
     async def install(self, meter: CertifiedMeter, home: str) -> str:
@@ -92,7 +114,7 @@ class MeterRegistry:
 
     async def revoked(self, certificates: Mapping[str, bytes]) -> set[str]:
         """Return the meters that were revoked on the ledger itself; given each one's certificate by LFDI."""
-        organisation, asked = self._market.settings.organisation, {}
+        organisation, asked = self._market.town.settings.organisation, {}
         for lfdi, certificate_id in certificates.items():
             asked["registry", keys.revocation(organisation, certificate_id.hex())] = lfdi
             asked["existence", existence_keys.revoked(organisation, lfdi)] = lfdi

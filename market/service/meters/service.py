@@ -5,7 +5,7 @@ import time
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from chaincode.existence.records import Epoch
 from identity.client import IdentityClient
@@ -20,7 +20,7 @@ from market.meter.relay import Relay
 from market.service.health.moment import some_of
 from market.service.hosting import Houses, SimulatedHouses
 from market.service.meters.deliveries import Deliveries
-from market.service.meters.registry import MeterRegistry
+from market.service.meters.registry import MarketParts, MeterRegistry
 from market.service.meters.simulated import SimulatedMeters
 from market.town import meters as enrolment
 from market.town.clock import ReplayClock
@@ -31,9 +31,6 @@ from wattloom.health import Part, State
 from wattloom.processes import check_stop
 from wattloom.rpc.server import ANY_PORT
 from wattloom.supervision import Task
-
-if TYPE_CHECKING:
-    from market.service.market import Market
 
 ROUND_S: Final = 10
 """Interval of a live service's rounds, s."""
@@ -67,7 +64,7 @@ class _Started:
 class MeterService:
     """Does nothing until the market trusts a manufacturer. No fault of it holds up a duty."""
 
-    def __init__(self, market: "Market", endpoint: Endpoint, houses: Houses) -> None:
+    def __init__(self, market: MarketParts, endpoint: Endpoint, houses: Houses) -> None:
         self._market, self._endpoint = market, endpoint
         self._simulates = isinstance(houses, SimulatedHouses)
         self._registry = MeterRegistry(market)
@@ -110,7 +107,7 @@ class MeterService:
         if meter is None or not (folder := enrolment.device_folder(market.town, meter.lfdi)).exists():
             return None
         if self._started is not None and self._started.simulated is not None:
-            today = market.day(int(market.clock.seconds()))
+            today = market.today()
             await asyncio.to_thread(self._started.simulated.read_slots, meter.lfdi, home, today)
         return folder
 
@@ -180,7 +177,7 @@ class MeterService:
                 await asyncio.wait_for(own.server.outbox.drained(), ANNOUNCED_WITHIN_S)
         enrolled = await self._follow_revocations(own, meters, asks_ledger=asks_ledger)
         if own.simulated is not None:
-            faults += await asyncio.to_thread(own.simulated.sign_days, market.day(now_s))
+            faults += await asyncio.to_thread(own.simulated.sign_days, market.today())
         waiting = self._registry.installations(enrolled)
         for first in range(0, len(waiting), INSTALLED_AT_ONCE):
             some = (self._registry.install(*each) for each in waiting[first : first + INSTALLED_AT_ONCE])

@@ -56,7 +56,7 @@ def test_what_a_meter_has_signed_is_withdrawn_by_its_registrar_alone_and_in_publ
         world.submit(caller("south.desk", "registrar"), "metering:withdraw_signed", request)
     world.submit(caller("north.desk", "registrar"), "metering:withdraw_signed", request)
     assert world.events[-1].name == "signed_withdrawn"
-    assert decode(world.events[-1].data, WithdrawReadings).homes == [home.party_id]
+    assert decode(world.events[-1].payload, WithdrawReadings).homes == [home.party_id]
     assert world.bill_for(home, [0]).quality is Quality.STATED
 
 
