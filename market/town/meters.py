@@ -19,6 +19,7 @@ from identity.tls import LOOPBACK, TlsAuthority
 from identity.verify import Meter, unsafe_organisation, verify_meter
 from market.agents.household import Household
 from market.town.folder import KEY_DAYS, Town
+from market.town.periods import earliest_day
 from market.town.records import Records
 from market.town.records.meters import CertifiedMeter
 from wattloom.errors import WattloomError
@@ -72,11 +73,11 @@ def trust_manufacturer(town: Town, root: bytes) -> str:
         name = ServiceFolder.name_of(root)
     except IdentityError as error:
         raise MeterRefused(
-            f"this is no manufacturer's root certificate ({error}); ask for its ca.pem"
+            f"this is no manufacturer's root certificate; ask for its ca.pem; {error}"
         ) from None
     with files.lock(town.path / "keys.lock", wait=True):
         if (known := manufacturers_of(town).get(name)) not in (None, root):
-            raise MeterRefused(f"another root certificate of {name} is trusted already; it stays")
+            raise MeterRefused(f"another root certificate of {name} is trusted already")
         if not has_identity_service(town):
             _make_identity_folder(town)
         if known is None:
@@ -105,11 +106,11 @@ def genuine_meter(chain: Sequence[bytes], manufacturers: Mapping[str, bytes]) ->
         if name not in manufacturers:
             raise MeterRefused(
                 f"the market does not trust the manufacturer {name}; "
-                "add its root certificate with `wattloom market meters trust`"
+                "add its root certificate with `wattloom market trust-manufacturer`"
             )
         return verify_meter(chain, manufacturers[name], manufactured_at_s=parse(chain[0]).not_before_s)
     except IdentityError as error:
-        raise MeterRefused(f"this is no genuine meter's certificate ({error}); use its meter.pem") from None
+        raise MeterRefused(f"this is no genuine meter's certificate; use its meter.pem; {error}") from None
 
 
 def enrol_meters(
@@ -128,7 +129,9 @@ def enrol_meters(
         in_use = {each.meter: each for each in known.values() if each.revoked_s is None}
         for home, chain in chains.items():
             if home not in homes:
-                raise MeterRefused(f"there is no home {home[:80]}; choose one of the market's homes")
+                raise MeterRefused(
+                    f"the market has no home named {home[:80]}; choose one of the market's homes"
+                )
             found, meter_id = genuine_meter(chain, manufacturers), homes[home].meter
             before = known.get(found.lfdi)
             if before is not None and before.revoked_s is not None:
@@ -158,11 +161,24 @@ def revoke_meter(
     town: Town, records: Records, meter: CertifiedMeter, *, now_s: int, distrust_from: date | None = None
 ) -> None:
     """Revoke a meter for good. What it has signed stays, except from the day `distrust_from` on."""
+    today = town.settings.calendar.day(now_s)
+    if distrust_from is not None and not (first := earliest_day(today)) <= distrust_from <= today:
+        raise MeterRefused(
+            f"the day {distrust_from} is not between {first} and today; earlier bills are final"
+        )
     since_s = now_s if distrust_from is None else town.settings.slots_of(distrust_from).start
     void_from_s = min(since_s, now_s if meter.void_from_s is None else meter.void_from_s)
     days = (town.settings.calendar.day(start_s) for start_s in records.days_signed_by(meter.lfdi))
     due_s = [slots.start for slots in map(town.settings.slots_of, days) if slots.stop > void_from_s]
     records.change_meter(meter.lfdi, due_s=due_s, revoked_s=meter.revoked_s or now_s, void_from_s=void_from_s)
+
+
+def meter_named(records: Records, name: str) -> CertifiedMeter:
+    """Return the meter of an LFDI, or the newest one of a meter ID; raise `MeterRefused`."""
+    found = [each for each in records.certified_meters() if name in (each.lfdi, each.meter)]
+    if not found:
+        raise MeterRefused(f"there is no certified meter {name[:80]}; name its meter ID or its LFDI")
+    return found[-1]
 
 
 def certified_meter(records: Records, household: Household) -> CertifiedMeter | None:

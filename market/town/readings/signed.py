@@ -193,5 +193,5 @@ def _difference(filed: Reading, signed: SignedReading) -> str:
     if not apart:
         return ""
     file_kwh, meter_kwh = (sum(each) / WH_PER_KWH for each in zip(*apart, strict=True))
-    share = f"{len(apart)} of {len(filed.net_wh)} slots"
-    return f"in {share} the file has {file_kwh:.3f} kWh, the meter {meter_kwh:.3f}"
+    share = f"{len(apart)}/{len(filed.net_wh)}"
+    return f"in {share} slots the file has {file_kwh:.3f} kWh, the meter {meter_kwh:.3f}"

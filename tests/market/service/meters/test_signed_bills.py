@@ -55,7 +55,7 @@ async def test_the_meter_goes_before_a_file_which_shows_in_the_checks_and_counts
         await morning_after(market, SECOND)
         assert await billed(market, "ann") == (Quality.SIGNED, 400)
         assert await wrong_bills(market, FIRST) == []
-        difference = "in 24 of 24 slots the file has 16.800 kWh, the meter 9.600"
+        difference = "in 24/24 slots the file has 16.800 kWh, the meter 9.600"
         assert own.warnings() == {"contradicted_meters": f"AT1 on {FIRST} ({difference})"}
 
         revoke_meter(town, market.records, own.record, now_s=own.now_s, distrust_from=FIRST)
