@@ -63,6 +63,7 @@ nav:
       - how-to/utility/letters.md
       - how-to/utility/portal.md
       - how-to/utility/console.md
+      - how-to/utility/consortium.md
       - how-to/utility/changes.md
       - how-to/utility/monitoring.md
       - how-to/utility/backup.md

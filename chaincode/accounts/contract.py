@@ -1,6 +1,6 @@
 """The contract `accounts`: who holds how much, and the ways in which money moves."""
 
-from chaincode.accounts import issuing, keys
+from chaincode.accounts import debts, issuing, keys
 from chaincode.accounts.records import (
     Account,
     Amount,
@@ -166,7 +166,7 @@ def transfer(ctx: Context, request: Transfer) -> None:
     # WRITE
     state.put(from_key, payer)
     state.put(to_key, payee.credit(request.amount_nano))
-    issuing.owe(state, ctx.caller.organisation, organisation_of(request.payee), request.amount_nano)
+    issuing.owe(ctx, ctx.caller.organisation, organisation_of(request.payee), request.amount_nano)
     ctx.emit("transferred", Transferred(payer=caller, payee=request.payee, amount_nano=request.amount_nano))
 
 
@@ -217,6 +217,8 @@ def list_debts(ctx: Context, request: PageOfOrganisations) -> Page[Debt]:
 
 
 accounts.transaction(roles=["settlement-agent"])(issuing.confirm_debt_paid)
+accounts.query(roles=OVERSEERS, since=3)(debts.read_debt_statement)
+accounts.transaction(roles=["settlement-agent"], since=3)(debts.book_debt_statement)
 
 
 def _require_same_organisation(ctx: Context, party_id: str) -> None:

@@ -8,9 +8,22 @@ on the ledger do not change that; minting raises it, up to the limit that the me
 
 from chaincode.accounts import keys
 from chaincode.accounts.errors import IssuingLimitReached, LessOwed
-from chaincode.accounts.records import Account, Debt, DebtPaid, Issuer, Supply
+from chaincode.accounts.records import (
+    CONFIRMED,
+    ENERGY,
+    PAYMENTS,
+    Account,
+    Debt,
+    DebtDay,
+    DebtLine,
+    DebtPaid,
+    Issuer,
+    Supply,
+    sum_lines,
+)
 from chaincode.api import Context, State
 from chaincode.api.records import organisation_of
+from wattloom import DAY_S
 
 
 def load_issuer(state: State, organisation: str) -> Issuer:
@@ -59,17 +72,30 @@ def issue(ctx: Context, party_id: str, amount_nano: int) -> Account:
     return account
 
 
-def owe(state: State, debtor: str, creditor: str, amount_nano: int) -> None:
-    """Write that one organisation owes another more; a negative amount is owed the other way."""
+def owe(
+    ctx: Context, debtor: str, creditor: str, amount_nano: int, *, kind: str = PAYMENTS, energy_wh: int = 0
+) -> None:
+    """Write that one organisation owes another more; a negative amount is owed the other way.
+
+    The statement's line names the contract of the context.
+    """
     if debtor == creditor or not amount_nano:
         return
     first, second = sorted((debtor, creditor))
-    key = keys.debt(first, second)
+    state, key = ctx.within("accounts").state, keys.debt(first, second)
+    line = DebtLine(contract=ctx.contract, kind=kind, energy_wh=energy_wh, amount_nano=amount_nano)
+    line = line.times(1 if debtor == first else -1)
     before = state.find(key, Debt) or Debt(debtor=first, creditor=second)
-    state.put(key, before.grown(amount_nano if debtor == first else -amount_nano))
+    state.put(key, before.grown(line.amount_nano))
+    if ctx.rules_version >= 3:
+        key = keys.of_pair("debt_day", first, second, ctx.block_time_s // DAY_S)
+        day = state.find(key, DebtDay) or DebtDay(lines=[])
+        state.put(key, DebtDay(lines=sum_lines([*day.lines, line])))
 
 
-def owe_for_energy(ctx: Context, seller: str, buyer: str, amount_nano: int) -> None:
+def owe_for_energy(
+    ctx: Context, seller: str, buyer: str, amount_nano: int, *, energy_wh: int, kind: str = ENERGY
+) -> None:
     """Let the organisation of a seller owe that of the buyer for energy, which the buyer's utility supplies.
 
     The buyer pays the seller, but draws from its own utility, while the seller's utility takes in the energy.
@@ -79,10 +105,12 @@ def owe_for_energy(ctx: Context, seller: str, buyer: str, amount_nano: int) -> N
         for organisation, change_nano in ((seller, amount_nano), (buyer, -amount_nano)):
             issuer = load_issuer(state, organisation).liable_for(change_nano)
             state.put(keys.issuer(organisation), issuer)
-        owe(state, seller, buyer, amount_nano)
+        owe(ctx, seller, buyer, amount_nano, kind=kind, energy_wh=energy_wh)
 
 
-def owe_within_limit(ctx: Context, debtor: str, creditor: str, amount_nano: int) -> None:
+def owe_within_limit(
+    ctx: Context, debtor: str, creditor: str, amount_nano: int, *, kind: str, energy_wh: int = 0
+) -> None:
     """Let an organisation owe another one more, which the other is liable for no longer.
 
     For any contract's context. Raises `IssuingLimitReached` if the debtor would be liable for more than the
@@ -91,7 +119,7 @@ def owe_within_limit(ctx: Context, debtor: str, creditor: str, amount_nano: int)
     state = ctx.within("accounts").state
     add_liability(state, debtor, amount_nano)
     add_liability(state, creditor, -amount_nano)
-    owe(state, debtor, creditor, amount_nano)
+    owe(ctx, debtor, creditor, amount_nano, kind=kind, energy_wh=energy_wh)
 
 
 def confirm_debt_paid(ctx: Context, request: DebtPaid) -> None:
@@ -111,5 +139,5 @@ def confirm_debt_paid(ctx: Context, request: DebtPaid) -> None:
     if request.debtor == creditor or owed_nano < request.amount_nano:
         raise LessOwed(debtor=request.debtor, owed_nano=max(owed_nano, 0))
     # WRITE
-    owe_within_limit(ctx, creditor, request.debtor, request.amount_nano)
+    owe_within_limit(ctx, creditor, request.debtor, request.amount_nano, kind=CONFIRMED)
     ctx.emit("debt_paid", request)

@@ -23,3 +23,8 @@ def issuer(organisation: str) -> str:
 def debt(first: str, second: str) -> str:
     """`debt/<organisation>/<organisation>`, in the order of their names."""
     return keys.join("debt", first, second)
+
+
+def of_pair(kind: str, first: str, second: str, day: int) -> str:
+    """`<kind>/<organisation>/<organisation>/<day>`, in the order of their names; days since 1970."""
+    return keys.join(kind, first, second, keys.number(day))

@@ -1,5 +1,6 @@
 """Records of `accounts`; no amount can pass the supply, and `Supply.grown` bounds that."""
 
+from collections.abc import Iterable
 from typing import Annotated, Self
 
 from msgspec import Meta
@@ -115,6 +116,49 @@ class Debt(Record, frozen=True, kw_only=True):
     def grown(self, amount_nano: int) -> Self:
         """Return a larger debt."""
         return replace(self, amount_nano=self.amount_nano + amount_nano)
+
+
+PAYMENTS, ENERGY, MISSED, PAID, CONFIRMED = "payments", "energy", "missed", "paid", "confirmed"
+
+
+class DebtLine(Record, frozen=True, kw_only=True):
+    """What has changed a debt for one reason and in one direction.
+
+    Fields
+    ------
+    contract : whose call or timer it was
+    kind : `payments` between parties, `energy` at the members' price, `missed` sales; by bank
+        `paid` for a statement, or `confirmed` without one
+    energy_wh : for `energy` and `missed`, with the amount's sign
+    amount_nano : what the debtor owes more; negative: less
+    """
+
+    contract: str
+    kind: str
+    energy_wh: int = 0
+    amount_nano: int
+
+    def times(self, sign: int) -> Self:
+        """Return the line as it is, or with -1 as the other organisation sees it."""
+        return replace(self, energy_wh=sign * self.energy_wh, amount_nano=sign * self.amount_nano)
+
+
+class DebtDay(Record, frozen=True, kw_only=True):
+    """What a day (UTC) has added to a `Debt`."""
+
+    lines: list[DebtLine]
+
+
+def sum_lines(lines: Iterable[DebtLine]) -> list[DebtLine]:
+    """Return one line for each contract, kind and direction, in that order."""
+    sums: dict[tuple[str, str, bool], DebtLine] = {}
+    for line in lines:
+        key = line.contract, line.kind, line.amount_nano < 0
+        had = sums.get(key) or line.times(0)
+        sums[key] = replace(
+            line, energy_wh=had.energy_wh + line.energy_wh, amount_nano=had.amount_nano + line.amount_nano
+        )
+    return [sums[key] for key in sorted(sums)]
 
 
 class Supply(Record, frozen=True, kw_only=True):

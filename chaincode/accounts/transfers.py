@@ -68,7 +68,7 @@ def pay_locked(ctx: Context, *, payer: str, payee: str, amount_nano: int) -> Non
     else:
         state.put(from_key, paying)
     state.put(to_key, receiving.credit(amount_nano))
-    owe(state, organisation_of(payer), organisation_of(payee), amount_nano)
+    owe(ctx, organisation_of(payer), organisation_of(payee), amount_nano)
 
 
 def free_nano(ctx: Context, party_id: str) -> int:
@@ -125,7 +125,7 @@ def settle_obligations(ctx: Context, obligations: Iterable[Obligation], *, clear
         key = keys.account(party_id)
         account = state.get(key, Account).release(unlock_nano)
         state.put(key, account.credit(unlock_nano - owes_nano))
-        owe(state, organisation_of(party_id), house, owes_nano)
+        owe(ctx, organisation_of(party_id), house, owes_nano)
         grown_nano += owes_nano
     _add_locked(ctx, clearing_house, grown_nano)
     return grown_nano

@@ -12,7 +12,7 @@ from chaincode.accounts import transfers
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
-from chaincode.auction import keys, markets, prices, results, slots
+from chaincode.auction import guests, keys, markets, prices, results, slots
 from chaincode.auction.matching import Trade, match_orders
 from chaincode.auction.merit import Quote
 from chaincode.auction.messages import BookCleared, BookSettled, ClearSlot
@@ -206,6 +206,9 @@ def _matched(ctx: Context, market: Market, slot: Slot) -> tuple[Slot, list[HomeS
     bids = [order for order in orders if order.terms.side is Side.BUY]
     asks = [order for order in orders if order.terms.side is Side.SELL]
     trades = [] if void else _match(market, bids, asks)
+    bids = [  # a guest's fee has lowered its bid, and comes with its own utility's bill
+        replace(bid, fee_nano_per_wh=0) if guests.is_guest(ctx, market, bid.party_id) else bid for bid in bids
+    ]
     dues = bill_trades(bids, asks, trades)
     if ctx.rules_version >= 2:
         dues = _with_fees(dues, bids)

@@ -35,7 +35,7 @@ class TariffTooHigh(ChaincodeError):
 
 
 class NoTariff(ChaincodeError):
-    """The market's utility has set no tariff for this day."""
+    """The market's utility has set no tariff for this day, or a guest's own utility has no final prices."""
 
     code = "NO_TARIFF"
 

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts import transfers
 from chaincode.api import Context
-from chaincode.auction import keys, markets, prices, slots
+from chaincode.auction import guests, keys, markets, prices, slots
 from chaincode.auction.errors import BiddingClosed, BookFull, OwnRequest, TooManyOrders
 from chaincode.auction.messages import OfferCount, OfferRef, PlaceOffer
 from chaincode.auction.orders import require_owner
@@ -45,7 +45,7 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offer:
     _require_open(ctx, asked)
     prices.require_price_between(
         request.price_nano_per_wh,
-        lowest=asked.feed_in_nano_per_wh,
+        lowest=_lowest_offer(ctx, home.market, asked),
         highest=asked.max_price_nano_per_wh - asked.fee_nano_per_wh,
     )
     ctx.caller.require_price(request.price_nano_per_wh, buying=False)
@@ -97,6 +97,15 @@ def withdraw_offer(ctx: Context, request: OfferRef) -> None:
     # WRITE
     _remove_offer(ctx, market, asked, offer)
     _write_offer_count(ctx, request.market_id, asked, offers=asked.offers - 1)
+
+
+def _lowest_offer(ctx: Context, market: Market, asked: Request) -> int:
+    """Return the feed-in price of the request, or that of the caller's own utility if it is higher."""
+    seller = ctx.caller.party_id
+    if not (guests.is_guest(ctx, market, seller) or guests.is_guest(ctx, market, asked.party_id)):
+        return asked.feed_in_nano_per_wh
+    own = prices.home_rates(ctx, market, seller, asked.start_s, asked.duration_s)
+    return max(asked.feed_in_nano_per_wh, own.feed_in)
 
 
 def _find_worst(ctx: Context, market_id: str, asked: Request, new: Offer) -> Offer | None:

@@ -36,7 +36,7 @@ def place_order(ctx: Context, request: PlaceOrder) -> Order:
     BookClosed, BookFull, TooManyOrders : the slot takes no more orders, or no more of this home
     WrongForm : the market takes sealed orders
     NoTariff, NotConnected : the utility has not set the tariff, or not connected the home
-    PriceOutOfBounds : the price is below the feed-in tariff or above the grid's
+    PriceOutOfBounds : the price is below the feed-in tariff or above the grid's, of the home's own utility
     BeyondCapacity, OtherSide : the home would pass its limit, or has orders on the other side
     InvalidArgument : no slot begins then, or the terms contradict each other
     InsufficientFunds : the home has less free money than the order can cost; an ask costs at a negative price
@@ -80,7 +80,7 @@ def amend_order(ctx: Context, request: AmendOrder) -> Order:
     # CHECK
     require_owner(ctx, before.party_id)
     slots.require_gate_open(ctx, home.market, request.slot_start_s)
-    prices.slot_rates(ctx, home.market, request.slot_start_s).check(terms.price_nano_per_wh)
+    prices.order_rates(ctx, home.market, request.slot_start_s).check(terms.price_nano_per_wh)
     ctx.caller.require_price(terms.price_nano_per_wh, buying=terms.side is Side.BUY)
     home = home.release(terms.side, before.terms.energy_wh).promise(terms.side, terms.energy_wh)
     account = account.unlock(before.terms.cost_nano).lock(terms.cost_nano)
@@ -132,7 +132,7 @@ def commit_order(ctx: Context, request: CommitOrder) -> SealedOrder:
     # CHECK
     sealing = _sealing_of(home.market)
     slots.require_gate_open(ctx, home.market, request.slot_start_s)
-    prices.slot_rates(ctx, home.market, request.slot_start_s)
+    prices.order_rates(ctx, home.market, request.slot_start_s)
     markets.load_connection(ctx, home.market, home.party_id)
     sealed = SealedOrder(
         order_id=order_id, party_id=home.party_id, digest=request.digest, cover_nano=request.cover_nano
@@ -206,7 +206,7 @@ def order_digest(sealed: SealedTerms) -> str:
 
 def _check_order(ctx: Context, market: Market, slot_start_s: int, order_id: str, terms: OrderTerms) -> Order:
     """Return an order of the caller; raise what `place_order` says of price, terms and connection."""
-    rates = prices.slot_rates(ctx, market, slot_start_s)
+    rates = prices.order_rates(ctx, market, slot_start_s)
     rates.check(terms.price_nano_per_wh)
     ctx.caller.require_price(terms.price_nano_per_wh, buying=terms.side is Side.BUY)
     if terms.partner == ctx.caller.party_id:
@@ -214,13 +214,14 @@ def _check_order(ctx: Context, market: Market, slot_start_s: int, order_id: str,
     if terms.green_only and terms.side is Side.SELL:
         raise InvalidArgument(reason="green_only is for bids: leave it out of an ask")
     connection = markets.load_connection(ctx, market, ctx.caller.party_id)
+    fee = rates.fee + prices.zone_fee(ctx, market, connection.zone)
     return Order(
         order_id=order_id,
         party_id=ctx.caller.party_id,
         terms=terms,
         position=order_id,
         connection=connection,
-        fee_nano_per_wh=rates.fee + market.fee_of(connection.zone) if terms.side is Side.BUY else 0,
+        fee_nano_per_wh=fee if terms.side is Side.BUY else 0,
     )
 
 

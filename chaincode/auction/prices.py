@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from chaincode.api import Context, InvalidArgument
 from chaincode.api import keys as api_keys
-from chaincode.auction import keys
+from chaincode.auction import guests, keys
 from chaincode.auction.errors import NoTariff, PriceOutOfBounds
 from chaincode.auction.markets import load_market
 from chaincode.auction.messages import Interval, SlotRef, Suggestion
@@ -55,6 +55,30 @@ def mean_rates(ctx: Context, market: Market, start_s: int, duration_s: int) -> R
         for before, after in zip(first, second, strict=True)
     )
     return Rates(*means)
+
+
+def home_rates(ctx: Context, market: Market, party_id: str, start_s: int, duration_s: int) -> Rates:
+    """Return the rates that hold for a home: the market's, or for a guest those of its own utility.
+
+    Raises as `mean_rates` does; for a guest, both utilities must have set their prices.
+    """
+    rates = mean_rates(ctx, market, start_s, duration_s)
+    if guests.is_guest(ctx, market, party_id):
+        return Rates(*guests.own_rates(ctx, party_id, start_s, duration_s))
+    return rates
+
+
+def order_rates(ctx: Context, market: Market, slot_start_s: int) -> Rates:
+    """Return `home_rates` of the caller in a slot."""
+    if guests.is_guest(ctx, market, ctx.caller.party_id):
+        return home_rates(ctx, market, ctx.caller.party_id, slot_start_s, market.slot_s)
+    return slot_rates(ctx, market, slot_start_s)
+
+
+def zone_fee(ctx: Context, market: Market, zone: str) -> int:
+    """Return the fee of the caller's zone, nano per Wh; a guest pays none."""
+    fee = market.fee_of(zone)
+    return 0 if fee and guests.is_guest(ctx, market, ctx.caller.party_id) else fee
 
 
 def slot_rates(ctx: Context, market: Market, at_s: int) -> Rates:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
-from chaincode.auction import clearing, keys, markets, prices, results, retention, slots
+from chaincode.auction import clearing, guests, keys, markets, prices, results, retention, slots
 from chaincode.auction.errors import TooLateToBid
 from chaincode.auction.matching import accept_cheapest
 from chaincode.auction.merit import Quote
@@ -49,7 +49,8 @@ def settle_request(ctx: Context, market: Market, asked: Request, offers: Sequenc
     neighbours_wh = sum(taken)
     is_sold = _is_supplied(market, asked.party_id) and asked.grid_nano_per_wh >= 0
     grid_wh = asked.need_wh - neighbours_wh if is_sold else 0
-    paid_nano = sum(offer.amount_nano for offer in sold) + neighbours_wh * asked.fee_nano_per_wh
+    fee = 0 if guests.is_guest(ctx, market, asked.party_id) else asked.fee_nano_per_wh
+    paid_nano = sum(offer.amount_nano for offer in sold) + neighbours_wh * fee
     closed = replace(
         asked,
         status=RequestStatus.SETTLED,
@@ -194,7 +195,7 @@ def _require_time(ctx: Context, request: RequestEnergy) -> None:
 
 
 def _new_request(ctx: Context, market: Market, request: RequestEnergy, connection: Connection) -> Request:
-    rates = prices.mean_rates(ctx, market, request.start_s, request.duration_s)
+    rates = prices.home_rates(ctx, market, ctx.caller.party_id, request.start_s, request.duration_s)
     highest = rates.grid if request.max_price_nano_per_wh is None else request.max_price_nano_per_wh
     if highest != rates.grid:  # the grid's own price is always taken, even below the feed-in price
         rates.check(highest)
@@ -208,7 +209,7 @@ def _new_request(ctx: Context, market: Market, request: RequestEnergy, connectio
         max_price_nano_per_wh=highest,
         grid_nano_per_wh=rates.grid,
         feed_in_nano_per_wh=rates.feed_in,
-        fee_nano_per_wh=rates.fee + market.fee_of(connection.zone),
+        fee_nano_per_wh=rates.fee + prices.zone_fee(ctx, market, connection.zone),
         zone=connection.zone,
         until_s=ctx.block_time_s + (request.offers_s if request.bidding else 0),
     )

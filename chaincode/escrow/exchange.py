@@ -10,6 +10,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from chaincode.accounts import issuing
+from chaincode.accounts.records import ENERGY
 from chaincode.api import Context, InvalidArgument, Record
 from chaincode.api.records import Name
 from chaincode.escrow import keys
@@ -76,7 +77,7 @@ def owe_energy(ctx: Context, request: OweEnergy) -> EnergyOwed:
         return before
     # WRITE
     price = market_rules(ctx).exchange_nano_per_wh
-    issuing.owe_within_limit(ctx, seller, request.buyer, more_wh * price)
+    issuing.owe_within_limit(ctx, seller, request.buyer, more_wh * price, kind=ENERGY, energy_wh=more_wh)
     owed = EnergyOwed(term=term.number, seller=seller, buyer=request.buyer, energy_wh=request.energy_wh)
     ctx.state.put(keys.energy_owed(term.number, seller, request.buyer), owed)
     return owed

@@ -11,6 +11,7 @@ from chaincode.api import Context, Int64Array
 from chaincode.metering import firm_trades, keys
 from chaincode.metering.by_meter import let_down_wh
 from chaincode.metering.kept import load_period
+from chaincode.metering.let_down import settle_let_down
 from chaincode.metering.records import (
     NOTHING,
     Missed,
@@ -40,6 +41,8 @@ def record_missed(ctx: Context, period: Period, sums: Sums) -> None:
             ctx.state.put(key, missed)
         elif ctx.state.exists(key):
             ctx.state.delete(key)
+    if ctx.rules_version >= 3:
+        settle_let_down(ctx, period, sums)
 
 
 def read_missed(ctx: Context, request: PeriodRef) -> Missed:

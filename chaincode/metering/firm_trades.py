@@ -139,7 +139,7 @@ def exchange(ctx: Context, bought_wh: Mapping[str, int]) -> None:
         for seller, offered_wh in sold_wh.items():
             energy_wh = max(min(needed_wh, offered_wh), 0)
             if energy_wh:
-                issuing.owe_for_energy(ctx, seller, buyer, energy_wh * price)
+                issuing.owe_for_energy(ctx, seller, buyer, energy_wh * price, energy_wh=energy_wh)
                 sold_wh[seller] -= energy_wh
                 needed_wh -= energy_wh
 

@@ -64,7 +64,13 @@ async def keeping_views(market: Market) -> AsyncIterator[Keeper]:
     """Keep the read model and the validators of proofs up to date for as long as the context lasts."""
     database, tasks = ViewDatabase(market.town.views_url), market.tasks
     archive = WithArchive(market.utility, market.records)
-    keeper = Keeper(market.utility, database, organisation=market.settings.organisation, archive=archive)
+    keeper = Keeper(
+        market.utility,
+        database,
+        organisation=market.settings.organisation,
+        archive=archive,
+        market_id=market.settings.market_id,
+    )
 
     async def follow() -> None:
         await asyncio.to_thread(database.migrate)

@@ -1,4 +1,7 @@
-"""The results of books and requests: from the state, or from their block once the state has dropped them."""
+"""The results of books and requests: from the state, or else from the events of their block.
+
+The state answers only the market's own utility, and drops old days. Rules 1 have no such events.
+"""
 
 from collections.abc import AsyncIterator
 from typing import Final
@@ -24,15 +27,13 @@ FORBIDDEN: Final = "FORBIDDEN"
 
 
 async def book_results(client: AsyncClient, settled: Event) -> list[HomeResult]:
-    """Return each home's energy and payment in a settled order book; none for another utility's market."""
+    """Return each home's energy and payment in a settled order book."""
     book = settled.read(BookSettled)
     page = PageOfSlot(market_id=book.market_id, slot_start_s=book.slot_start_s, limit=PAGE)
     try:
         exposures = [each async for each in list_all_async(client, "auction:list_exposures", page, Exposure)]
     except Refused as refusal:
-        if refusal.code == FORBIDDEN:
-            return []
-        if refusal.code != SlotDropped.code:
+        if refusal.code not in (FORBIDDEN, SlotDropped.code):
             raise
     else:
         return list(results_of(exposures))
@@ -44,7 +45,7 @@ async def book_results(client: AsyncClient, settled: Event) -> list[HomeResult]:
 
 
 async def request_results(client: AsyncClient, event: Event) -> list[Record]:
-    """Return a request and its accepted offers; nothing if it is of another utility's market."""
+    """Return a request and its accepted offers."""
     closed = event.read(RequestClosed)
     asked = RequestRef(
         market_id=closed.market_id, slot_start_s=closed.slot_start_s, request_id=closed.request_id
@@ -55,15 +56,13 @@ async def request_results(client: AsyncClient, event: Event) -> list[Record]:
         offers = [each async for each in list_all_async(client, "auction:list_offers", page, Offer)]
         request = await client.evaluate("auction:read_request", asked, Request)
     except Refused as refusal:
-        if refusal.code == FORBIDDEN:
-            return []
-        if refusal.code != SlotDropped.code:
+        if refusal.code not in (FORBIDDEN, SlotDropped.code):
             raise
     else:
         return [request, *(offer for offer in offers if offer.accepted_wh)]
     results = [each.read(RequestResults) async for each in _beside(client, event, "request_results")]
-    [own] = [each for each in results if each.request.request_id == closed.request_id]
-    return [own.request, *own.accepted]
+    own = [each for each in results if each.request.request_id == closed.request_id]
+    return [record for each in own for record in (each.request, *each.accepted)]
 
 
 def _beside(client: AsyncClient, event: Event, name: str) -> AsyncIterator[Event]:

@@ -9,12 +9,14 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
 
+from chaincode.auction.messages import BookCleared, BookSettled, MarketRef
+from chaincode.auction.records import Market
 from market.endpoint import LedgerClient
 from market.store import generations
 from market.store.database import ViewDatabase
 from market.store.events import EventWithRecords, blocks, with_records
 from market.store.writing import Writer
-from network.client import AsyncClient
+from network.client import AsyncClient, Event
 
 LINGER_S: Final = 0.01
 """Time to wait for more blocks before writing, s."""
@@ -28,9 +30,10 @@ class Keeper:
 
     Parameters
     ----------
-    client : acts for the organisation's utility, which is also that of its markets
+    client : acts for the organisation's utility
     database : with its tables up to date, see `Database.migrate`
     archive : also answers for dropped periods; without it, a rebuilt read model lacks their sums
+    market_id : another utility's market in which the homes order; its books are kept too
     """
 
     def __init__(
@@ -40,11 +43,14 @@ class Keeper:
         *,
         organisation: str,
         archive: LedgerClient | None = None,
+        market_id: str | None = None,
     ) -> None:
         self._client = client
         self._archive = archive
         self._database = database
         self._organisation = organisation
+        self._market_id = market_id
+        self._markets: dict[str, Market] = {}
         self._ledger = ""
         self._served = (0, -1)
         self._tasks: asyncio.TaskGroup
@@ -101,9 +107,7 @@ class Keeper:
             coming = asyncio.ensure_future(anext(stream))
             try:
                 while True:
-                    batch += [
-                        await with_records(self._client, event, self._archive) for event in await coming
-                    ]
+                    batch += [await self._with_records(event) for event in await coming]
                     coming = asyncio.ensure_future(anext(stream))
                     more, _ = await asyncio.wait([coming], timeout=LINGER_S)
                     if more and len(batch) < MOST_EVENTS:
@@ -116,6 +120,16 @@ class Keeper:
             finally:
                 coming.cancel()
                 await asyncio.wait([coming])
+
+    async def _with_records(self, event: Event) -> EventWithRecords:
+        """Read the records that an event names, and once the market of a book, which never changes."""
+        if event.contract == "auction" and event.name in ("book_cleared", "book_settled"):
+            book = event.read(BookCleared) if event.name == "book_cleared" else event.read(BookSettled)
+            if book.market_id not in self._markets:
+                asked = MarketRef(market_id=book.market_id)
+                market = await self._client.evaluate("auction:read_market", asked, Market)
+                self._markets[book.market_id] = market
+        return await with_records(self._client, event, self._archive)
 
     def _start(self) -> tuple[list[int], tuple[int, int]]:
         """Return the generations to go on with, and number and height of the one that is served."""
@@ -147,7 +161,7 @@ class Keeper:
                 return None
             new = [each for each in batch if each.event.height > height]  # else another keeper was faster
             if new:
-                Writer(connection, number, self._organisation).apply(new)
+                Writer(connection, number, self._organisation, self._markets, self._market_id).apply(new)
                 last = new[-1].event
                 generations.advance(connection, number, height=last.height, time_s=last.block_time_s)
             served = generations.served(connection)

@@ -1,7 +1,7 @@
 """Apply ledger events to the rows of one generation."""
 
 import zlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -34,9 +34,21 @@ from network.client import Event, read_result
 
 
 class Writer:
-    """Applies the events of one organisation's homes to one generation, in one transaction."""
+    """Applies the events of one organisation's homes to one generation, in one transaction.
 
-    def __init__(self, connection: Connection, generation: int, organisation: str) -> None:
+    `markets` has each market whose books the events name. The books of `market_id` are kept beside the
+    organisation's own.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        generation: int,
+        organisation: str,
+        markets: Mapping[str, Market],
+        market_id: str | None,
+    ) -> None:
+        self.markets, self.market_id = markets, market_id
         self.rows = Rows(connection, generation)
         self.trades = NewTrades()
         self.organisation = organisation
@@ -184,13 +196,12 @@ def _markets(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
 
 
 def _books(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
-    slot_s = {market.market_id: market.slot_s for market in writer.rows.find(tables.markets)}
     books = [(event, event.read(BookCleared)) for event, _ in batch]
     rows = [
         {
             "slot_start_s": book.slot_start_s,
             "market_id": book.market_id,
-            "slot_s": slot_s[book.market_id],
+            "slot_s": writer.markets[book.market_id].slot_s,
             "is_void": book.void,
             "trades": book.trades,
             "volume_wh": book.volume_wh,
@@ -198,22 +209,21 @@ def _books(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
             **fact("cleared", event),
         }
         for event, book in books
-        if book.market_id in slot_s
+        if book.market_id == writer.market_id or writer.is_own(writer.markets[book.market_id].utility)
     ]
     writer.rows.put(tables.books, rows)
 
 
 def _books_settled(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
-    slot_s = {market.market_id: market.slot_s for market in writer.rows.find(tables.markets)}
     for event, exposures in batch:
         book = event.read(BookSettled)
-        if book.market_id not in slot_s:
-            continue
+        market = writer.markets[book.market_id]
         row = {"slot_start_s": book.slot_start_s, "market_id": book.market_id, **fact("settled", event)}
         writer.rows.change(tables.books, [row], by=["slot_start_s", "market_id"])
-        slot = range(book.slot_start_s, book.slot_start_s + 1, slot_s[book.market_id])
+        slot = market.slot(book.slot_start_s)
         _add_orders(writer, event, book.market_id, of_book(slot, exposures))
-        _add_prepaid(writer, prepaid_in_book(slot, exposures))
+        if writer.is_own(market.utility):
+            _add_prepaid(writer, prepaid_in_book(slot, exposures))
 
 
 def _requests_closed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:

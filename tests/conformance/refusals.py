@@ -54,6 +54,7 @@ NOT_CALLED = {
     "governance:add_manufacturer": "as the one above",
     "governance:take_seat": "needs recorded validators, test_governance on a network",
     "governance:lapse": "as the one above, tests/chaincode/governance",
+    "accounts:book_debt_statement": "needs the debt of a day that is over, tests/chaincode/accounts",
     "auction:count_paid": "runs when the trades of a book are paid days later, tests/chaincode/auction",
     "auction:drop_day": "runs eight days after delivery, tests/chaincode/auction",
     "escrow:cancel_order": "an organisation has a day to sign, tests/chaincode/escrow",

@@ -1,5 +1,6 @@
 """Money moves in the same ways, and stays where the rules say no."""
 
+from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.records import (
     Account,
     Amount,
@@ -115,6 +116,11 @@ def test_organisations_issue_within_limits_and_owe_each_other_what_crosses(town)
         bank.refusal("accounts:confirm_debt_paid", DebtPaid(debtor="south", amount_nano=1)).code
         == "LESS_OWED"
     )
+    today = DebtDays(debtor="north", creditor="south", from_day=0, until_day=10**6)
+    found = southern.query("accounts:read_debt_statement", today, DebtStatement)
+    assert found.closing_nano == sum(each.amount_nano for each in found.lines) == owed - 70
+    unpaid = BookDebtStatement(debtor="north", until_day=1, amount_nano=70)
+    assert southern.refusal("accounts:book_debt_statement", unpaid).code == "LESS_OWED"
     issuers = bank.query("accounts:list_issuers", PageOfOrganisations(), Page[Issuer]).items
     assert {"north", "south"} <= {issuer.organisation for issuer in issuers}
 

@@ -13,7 +13,8 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from chaincode.accounts.records import Amount, Party
+from chaincode.accounts.debts import BookDebtStatement
+from chaincode.accounts.records import Amount, Party, Transfer
 from chaincode.api.records import decode, encode
 from chaincode.escrow.hold_nodes import KEEP_S, TERM_S
 from chaincode.escrow.records import Exit, Ordered, OrderRef, Reclaim
@@ -105,8 +106,14 @@ def live_on(ledger):
     (unsigned, _), (kept, opened) = order("unsigned"), order("kept")
     signing = world.signing(kept)
     ledger.submit(*bank, "escrow:sign_order", signing)
+    payee, owed_nano = ("south.paid", "home"), 10**12
+    ledger.submit(*payee, "accounts:open", Party(party_id=payee[0]))
+    ledger.submit(*bank, "accounts:mint", Amount(party_id=home[0], amount_nano=owed_nano))
+    ledger.submit(*home, "accounts:transfer", Transfer(payee=payee[0], amount_nano=owed_nano))
     for _ in range(4):
         ledger.wait(DAY_S)
+    paid = BookDebtStatement(debtor="north", until_day=ledger.now_s // DAY_S, amount_nano=1)
+    ledger.submit("south.late-bank", "settlement-agent", "accounts:book_debt_statement", paid)
     ledger.submit(
         *home, "escrow:cancel_order", OrderRef(term=1, organisation="north", order_id=unsigned.order_id)
     )

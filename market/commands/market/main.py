@@ -30,6 +30,7 @@ from market.commands.market.proof import proof
 from market.commands.market.replay import replay
 from market.commands.market.status import bills, status
 from market.commands.market.tariff import change_tariff
+from market.commands.market.utilities import utilities
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
 from market.office.change_log import log_home
@@ -66,7 +67,7 @@ app = Commands(
             *("move", "change-meter", "invite", "invite-homes", "users", "remove-user", "withdraw-link"),
             "changes",
         ),
-        "Invoices and the bank": ("invoices", "bank-files", "bookkeeping"),
+        "Invoices and the bank": ("invoices", "bank-files", "bookkeeping", "utilities"),
         "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
         "Money that comes back": (
             "statement",
@@ -301,6 +302,7 @@ app.command("bills")(bills)
 app.command("invoices")(invoices)
 app.command("bank-files")(bank_files)
 app.command("bookkeeping")(bookkeeping)
+app.command("utilities")(utilities)
 app.command("proof")(proof)
 app.command("change-tariff")(change_tariff)
 app.command("replay")(replay)

@@ -5,14 +5,14 @@ from typing import Final
 from flask import Blueprint, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
 
-from market.portal.console import explorer, grid, members, network, overview, proposals, words
+from market.portal.console import explorer, grid, members, network, overview, proposals, utilities, words
 from market.portal.console.ledger import unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.language import gettext
 from market.portal.people.access import require_office
 from network.client import ClientError
 
-PAGES: Final = (overview.bp, network.bp, explorer.bp, members.bp, proposals.bp, grid.bp)
+PAGES: Final = (overview.bp, network.bp, explorer.bp, members.bp, utilities.bp, proposals.bp, grid.bp)
 
 bp = Blueprint("console", __name__, template_folder="templates")
 bp.before_request(require_office)

@@ -101,6 +101,12 @@ def cents(nano: int) -> str:
     return f"{format_decimal(rounded, '#,##0.00', locale=locale())} {_currency()}".strip()
 
 
+def all_decimals(amount: Decimal) -> str:
+    """Format an amount with its currency, and as many decimals as it has, zeros included."""
+    pattern = "#,##0." + "0" * len(f"{amount:f}".partition(".")[2])
+    return f"{format_decimal(amount, pattern, locale=locale())} {_currency()}".rstrip()
+
+
 def per_kwh(nano_per_wh: int) -> str:
     """Format a price per kWh with four decimals and its currency."""
     price = format_decimal(Decimal(nano_per_wh).scaleb(-6), "#,##0.0000", locale=locale())
@@ -137,5 +143,5 @@ def _currency() -> str:
     return str(g.currency)
 
 
-WORDS: Final = (field_text, plain, is_party, cents, per_kwh, count, size, moment)
+WORDS: Final = (field_text, plain, is_party, cents, all_decimals, per_kwh, count, size, moment)
 """The functions available to templates."""

@@ -8,12 +8,14 @@ from typing import Final
 import msgspec
 
 from chaincode.api import NotFound
-from chaincode.auction.messages import ExposureRef, OrderRef, OrderView, SlotRef
+from chaincode.auction.errors import NoTariff
+from chaincode.auction.messages import ExposureRef, Interval, OrderRef, OrderView, SlotRef, Suggestion
 from chaincode.auction.records import Exposure, Order, Slot
 from market.agents.household import Household
 from market.portal.context import Portal
 from market.portal.signing import client_of
 from market.portal.trading.placed import Placed
+from market.town.order_books import find_misfit
 from network.client import Client, ClientError, Refused
 from wattloom import DAY_S
 
@@ -28,6 +30,25 @@ SHOWN_ORDERS: Final = 20
 """Number of orders whose results are shown; each costs a ledger query."""
 
 
+STEP_NANO_PER_WH: Final = 1_000
+"""Suggested prices are shown in tenths of a cent per kWh."""
+
+
+class SuggestedPrice(msgspec.Struct, frozen=True, kw_only=True):
+    """The ledger's suggestion for a slot, and what follows from it under the home's own tariff.
+
+    Fields
+    ------
+    ledger_nano_per_wh, sold_wh : the answer of `auction:suggest_price`, and the energy that it follows
+    sell_nano_per_wh, buy_nano_per_wh : an ask and a bid that meet; the bid includes the grid fee
+    """
+
+    ledger_nano_per_wh: int
+    sold_wh: int
+    sell_nano_per_wh: int
+    buy_nano_per_wh: int
+
+
 class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
     """A slot that takes orders: what is asked for and offered in it, and the home's own orders.
 
@@ -36,6 +57,7 @@ class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
     closes_s : until when
     utility_nano_per_wh, feed_in_nano_per_wh : prices of orders lie between them
     by_agent : the ids of those in `own` that nobody has placed in the portal
+    suggested : None if the day has no prices yet, or no trade could gain
     """
 
     slot_start_s: int
@@ -46,6 +68,7 @@ class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
     offered_wh: int
     own: list[Order]
     by_agent: list[str]
+    suggested: SuggestedPrice | None = None
 
 
 class OrderStatus(StrEnum):
@@ -70,11 +93,18 @@ class OwnOrder(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OpenBooks(msgspec.Struct, frozen=True, kw_only=True):
-    """The next slots, and the last orders placed in the portal; `is_reached`: the ledger answers."""
+    """The next slots, and the last orders placed in the portal.
+
+    Fields
+    ------
+    is_reached : whether the ledger answers
+    misfit : why another utility's books take no orders of this market's homes; empty if they do
+    """
 
     is_reached: bool
     books: list[OpenBook]
     orders: list[OwnOrder]
+    misfit: str = ""
 
 
 def open_slots(portal: Portal, household: Household) -> list[int]:
@@ -94,14 +124,38 @@ def open_books(portal: Portal, household: Household) -> OpenBooks:
     by_people = {each.order_id for each in placed}
     try:
         with client_of(portal.town.member("auditor")) as client:  # the home's key may be in a browser
-            books = [
-                _open_book(portal, client, party_id, start_s, by_people)
-                for start_s in open_slots(portal, household)
-            ]
+            starts = open_slots(portal, household)
+            misfit = find_misfit(client, portal.town.settings, starts[0]) if starts else ""
+            books = (
+                [] if misfit else [_open_book(portal, client, party_id, each, by_people) for each in starts]
+            )
             orders = [_followed_up(portal, client, each) for each in placed[:SHOWN_ORDERS]]
     except ClientError:
         return OpenBooks(is_reached=False, books=[], orders=[])
-    return OpenBooks(is_reached=True, books=books, orders=orders)
+    return OpenBooks(is_reached=True, books=books, orders=orders, misfit=misfit)
+
+
+def suggest(portal: Portal, client: Client, start_s: int) -> SuggestedPrice | None:
+    """Return the suggested price of a slot; raise `ClientError`."""
+    settings, prices = portal.town.settings, portal.tariff.prices([start_s])
+    asked = Interval(market_id=settings.market_id, start_s=start_s, duration_s=settings.slot_s)
+    try:
+        found = client.evaluate("auction:suggest_price", asked, Suggestion)
+    except Refused as refusal:
+        if refusal.code != NoTariff.code:
+            raise
+        return None
+    fee = int(prices.neighbours[0])
+    lowest, highest = int(prices.feed_in[0]), int(prices.utility[0]) - fee
+    if lowest > highest:
+        return None
+    price = min(max(round(found.price_nano_per_wh / STEP_NANO_PER_WH) * STEP_NANO_PER_WH, lowest), highest)
+    return SuggestedPrice(
+        ledger_nano_per_wh=found.price_nano_per_wh,
+        sold_wh=found.energy_wh,
+        sell_nano_per_wh=price,
+        buy_nano_per_wh=price + fee,
+    )
 
 
 def _open_book(portal: Portal, client: Client, party_id: str, start_s: int, by_people: set[str]) -> OpenBook:
@@ -121,6 +175,7 @@ def _open_book(portal: Portal, client: Client, party_id: str, start_s: int, by_p
         offered_wh=slot.supply_wh,
         own=[each.order for each in own if each.order is not None],
         by_agent=[order_id for order_id in ids if order_id not in by_people],
+        suggested=suggest(portal, client, start_s),
     )
 
 

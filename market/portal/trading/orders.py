@@ -1,5 +1,6 @@
 """Orders: people buy and sell energy for the next hours themselves; their agent's key signs, or their own."""
 
+from decimal import Decimal
 from typing import Final
 
 import msgspec
@@ -19,8 +20,9 @@ from market.portal.language import gettext
 from market.portal.ledger_refusals import refusal_in_words
 from market.portal.money.page import exact_energy
 from market.portal.signing import FormRefused
-from market.portal.trading.books import OpenBooks, open_books, open_slots
+from market.portal.trading.books import OpenBooks, SuggestedPrice, open_books, open_slots, suggest
 from market.portal.trading.placed import Placed
+from market.town.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 
@@ -45,7 +47,9 @@ class Draft(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/market/orders.json", endpoint="as_json")
 def orders() -> PageResponse[OpenBooks]:
     """Show the books of the next slots."""
-    return show("orders.html", open_books(the_portal(), own_household()))
+    return show(
+        "orders.html", open_books(the_portal(), own_household()), trading=the_portal().town.settings.trading
+    )
 
 
 @bp.post("/market/orders")
@@ -57,7 +61,10 @@ def place() -> ResponseReturnValue:
     order = PlaceOrder(market_id=portal.town.settings.market_id, slot_start_s=draft.slot_start_s, terms=terms)
     call, key = signing.ContractCall("auction:place_order", order), custody_of(portal, household.home).browser
     if "confirmed" not in request.form:
-        return render_template("order.html", draft=draft, ticket=signing.ticket_for(call, key))
+        price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}"  # a suggestion may move meanwhile
+        return render_template(
+            "order.html", draft=draft, typed_price=price, ticket=signing.ticket_for(call, key)
+        )
     if key is not None and request.form.get("signature"):
         transaction = signing.signed_by_browser(call, key)
     else:
@@ -136,9 +143,8 @@ def _reason(code: str) -> str:
 
 
 def _refuse(problem: str) -> ResponseReturnValue:
-    return render_template(
-        "orders.html", figures=open_books(the_portal(), own_household()), problem=problem
-    ), 422
+    figures, trading = open_books(the_portal(), own_household()), the_portal().town.settings.trading
+    return render_template("orders.html", figures=figures, trading=trading, problem=problem), 422
 
 
 def _read_draft(portal: Portal, household: Household) -> Draft:
@@ -147,11 +153,18 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
     energy, price = read_number("energy_kwh", KWH), read_price("price")
     if side not in list(Side) or slot not in map(str, open_slots(portal, household)):
         raise FormRefused(_reason("BOOK_CLOSED"))
+    settings = portal.town.settings
+    if settings.market_id != settings.organisation or "suggested" in request.form:
+        with signing.client_of(portal.town.member("auditor")) as client:
+            if find_misfit(client, settings, int(slot)):
+                raise FormRefused(_reason("NO_TARIFF"))
+            if "suggested" in request.form:
+                price = _suggested_price(suggest(portal, client, int(slot)), Side(side))
     if energy is None or not 1 / WH_PER_KWH <= energy <= MOST_KWH:
         raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
     if price is None or abs(price) > MOST_PRICE:
         raise FormRefused(gettext("Give the price of a kWh, such as 0.20."))
-    if energy > household.connection_kw * portal.town.settings.slot_s / 3600:
+    if energy > household.connection_kw * settings.slot_s / 3600:
         raise FormRefused(_reason("BEYOND_CAPACITY"))
     if portal.local(int(slot)).date() in portal.town.spot_prices.waiting_days():
         raise FormRefused(
@@ -170,6 +183,13 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
         price_nano_per_wh=nano_per_wh,
         worst_nano=-(-wh * worst // CENT_NANO) * CENT_NANO,
     )
+
+
+def _suggested_price(found: SuggestedPrice | None, side: Side) -> float:
+    """Return the price of a kWh as a person would type it."""
+    if found is None:
+        raise FormRefused(gettext("There is no suggested price for this time. Give your own."))
+    return (found.buy_nano_per_wh if side is Side.BUY else found.sell_nano_per_wh) * WH_PER_KWH / NANO
 
 
 def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:

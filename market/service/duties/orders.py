@@ -13,6 +13,7 @@ from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from market.service.market import Market, in_turns
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
+from market.town.order_books import ask_misfit
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
 from wattloom.logs import log
@@ -30,6 +31,8 @@ async def place_orders(
     market: Market, slot_start_s: int, wanted_wh: Mapping[str, int], *, due_s: int
 ) -> DutyResult:
     """Place an order for each home's shortfall (positive) or surplus; the note is empty if all succeed."""
+    if misfit := await ask_misfit(market.utility, market.settings, slot_start_s):
+        return DutyResult(f"no orders: {misfit}", INCOMPLETE)
     orders = await _orders_of(market, slot_start_s, wanted_wh)
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
     placed: list[Receipt[Order]] = []

@@ -19,8 +19,10 @@ from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
 from market.service.health.moment import CheckMoment, some_of
 from market.town.ledger import endpoint_of
+from market.town.order_books import find_misfit
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
+from wattloom import DAY_S
 from wattloom.health import GB, Check, Concern, Part, State, check_certificates, state_of_disk
 
 PATIENCE_S: Final = 3.0
@@ -63,6 +65,12 @@ VALIDATORS: Final = Concern(
     "validators",
     "Nobody yet. The ledger stops when a third of its validators or more are down.",
     "Ask the validator's organisation to run `wattloom network status`, and to start its node.",
+)
+ORDER_BOOKS: Final = Concern(
+    Part.MARKET,
+    "order_books",
+    "All homes: they cannot order. Sharing and bills go on.",
+    "Correct market.toml and restart, or agree on the settings with the utility that runs the order books.",
 )
 DISKS: Final = Concern(
     Part.LEDGER,
@@ -120,6 +128,12 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
     with connect(identity=auditor) as client:
         timely = list(_time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s))
         yield from timely
+        if town.settings.market_id != town.settings.organisation:
+            with suppress(ClientError):  # a lost gateway, which another check reports
+                misfit = find_misfit(client, town.settings, newest.found.block_time_s + DAY_S)
+                yield (
+                    ORDER_BOOKS.failing(misfit) if misfit else ORDER_BOOKS.ok("their slots and days are ours")
+                )
         if not is_own:
             with connect(identity=town.member("utility")) as utility:
                 yield from _locked_out(utility)

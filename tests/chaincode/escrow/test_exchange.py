@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
+from chaincode.accounts.debts import DebtDays, DebtStatement
 from chaincode.accounts.errors import IssuingLimitReached
-from chaincode.accounts.records import Debt, PageOfOrganisations
+from chaincode.accounts.records import Debt, DebtLine, PageOfOrganisations
 from chaincode.api import Forbidden, InvalidArgument, NotFound, Page
 from chaincode.escrow.errors import TermOver
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
@@ -64,3 +65,10 @@ def test_only_another_member_is_owed_and_only_while_payments_are_known(world):
     assert owed_wh(world) == 0
     with pytest.raises(TermOver):
         world.submit(SOUTH, "escrow:owe_energy", SOLD)
+
+
+def test_the_statement_names_private_energy(world):
+    world.submit(SOUTH, "escrow:owe_energy", SOLD)
+    days = DebtDays(debtor="south", creditor="north", from_day=0, until_day=10**6)
+    line = DebtLine(contract="escrow", kind="energy", energy_wh=10_000, amount_nano=10_000 * PRICE)
+    assert line in world.evaluate(AGENT, "accounts:read_debt_statement", days, DebtStatement).lines

@@ -4,9 +4,11 @@ import random
 import time
 from collections import Counter
 from contextlib import ExitStack, asynccontextmanager
+from fractions import Fraction
 
 import pytest
 
+from chaincode.accounts.debts import DebtDays, DebtStatement
 from chaincode.api.records import encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
@@ -25,6 +27,7 @@ from market.holds.statements import sales_statement
 from market.holds.wallet import Wallet
 from market.meter.meter import Meter
 from network.client import AsyncClient, Client
+from tests import two_utilities as by_hand
 from tests.chaincode.escrow.world import key
 from tests.market.holds.test_commands import UNIT, vouched_meter
 from tests.market.holds.thread import HoldThread
@@ -198,6 +201,12 @@ async def test_both_bills_leave_a_trade_out_and_the_sellers_organisation_owes_fo
     larger = await two.trade(STEP_WH)
     two.wait_until_billed(larger)
     assert two.debt_wh() - before_wh in (STEP_WH, 2 * STEP_WH)
+
+    days = DebtDays(debtor="hills", creditor="vale", from_day=0, until_day=10**6)
+    with two.client("hills", "eye", "auditor") as auditor:
+        found = auditor.evaluate("accounts:read_debt_statement", days, DebtStatement)
+    deals = [by_hand.Deal(Fraction(wh, 1_000), "0.0001", private=True) for wh in two.billed("hills").values()]
+    assert {(e.contract, e.kind): by_hand.cents(e.amount_nano) for e in found.lines} == by_hand.debt(deals)
     assert two.debt_wh() >= sum(two.billed("hills").values())
 
 

@@ -118,6 +118,7 @@ TABLE = {
         GET /console/network[.json]
         GET /console/proposals[.json]
         GET /console/proposals.csv
+        GET /console/utilities[.json]
         GET /homes[.json]
         POST /homes
         GET /homes/visits.csv
@@ -130,6 +131,7 @@ TABLE = {
         POST /console/grid/call
         POST /console/grid/cancel
         POST /console/grid/limit
+        POST /console/utilities
         GET /office/accounts[.json]
         GET /office/accounts/<name>[.json]
         POST /office/accounts/<name>

@@ -12,6 +12,7 @@ from market.billing.bank.journal import Doubt
 from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.billing.letters.outbox import MailState
 from market.billing.letters.reminders import Hindrance
+from market.office.utilities import LINES
 from market.portal.language import LOCALES, catalogue
 from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
@@ -28,6 +29,7 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in (*Doubt, *Hindrance, *MailState))}
     sentences |= {each.value for each in RefusalReason}
     sentences |= set(account.WORDS.values())
+    sentences |= {name for names in LINES.values() for name in names}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert catalogue(language).keys() == sentences

@@ -119,3 +119,21 @@ def test_negative_prices_have_their_worst_case(sign_in, portal, form, utility, f
         shown
         in browser.post("/market/orders", data=form | {"side": side, "price": price, "energy_kwh": "1"}).text
     )
+
+
+def test_an_empty_book_says_how_it_fills_and_the_form_takes_the_ledgers_suggestion(sign_in):
+    browser = sign_in("home0002")
+    book = browser.get("/market/orders.json").json["books"][-1]
+    middle = (book["utility_nano_per_wh"] + book["feed_in_nano_per_wh"]) // 2
+    assert book["suggested"]["ledger_nano_per_wh"] == book["suggested"]["sell_nano_per_wh"] == middle
+    page = browser.get("/market/orders").text
+    assert "The book fills when neighbours order" in page
+    assert "sell at €0.13, buy at €0.13." in page
+
+    form = {"slot": book["slot_start_s"], "side": "sell", "energy_kwh": "1", "price": "", "suggested": "1"}
+    asked = browser.post("/market/orders", data=form)
+    page = browser.post("/market/orders", data=hidden_fields(asked), follow_redirects=True).text
+    [order] = browser.get("/market/orders.json").json["books"][-1]["own"]
+    browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
+    assert order["terms"]["price_nano_per_wh"] == middle
+    assert "The book fills" not in page

@@ -1,0 +1,60 @@
+"""Guests: homes that trade in a market, while a utility of their own bills them; from rules 3 on.
+
+The tariff of its own utility bounds a guest's prices, and that one's bill charges the fee, on energy that has
+flowed. The market takes no fee from a guest.
+"""
+
+from collections.abc import Iterator
+
+from chaincode.api import Context
+from chaincode.api.records import decode, organisation_of
+from chaincode.auction.errors import NoTariff
+from chaincode.auction.records import LONGEST_DAY_S, Market
+from chaincode.metering import keys
+from chaincode.metering.archive import LONGEST_PERIOD_S
+from chaincode.metering.prices import FREE
+from chaincode.metering.records import Latest, Period
+
+
+def is_guest(ctx: Context, market: Market, party_id: str) -> bool:
+    """Tell whether a home is of another organisation than the market's utility, and that one has periods."""
+    organisation = organisation_of(party_id)
+    if ctx.rules_version < 3 or organisation == organisation_of(market.utility):
+        return False
+    return (ctx.within("metering").state.find(keys.latest(organisation), Latest) or Latest()).end_s > 0
+
+
+def own_rates(ctx: Context, party_id: str, start_s: int, duration_s: int) -> list[int]:
+    """Return a guest's price, feed-in price and fee, as means over an interval, rounded down.
+
+    Raises
+    ------
+    NoTariff : its utility has opened no period for a part of the interval, or with provisional prices only
+    """
+    parts = _weighted(ctx, organisation_of(party_id), start_s, start_s + duration_s)
+    return [sum(each) // duration_s for each in zip(*parts, strict=True)]
+
+
+def _weighted(ctx: Context, organisation: str, at_s: int, end_s: int) -> Iterator[list[int]]:
+    """Yield the three prices of each slot, times its seconds within the interval."""
+    period = _period_at(ctx, organisation, at_s)
+    while at_s < end_s:
+        if at_s >= period.end_s:
+            period = _period_at(ctx, organisation, at_s)
+        slot, passed_s = divmod(at_s - period.slot_start_s, period.slot_s)
+        length_s = min(period.slot_s - passed_s, end_s - at_s)
+        fee = FREE if period.sharing is None else period.sharing.fee_nano_per_wh
+        rows = (period.shortfall_nano_per_wh, period.surplus_nano_per_wh, fee)
+        yield [row[slot % len(row)] * length_s for row in rows]
+        at_s += length_s
+
+
+def _period_at(ctx: Context, organisation: str, at_s: int) -> Period:
+    state, stop = ctx.within("metering").state, keys.period(organisation, at_s + 1)
+    for back_s in (LONGEST_DAY_S, LONGEST_PERIOD_S):  # most periods are days
+        if begun := list(state.scan(keys.period(organisation, max(at_s - back_s, 0)), stop)):
+            period = decode(begun[-1][1], Period)
+            if at_s < period.end_s and not period.provisional:
+                return period
+            break
+    raise NoTariff(at_s=at_s)

@@ -1,0 +1,115 @@
+"""What a utility owes others when its homes have sold to theirs and not delivered; from rules 3 on.
+
+The buyers' utility refunds its homes, while the sellers' takes at least its own price from those that missed.
+So it passes that price on, less the members' price, which it owes for the energy already. It states price and
+miss itself. Buyers' utilities divide the sum by what they state as let down, and never get more than it.
+"""
+
+from collections.abc import Iterator
+from itertools import islice
+
+from chaincode.accounts import issuing
+from chaincode.accounts.records import MISSED
+from chaincode.api import Context, Int64Array, Record
+from chaincode.api import keys as api_keys
+from chaincode.governance.rules import market_rules
+from chaincode.metering import firm_trades
+from chaincode.metering.prices import prices_of
+from chaincode.metering.records import NOTHING, Period, Sums
+
+KIND = "let_down"
+
+KEPT_DAYS = 366
+"""Longer than any period with the time for its corrections."""
+
+MOST_NANO = 2**50
+"""Of a slot, so that no sum overflows."""
+
+
+class LetDownDay(Record, frozen=True, kw_only=True):
+    """A period's part of a day (UTC) by quarter hour; an empty array is all zeros.
+
+    Fields
+    ------
+    sales_wh, sales_nano : what its homes have sold to others and not delivered, and what it owes for that
+    purchases_wh : what they have bought, and others have not delivered
+    """
+
+    organisation: str
+    sales_wh: Int64Array
+    sales_nano: Int64Array
+    purchases_wh: Int64Array
+
+
+def settle_let_down(ctx: Context, period: Period, sums: Sums) -> None:
+    """Keep what a period's newest sums state, and correct what organisations owe each other by it."""
+    for day, stated in _by_day(ctx, period, sums):
+        key = api_keys.join(KIND, api_keys.number(day), period.organisation, str(period.slot_start_s))
+        if stated == ctx.state.find(key, LetDownDay):
+            continue
+        before = _owed(ctx, day)
+        if stated is None:
+            ctx.state.delete(key)
+        else:
+            ctx.state.put(key, stated)
+        after = _owed(ctx, day)
+        for pair in sorted({*before, *after}):
+            (wh, nano), (had_wh, had_nano) = after.get(pair, (0, 0)), before.get(pair, (0, 0))
+            issuing.owe_for_energy(ctx, *pair, nano - had_nano, kind=MISSED, energy_wh=wh - had_wh)
+        _forget_old(ctx, day)
+
+
+def _by_day(ctx: Context, period: Period, sums: Sums) -> Iterator[tuple[int, LetDownDay | None]]:
+    slots = period.starts()
+    if not sums.across:
+        yield from ((day, None) for day in firm_trades.days_of(slots))
+        return
+    exchange = market_rules(ctx).exchange_nano_per_wh
+    sales_wh = [max(-wh, 0) for wh in sums.across.missed_wh]
+    sales_nano = [
+        min(wh * max(price.highest - exchange, 0), MOST_NANO)
+        for wh, price in zip(sales_wh, prices_of(period), strict=True)
+    ]
+    purchases_wh = [max(wh, 0) for wh in sums.across.let_down_wh]
+    rows = [firm_trades.by_day(slots, row) for row in (sales_wh, sales_nano, purchases_wh)]
+    for day in firm_trades.days_of(slots):
+        sold, worth, bought = (firm_trades.add_shares(NOTHING, row[day]) for row in rows)
+        stated = LetDownDay(
+            organisation=period.organisation, sales_wh=sold, sales_nano=worth, purchases_wh=bought
+        )
+        yield day, stated if sold or worth or bought else None
+
+
+def _owed(ctx: Context, day: int) -> dict[tuple[str, str], tuple[int, int]]:
+    """Return energy and money that each seller's organisation owes each buyer's for a day."""
+    found = [each for _, each in ctx.state.range(LetDownDay, KIND, api_keys.number(day))]
+    sellers = [each for each in found if each.sales_wh]
+    buyers = [each for each in found if each.purchases_wh]
+    sold = _added([each.sales_wh for each in sellers])
+    wholes = list(map(max, sold, _added([each.purchases_wh for each in buyers])))
+    owed: dict[tuple[str, str], tuple[int, int]] = {}
+    for seller in sellers:
+        for buyer in buyers:
+            pair = seller.organisation, buyer.organisation
+            wh, nano = (
+                sum(
+                    amount * part // whole
+                    for amount, part, whole in zip(row, buyer.purchases_wh, wholes, strict=False)
+                    if part
+                )
+                for row in (seller.sales_wh, seller.sales_nano)
+            )
+            had_wh, had_nano = owed.get(pair, (0, 0))
+            owed[pair] = had_wh + wh, had_nano + nano
+    return owed
+
+
+def _added(rows: list[Int64Array]) -> list[int]:
+    return list(map(sum, zip(firm_trades.ZEROS, *filter(None, rows), strict=True)))
+
+
+def _forget_old(ctx: Context, day: int) -> None:
+    first, _ = api_keys.prefix_range(KIND)
+    old = ctx.state.scan(first, api_keys.join(KIND, api_keys.number(max(day - KEPT_DAYS, 0))))
+    for key, _ in list(islice(old, 2)):
+        ctx.state.delete(key)

@@ -1,0 +1,201 @@
+"""The monthly statements of what a utility and other members owe each other, and their booking.
+
+Months go by UTC and by the time of the block, so both sides read the same figures.
+"""
+
+import re
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from typing import Final
+
+import msgspec
+
+from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
+from chaincode.accounts.errors import IssuingLimitReached, LessOwed
+from chaincode.accounts.records import Debt, DebtLine, PageOfOrganisations
+from chaincode.api import AlreadyExists
+from market.units import NANO, money
+from network.client import Client, Refused, list_all, whole
+from wattloom.errors import WattloomError
+
+CENT_NANO: Final = NANO // 100
+EPOCH: Final = date(1970, 1, 1)
+
+LINES: Final = {
+    ("auction", "payments"): ("Orders: paid by their homes", "Orders: paid by our homes"),
+    ("auction", "energy"): ("Orders: energy that their homes sold", "Orders: energy that our homes sold"),
+    ("transactive", "payments"): ("Sessions: paid by their homes", "Sessions: paid by our homes"),
+    ("transactive", "energy"): (
+        "Sessions: energy that their homes sold",
+        "Sessions: energy that our homes sold",
+    ),
+    ("escrow", "payments"): ("Private trades: paid by their homes", "Private trades: paid by our homes"),
+    ("escrow", "energy"): (
+        "Private trades: energy that their homes sold",
+        "Private trades: energy that our homes sold",
+    ),
+    ("metering", "missed"): ("Not delivered by their homes", "Not delivered by our homes"),
+    ("services", "payments"): ("Grid services: bought by them", "Grid services: bought by us"),
+    ("accounts", "payments"): ("Transfers from their accounts", "Transfers from our accounts"),
+    ("accounts", "paid"): ("Our payment by bank", "Their payment by bank"),
+    ("accounts", "confirmed"): ("Our payment by bank", "Their payment by bank"),
+}
+"""The names of a contract's lines of a kind: of one that is owed to us, and of one that we owe."""
+
+
+class UtilitiesError(WattloomError):
+    """A statement cannot be shown or booked; nothing has changed."""
+
+    exit_code = 2
+
+
+class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
+    """A month with one other member. Positive amounts are owed to us, negative ones by us.
+
+    Fields
+    ------
+    opening_nano, lines, closing_nano : the debt before the month, what the month has added, and the sum
+    later_nano, ledger_nano : what was added since, and the debt on the ledger today
+    due_cents : the closing debt less payments since, in whole cents; the rest is carried forward
+    booked_cents, booked_month : the booked payment of this statement, or of a later one that includes it
+    is_carried_over : whether the opening debt is from before rules 3, and so has no lines in any month
+    """
+
+    partner: str
+    opening_nano: int
+    lines: list[DebtLine]
+    closing_nano: int
+    later_nano: int
+    ledger_nano: int
+    due_cents: int
+    booked_cents: int
+    booked_month: str | None
+    is_carried_over: bool
+
+    def exact(self, nano: int) -> Decimal:
+        """Return an amount with as many decimals as the statement needs to add up."""
+        amounts = (self.opening_nano, self.later_nano, *(each.amount_nano for each in self.lines))
+        places = next(
+            places for places in range(2, 10) if not any(each % 10 ** (9 - places) for each in amounts)
+        )
+        return Decimal(nano // 10 ** (9 - places)).scaleb(-places)
+
+
+class UtilitiesMonth(msgspec.Struct, frozen=True, kw_only=True):
+    """A month's statements with all partners; until it `is_final`, they still change.
+
+    A page that cannot reach the ledger has none, and says why in `problem`.
+    """
+
+    own: str
+    month: str
+    is_final: bool
+    statements: list[PartnerStatement]
+    problem: str = ""
+
+
+def parse_month(text: str) -> date:
+    """Return the first day of a month such as 2026-06; raise `UtilitiesError`."""
+    if not re.fullmatch(r"2[01][0-9]{2}-(0[1-9]|1[0-2])", text):
+        raise UtilitiesError("give the month as year and number, such as 2026-06")
+    return date.fromisoformat(f"{text}-01")
+
+
+def parse_cents(text: str) -> int:
+    """Return an amount such as 12.34 or 12,34 in cents; raise `UtilitiesError`."""
+    text = text.strip().replace(",", ".")
+    if not re.fullmatch(r"[0-9]{1,9}(\.[0-9]{1,2})?", text) or not Decimal(text):
+        raise UtilitiesError("give the amount that your bank has received, such as 12.34")
+    return int(Decimal(text) * 100)
+
+
+def month_after(month: date) -> date:
+    """Return the first day of the next month."""
+    return (month.replace(day=1) + timedelta(days=31)).replace(day=1)
+
+
+def read_month(client: Client, organisation: str, month: date | None = None) -> UtilitiesMonth:
+    """Return the statements of a month, or of the running one; raise `UtilitiesError` or `ClientError`."""
+    ledger = client.describe()
+    if ledger.rules_version < 3:
+        raise UtilitiesError("statements between utilities need rules 3; the members vote to take them up")
+    today = datetime.fromtimestamp(ledger.block_time_s, UTC).date()
+    first = (month or today).replace(day=1)
+    debts = list_all(client, "accounts:list_debts", PageOfOrganisations(), Debt)
+    pairs = [{each.debtor, each.creditor} for each in debts]
+    partners = sorted(name for pair in pairs if organisation in pair for name in pair - {organisation})
+    return UtilitiesMonth(
+        own=organisation,
+        month=f"{first:%Y-%m}",
+        is_final=month_after(first) <= today,
+        statements=[_statement(client, organisation, each, first) for each in partners],
+    )
+
+
+def book_payment(bank: Client, organisation: str, month: date, partner: str, cents: int) -> None:
+    """Book that a partner has paid a statement; `bank` acts as the organisation's settlement agent.
+
+    Raises `UtilitiesError`, or `ClientError`; after that it is safe to try again.
+    """
+    _check_payment(read_month(bank, organisation, month), partner, cents)
+    payment = BookDebtStatement(
+        debtor=partner, until_day=(month_after(month) - EPOCH).days, amount_nano=cents * CENT_NANO
+    )
+    try:
+        bank.submit("accounts:book_debt_statement", payment)
+    except Refused as refusal:
+        if refusal.code == IssuingLimitReached.code:
+            raise UtilitiesError(
+                "with this money you would pass your issuing limit; ask the members to raise it"
+            ) from refusal
+        if refusal.code in (AlreadyExists.code, LessOwed.code):  # a colleague was faster
+            _check_payment(read_month(bank, organisation, month), partner, cents)
+        raise
+
+
+def _check_payment(found: UtilitiesMonth, partner: str, cents: int) -> None:
+    owed = next((each for each in found.statements if each.partner == partner), None)
+    if owed is None:
+        raise UtilitiesError(f"there is no statement with {partner[:64]}; check the member's name")
+    if not found.is_final:
+        raise UtilitiesError(f"{found.month} is not over yet (UTC); book an earlier month, or wait")
+    if owed.booked_month:
+        raise UtilitiesError(f"this is booked already, with the statement of {owed.booked_month}")
+    if owed.due_cents <= 0:
+        raise UtilitiesError(f"{partner} owes you nothing by this statement; the member that is paid books")
+    if cents > owed.due_cents:
+        raise UtilitiesError(
+            f"the statement asks for only {money(owed.due_cents)}; book that, and send the rest back"
+        )
+
+
+def _statement(client: Client, organisation: str, partner: str, first: date) -> PartnerStatement:
+    from_day, until_day = ((each - EPOCH).days for each in (first, month_after(first)))
+    asked = DebtDays(debtor=partner, creditor=organisation, from_day=from_day, until_day=until_day)
+    found: DebtStatement = client.evaluate("accounts:read_debt_statement", asked, whole(DebtStatement))
+    booking = found.booking
+    return PartnerStatement(
+        partner=partner,
+        opening_nano=found.opening_nano,
+        lines=found.lines,
+        closing_nano=found.closing_nano,
+        later_nano=found.now_nano - found.closing_nano,
+        ledger_nano=found.now_nano,
+        due_cents=_whole_cents(found.due_nano),
+        booked_cents=_whole_cents(booking.amount_nano * (1 if booking.debtor == partner else -1))
+        if booking
+        else 0,
+        booked_month=f"{EPOCH + timedelta(days=booking.until_day - 1):%Y-%m}" if booking else None,
+        is_carried_over=found.is_carried_over,
+    )
+
+
+def _whole_cents(nano: int) -> int:
+    """Round towards zero, so that both sides get the same amount."""
+    return abs(nano) // CENT_NANO * (1 if nano > 0 else -1)
+
+
+def name_line(line: DebtLine) -> str:
+    """Return what a line is for, in English; that of a members' own contract has the contract's name."""
+    names = LINES.get((line.contract, line.kind))
+    return names[line.amount_nano < 0] if names else f"{line.contract}: {line.kind}"

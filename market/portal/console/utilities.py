@@ -1,0 +1,64 @@
+"""Statements between utilities: what the members owe each other for a month, and the booking of a payment."""
+
+from datetime import timedelta
+
+from flask import Blueprint, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.office import utilities as office
+from market.office.utilities import UtilitiesError, UtilitiesMonth
+from market.portal import signing
+from market.portal.answers import PageResponse, show
+from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.console.words import ConsoleError
+from market.portal.context import the_account, the_portal
+from market.portal.people.access import guests_too, require_staff
+from network.client import ClientError
+from wattloom.logs import log
+
+bp = Blueprint("utilities", __name__)
+
+
+@bp.get("/console/utilities", endpoint="show")
+@bp.get("/console/utilities.json", endpoint="as_json")
+def utilities() -> PageResponse[UtilitiesMonth]:
+    """Show the statements of a `month`, such as 2026-06; by default of the running one."""
+    found = _read(request.args.get("month", ""))
+    return show("utilities.html", found, **_words(found))
+
+
+@bp.post("/console/utilities")
+@guests_too  # as the console only reads; `require_staff` decides
+def book() -> ResponseReturnValue:
+    """Book the `amount` that a `partner` has paid for a `month`; a second time changes nothing."""
+    require_staff()
+    town, month, partner = the_portal().town, request.form.get("month", ""), request.form.get("partner", "")
+    try:
+        first, cents = office.parse_month(month), office.parse_cents(request.form.get("amount", ""))
+        with signing.client_of(town.member("bank")) as bank:
+            office.book_payment(bank, town.settings.organisation, first, partner, cents)
+    except UtilitiesError as error:
+        found = _read(month)
+        return render_template("utilities.html", figures=found, refusal=str(error), **_words(found)), 422
+    log.info("statement booked", partner=partner, month=month, cents=cents, by=the_account().name)
+    return redirect(url_for(".show", month=month, done="booked"), 303)
+
+
+def _read(month: str) -> UtilitiesMonth:
+    portal = the_portal()
+    own = portal.town.settings.organisation
+    try:
+        first = office.parse_month(month) if month else None
+        with read_ledger() as reader:
+            return office.read_month(reader.client, own, first)
+    except ClientError as error:
+        month = month or f"{portal.today():%Y-%m}"
+        return UtilitiesMonth(own=own, month=month, is_final=False, statements=[], problem=unanswered(error))
+    except UtilitiesError as error:
+        raise ConsoleError(str(error)) from error
+
+
+def _words(found: UtilitiesMonth) -> dict[str, object]:
+    first = office.parse_month(found.month)
+    before, after = first - timedelta(days=1), office.month_after(first)
+    return {"before": f"{before:%Y-%m}", "after": f"{after:%Y-%m}", "name_line": office.name_line}

@@ -1,0 +1,60 @@
+"""Whether another utility's order books fit this market: the same slots and days, and a gate in time."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from chaincode.api import InvalidArgument, NotFound
+from chaincode.auction.messages import MarketRef, SlotRef
+from chaincode.auction.records import Market, Tariff
+from market.local_time import local_time
+from market.town.settings import MarketSettings
+from network.client import AsyncClient, Client, Refused
+
+
+def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> str:
+    """Say why homes cannot order for a time, and the remedy; empty if they can. Raise `ClientError`."""
+    if settings.market_id == settings.organisation:
+        return ""
+    market = tariff = None
+    with _if_found():
+        market = client.evaluate("auction:read_market", MarketRef(market_id=settings.market_id), Market)
+        asked = SlotRef(market_id=settings.market_id, slot_start_s=at_s)
+        tariff = client.evaluate("auction:read_tariff", asked, Tariff)
+    return _misfit(settings, market, tariff, at_s)
+
+
+async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -> str:
+    """Return `find_misfit` by an asynchronous client."""
+    if settings.market_id == settings.organisation:
+        return ""
+    market = tariff = None
+    with _if_found():
+        market = await client.evaluate("auction:read_market", MarketRef(market_id=settings.market_id), Market)
+        asked = SlotRef(market_id=settings.market_id, slot_start_s=at_s)
+        tariff = await client.evaluate("auction:read_tariff", asked, Tariff)
+    return _misfit(settings, market, tariff, at_s)
+
+
+@contextmanager
+def _if_found() -> Iterator[None]:
+    try:
+        yield
+    except Refused as refusal:
+        if refusal.code not in (NotFound.code, InvalidArgument.code):  # or no market can have the name
+            raise
+
+
+def _misfit(settings: MarketSettings, market: Market | None, tariff: Tariff | None, at_s: int) -> str:
+    """Compare the settings; a day without a tariff takes no orders anyway, and shows no time zone."""
+    name, day = settings.market_id, settings.slots_of(settings.calendar.day(at_s))
+    if market is None:
+        return f"the ledger has no order books of {name}; correct trading.market, or wait for its first start"
+    if market.slot_s != settings.slot_s:
+        return f"the order books of {name} need slot_minutes = {market.slot_s // 60}"
+    if tariff is not None and (tariff.day_start_s, tariff.end_s) != (day.start, day.stop):
+        begins, ends = (local_time(each, settings.zone) for each in (tariff.day_start_s, tariff.end_s))
+        return f"a day of {name} runs from {begins:%H:%M} to {ends:%H:%M} here; both need the same time_zone"
+    minutes = -((market.closes_s(at_s) - at_s) // 60)
+    if minutes > settings.trading.gate_closure_minutes:
+        return f"the order books of {name} close earlier; set gate_closure_minutes = {minutes}"
+    return ""

@@ -1,0 +1,247 @@
+"""East's home buys in north's order books; all money is checked against `tests/two_utilities.py`."""
+
+import asyncio
+import json
+import time
+from contextlib import AsyncExitStack, closing, contextmanager
+from datetime import date, timedelta
+from fractions import Fraction
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import pytest
+from msgspec.structs import replace
+from typer.testing import CliRunner
+
+from chaincode.accounts.records import Debt, PageOfOrganisations
+from chaincode.api import Page
+from chaincode.auction.messages import PlaceOrder
+from chaincode.auction.records import OrderTerms, Side
+from market.commands.market import utilities
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.service.duties.opening import gather
+from market.service.duties.orders import place_orders
+from market.service.views import keeping_views, open_views
+from market.store.views import Views
+from network.client import Refused
+from tests import two_utilities as by_hand
+from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields, patient_portal
+from tests.market.service.town import FIRST, morning_after, start_s
+from tests.market.service.two_markets import endpoint_at, paid_nano, two_markets
+from tests.two_utilities import Deal, Prices, cents
+from wattloom.cli import app
+
+pytestmark = pytest.mark.long
+
+NORTH, EAST = Prices(utility=30, feed_in=7, fee=3), Prices(utility=20, feed_in=6, fee="4.5")
+DEAL = Deal(kwh=2, price=13)
+METERS = {10: ("2.5", "3"), 11: ("0.5", "2"), 12: ("2", "0.25")}
+"""What the buyer draws and the seller feeds in, kWh, in the hours of a deal: kept, missed by each."""
+
+TARIFF = """
+name: Test
+source: none
+currency: EUR
+time_zone: "+01:00"
+valid_from: 2024-01-01
+vat_percent: 0
+charges:
+  - {{name: Energy, part: energy, energy_from: utility, cents_per_kwh: {}}}
+  - {{name: Grid, part: grid, energy_from: any, cents_per_kwh: {}}}
+feed_in:
+  - {{cents_per_kwh: {}}}
+"""
+SLOTS = [by_hand.slot(buyer=EAST, seller=NORTH, deal=DEAL, drawn=a, fed=b) for a, b in METERS.values()]
+BUYER_PAYS, SELLER_PAYS, MISSED = map(sum, zip(*SLOTS, strict=True))
+DEBT = by_hand.debt([DEAL] * len(METERS), MISSED)
+
+
+async def order(market, hour, side, price_cents):
+    """Order the deal's energy; return the code of a refusal."""
+    terms = OrderTerms(side=side, energy_wh=int(DEAL.kwh * 1_000), price_nano_per_wh=int(price_cents * 10**4))
+    placed = PlaceOrder(market_id="north", slot_start_s=start_s(FIRST) + hour * 3_600, terms=terms)
+    try:
+        await market.agent("ann").submit("auction:place_order", placed)
+    except Refused as refusal:
+        return refusal.code
+    return None
+
+
+def write_meter(market, kwh):
+    rows = [f"{FIRST}T{hour:02d}:00+01:00,AT1,{kwh.get(hour, '0,0')},L1" for hour in range(24)]
+    (market.town.inbox / "day.csv").write_text(
+        "\n".join(["slot_start,home_id,load_kwh,pv_kwh,status", *rows])
+    )
+
+
+async def live_the_day(stack, path):
+    tariffs = [TARIFF.format(*map(float, (each.top, each.fee, each.feed_in))) for each in (NORTH, EAST)]
+    north, east = await stack.enter_async_context(two_markets(path, tariffs, since=FIRST, until=FIRST))
+    seen = SimpleNamespace(north=north, east=east)
+    seen.bids = [await order(east, 20, Side.BUY, price) for price in (22.75, 20, 6.5)]
+    await gather(east, FIRST)
+    seen.notes, settings = [], east.settings
+    for hour, change in enumerate(
+        ({"slot_minutes": 15}, {"time_zone": "+02:00"}, {"trading": replace(settings.trading, market="nort")})
+    ):
+        east.settings = replace(settings, **change)
+        wanted = start_s(FIRST) + (hour + 2) * 3_600, {"ann": 100}
+        seen.notes.append((await place_orders(east, *wanted, due_s=int(east.clock.seconds()))).note)
+    east.settings = settings
+    for hour in METERS:
+        assert await order(north, hour, Side.SELL, DEAL.price) is None
+        assert await order(east, hour, Side.BUY, DEAL.price + EAST.fee) is None
+    for hour in (*METERS, 20):
+        for before_s in (3_599, 3_598):
+            await east.clock.wait_until(start_s(FIRST) + hour * 3_600 - before_s)
+    write_meter(north, {hour: f"0,{fed}" for hour, (_, fed) in METERS.items()})
+    write_meter(east, {hour: f"{drawn},0" for hour, (drawn, _) in METERS.items()})
+    for day in (FIRST, FIRST + timedelta(days=1)):  # the second morning corrects for the other's misses
+        for market in (east, north):
+            await morning_after(market, day)
+    for market in (north, east):
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
+    return seen
+
+
+@pytest.fixture(scope="module")
+def valley(tmp_path_factory):
+    """Both markets after the day's bills; `run` awaits a call of theirs."""
+    with asyncio.Runner() as runner:
+        stack = AsyncExitStack()
+        try:
+            seen = runner.run(live_the_day(stack, tmp_path_factory.mktemp("valley")))
+            seen.run = runner.run
+            yield seen
+        finally:
+            runner.run(stack.aclose())
+
+
+def command(name, market, *options):
+    return CliRunner().invoke(app, ["market", name, str(market.town.path), *options])
+
+
+def owed_by_east(valley):
+    asked = valley.east.utility.evaluate("accounts:list_debts", PageOfOrganisations(), Page[Debt])
+    [debt] = valley.run(asked).items
+    return cents(debt.amount_nano)
+
+
+def test_the_buyer_pays_its_own_utilitys_fee_once_and_only_on_energy_that_has_flowed(valley):
+    paid = [cents(valley.run(paid_nano(each))) for each in (valley.east, valley.north)]
+    assert paid == [BUYER_PAYS, SELLER_PAYS]
+    assert owed_by_east(valley) == sum(DEBT.values())
+
+
+def test_a_bid_is_bounded_by_the_tariff_of_the_homes_own_utility(valley):
+    assert valley.bids == ["PRICE_OUT_OF_BOUNDS", None, None]
+
+
+def test_each_utilitys_read_model_has_the_trades_of_its_homes(valley):
+    for market, traded_wh, cost in ((valley.east, 6_000, BUYER_PAYS), (valley.north, -6_000, SELLER_PAYS)):
+        [line] = json.loads(command("bills", market, "--month", "2024-06", "--json").stdout)
+        assert (line["traded_wh"], cents(line["trades_nano"] + line["rest_nano"])) == (traded_wh, cost)
+
+
+def test_agents_order_nothing_in_books_with_other_slots_or_days_and_the_journal_says_why(valley):
+    for note, setting in zip(valley.notes, ("slot_minutes = 60", "time_zone", "trading.market"), strict=True):
+        assert note.startswith("no orders: ")
+        assert setting in note
+
+
+@contextmanager
+def signed_in(market, role=Role.STAFF):
+    """Yield a browser at a market's portal."""
+    town, name = market.town, f"{role}-{time.monotonic_ns()}"
+    with (
+        closing(open_views(town)) as views,
+        closing(Accounts(town.accounts_url)) as accounts,
+        patient_portal(),
+    ):
+        ledger = endpoint_at(town, market.clock)
+        portal = Portal(town, market.records, Views(views), accounts, market.clock.seconds, lambda: ledger)
+        with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+            accounts.accept(
+                accounts.invite(role, "ann" * (role is Role.HOME), now_s=0), name, PASSWORD, now_s=0
+            )
+        browser = create_app(portal).test_client()
+        assert browser.post("/sign-in", data={"name": name, "password": PASSWORD}).status_code == 303
+        yield browser
+
+
+def test_a_guests_form_suggests_the_ledgers_price_within_its_own_tariff_and_with_its_own_fee(valley):
+    records = valley.east.records
+    records.change_household("ann", until=None)
+    with signed_in(valley.east, Role.HOME) as browser:
+        book = browser.get("/market/orders.json").json["books"][0]
+        start, sold = 10 * (NORTH.utility + NORTH.feed_in) / 2, len(METERS) * DEAL.kwh
+        mean = (start + sold * DEAL.price) / (10 + sold)
+        assert mean > EAST.top
+        assert book["suggested"] == {
+            "ledger_nano_per_wh": mean * 10**4,
+            "sold_wh": sold * 1_000,
+            "sell_nano_per_wh": EAST.top * 10**4,
+            "buy_nano_per_wh": EAST.utility * 10**4,
+        }
+        page = browser.get("/market/orders").text
+        assert "sell at €0.155, buy at €0.20." in page
+        assert "includes the grid fee of €0.045" in page
+        assert "follows the 6.00 kWh" in page
+
+        form = {"slot": book["slot_start_s"], "side": "buy", "energy_kwh": "1", "price": "0.15"}
+        early = replace(valley.east.settings.trading, gate_closure_minutes=5)
+        with patch.object(valley.east.town, "settings", replace(valley.east.settings, trading=early)):
+            assert "set gate_closure_minutes = 60" in browser.get("/market/orders.json").json["misfit"]
+            refused = browser.post("/market/orders", data=form)
+            assert (refused.status_code, "settings do not fit" in refused.text) == (422, True)
+    records.change_household("ann", until=FIRST)
+
+
+def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_utility_that_is_paid(
+    valley, monkeypatch
+):
+    north, east, june = valley.north, valley.east, ("--month", "2024-06")
+    monkeypatch.setattr(utilities, "endpoint_of", lambda town: endpoint_at(town, east.clock))
+    total = sum(DEBT.values())
+    assert total == Fraction("5.25")
+
+    def refusal(market, partner, amount):
+        result = command("utilities", market, *june, "--book", partner, "--amount", amount)
+        assert result.exit_code == 2
+        return result.stderr
+
+    def statement(market, *options):
+        [found] = json.loads(command("utilities", market, *options, "--json").stdout)["statements"]
+        return found
+
+    for market, sign in ((north, 1), (east, -1)):
+        found = statement(market)
+        assert {(e["contract"], e["kind"]): sign * cents(e["amount_nano"]) for e in found["lines"]} == DEBT
+        assert sign * cents(found["closing_nano"]) == sign * cents(found["ledger_nano"]) == total
+    assert "not over yet" in refusal(north, "east", "0.05")
+
+    valley.run(east.clock.wait_until(start_s(date(2024, 7, 2))))
+    assert "you owe north 0.05" in command("utilities", east, *june).stdout
+    assert "north owes you nothing" in refusal(east, "north", "0.05")
+    assert "asks for only 0.05" in refusal(north, "east", "0.06")
+    assert "no statement with west" in refusal(north, "west", "0.05")
+    assert "give the amount" in refusal(north, "east", "-1")
+    assert owed_by_east(valley) == total
+
+    with signed_in(north) as browser:
+        figures = browser.get("/console/utilities.json?month=2024-06").json
+        assert figures["statements"] == [statement(north, *june)]
+        assert browser.get("/console/utilities?month=June").status_code == 400
+        page = browser.get("/console/utilities?month=2024-06")
+        assert "east owes you 0.05 EUR" in page.text
+        form = hidden_fields(page) | {"amount": "0,05"}
+        assert "is booked" in browser.post("/console/utilities", data=form, follow_redirects=True).text
+        assert browser.post("/console/utilities", data=form).status_code == 422
+    assert "booked already" in refusal(north, "east", "0.05")
+    assert owed_by_east(valley) == total - 5
+    july = statement(east)
+    assert [cents(july[name]) for name in ("opening_nano", "closing_nano")] == [-total, 5 - total]
+    assert [(each["kind"], cents(each["amount_nano"])) for each in july["lines"]] == [("paid", 5)]

@@ -1,0 +1,93 @@
+"""The markets of north and east on one ledger, whose time the test moves; both use north's order books."""
+
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+
+from chaincode.metering.records import HomePeriod, Trades
+from identity.certificates import Authority
+from identity.credentials import load_roots
+from identity.tls import TlsFolder
+from market.agents.household import Household
+from market.endpoint import Endpoint
+from market.service.duties.opening import prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.town.clock import NS, ReplayClock
+from market.town.folder import Town
+from market.town.membership import remote_membership
+from market.town.settings import TEMPLATE
+from network.gateway.server import GatewayThread
+from network.solo.sequencer import SoloEngine
+from network.solo.start import create_ledger
+from tests.market.replay.days import TARIFF
+from tests.market.service.town import FIRST, OPENS, bill_of, start_s
+from wattloom.rpc.server import ANY_PORT
+
+
+@contextmanager
+def towns(path, clock, tariffs, home):
+    """Make a town of each organisation, with one home, on one ledger; yield them, and its engine."""
+    now_s = start_s(OPENS)
+    authorities = [
+        Authority.create(f"{name} CA", organisation=name, not_before_s=now_s - 3_600)
+        for name in ("north", "east")
+    ]
+    folder = create_ledger(path / "ledger", chain_id="valley", organisations=authorities, now_ns=now_s * NS)
+    tls = TlsFolder(folder.tls_path)
+    with (
+        SoloEngine(folder, clock=clock.ns) as engine,
+        GatewayThread(engine, tls=tls, address=ANY_PORT) as gateway,
+    ):
+        made = []
+        for each, tariff in zip(authorities, tariffs, strict=True):
+            each.save(path / "authorities" / each.organisation)
+            place = remote_membership(
+                path / "authorities" / each.organisation,
+                [gateway.address],
+                folder.tls_path / "tls-ca.pem",
+            )
+            made.append(make_town(path / each.organisation, place, tariff, home))
+        yield made, engine
+
+
+def make_town(path, place, tariff, home):
+    text = TEMPLATE.substitute(
+        organisation=place.authority.organisation,
+        chain_id=place.chain_id,
+        time_zone="+01:00",
+        tariff="tariff.yaml",
+        slot_minutes=60,
+        address="",
+    )
+    text = text.replace('# market = "north"', 'market = "north"')
+    text = text.replace("gate_closure_minutes = 5 ", "gate_closure_minutes = 60 ")
+    town = Town.create(path, text, now_s=start_s(OPENS), membership=place)
+    (path / "tariff.yaml").write_text(tariff)
+    town.add_homes([Household(home="ann", meter="AT1", **home)], now_s=start_s(OPENS))
+    return town
+
+
+def endpoint_at(town, clock):
+    roots = load_roots(town.path / town.settings.ledger.gateway_ca)
+    return Endpoint(town.settings.ledger.gateways, roots, clock=clock.seconds)
+
+
+@asynccontextmanager
+async def two_markets(path, tariffs=(TARIFF, TARIFF), **home):
+    """Yield the markets of north and east, which have opened the days from `FIRST` on."""
+    clock, markets = ReplayClock(start_s(OPENS) + 3_600), []
+    async with AsyncExitStack() as stack:
+        both, engine = stack.enter_context(towns(path, clock, tariffs, home))
+        await clock.drive(engine)
+        for town in both:
+            markets.append(Market(town, town.records(), endpoint_at(town, clock), clock, SilentHouses()))
+            stack.callback(markets[-1].records.close)
+            stack.push_async_callback(markets[-1].close)
+            await prepare(markets[-1])
+        yield markets
+
+
+async def paid_nano(market):
+    """Return what the home has paid for the first day, by its trades and its bill."""
+    ref = HomePeriod(party_id=market.town.party("ann"), slot_start_s=start_s(FIRST))
+    trades = await market.utility.evaluate("metering:read_trades", ref, Trades)
+    return sum(trades.paid_nano) + (await bill_of(market, "ann")).amount_nano
