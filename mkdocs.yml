@@ -56,6 +56,7 @@ nav:
       - how-to/utility/invoices.md
       - how-to/utility/invoice-contents.md
       - how-to/utility/invoice-periods.md
+      - how-to/utility/official-split.md
       - how-to/utility/single-invoices.md
       - how-to/utility/bank-files.md
       - how-to/utility/bank.md

@@ -13,6 +13,7 @@ from chaincode.accounts.records import (
     ENERGY,
     PAYMENTS,
     Account,
+    CreditLimit,
     Debt,
     DebtDay,
     DebtLine,
@@ -70,6 +71,25 @@ def issue(ctx: Context, party_id: str, amount_nano: int) -> Account:
     account = account.credit(amount_nano)
     state.put(key, account)
     return account
+
+
+def lend_for(ctx: Context, party_id: str, amount_nano: int) -> None:
+    """Raise a party's credit limit by what it lacks to pay an amount; for any contract's context.
+
+    Raises
+    ------
+    IssuingLimitReached, SupplyTooLarge : as in `issue`
+    """
+    accounts, key = ctx.within("accounts"), keys.account(party_id)
+    before = accounts.state.get(key, Account)
+    account = before.able_to_pay(amount_nano)
+    if lent_nano := account.credit_limit_nano - before.credit_limit_nano:
+        supply = (accounts.state.find(keys.SUPPLY, Supply) or Supply()).grown(lent_nano)
+        add_liability(accounts.state, organisation_of(party_id), lent_nano)
+        accounts.state.put(keys.SUPPLY, supply)
+        accounts.state.put(key, account)
+        limit = CreditLimit(party_id=party_id, limit_nano=account.credit_limit_nano)
+        accounts.emit("credit_limit_set", limit)
 
 
 def owe(

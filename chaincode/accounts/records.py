@@ -56,6 +56,10 @@ class Account(Record, frozen=True, kw_only=True):
         limit_nano = self.credit_limit_nano + change_nano
         return replace(self, free_nano=self.free_nano + change_nano, credit_limit_nano=limit_nano)
 
+    def able_to_pay(self, amount_nano: int) -> Self:
+        """Return the account with the credit that it needs to pay an amount."""
+        return self.allow(self.credit_limit_nano + max(amount_nano - self.free_nano, 0))
+
     def credit(self, amount_nano: int) -> Self:
         """Return the account with more free money; a bearer's is locked at once, for `escrow` to pay with."""
         if is_bearer(self.party_id):

@@ -19,6 +19,7 @@ from chaincode.api.records import decode, encode
 from chaincode.metering import firm_trades, keys
 from chaincode.metering.archive_records import Archive, ArchivePeriod, ArchivePhase, Checked, Dropped, Row
 from chaincode.metering.errors import NotYetFinal
+from chaincode.metering.kept import closes_s
 from chaincode.metering.periods import own_period
 from chaincode.metering.records import MAX_SLOTS, HomeBill, Period, Traded
 from wattloom import DAY_S
@@ -61,8 +62,8 @@ def archive_period(ctx: Context, request: ArchivePeriod) -> None:
     # CHECK
     if not period.by_meter:
         raise InvalidArgument(reason="the period was opened under rules 1, which keep everything")
-    if ctx.block_time_s <= final_s(period):
-        raise NotYetFinal(final_s=final_s(period))
+    if ctx.block_time_s <= (last_s := max(final_s(period), closes_s(ctx, period))):
+        raise NotYetFinal(final_s=last_s)
     if ctx.state.exists(key):
         raise AlreadyExists(key=f"metering:{key}")
     # WRITE

@@ -9,7 +9,18 @@ from itertools import islice
 from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
-from chaincode.metering import across, archive, firm_trades, gain_caps, keys, periods, readings, settlement
+from chaincode.metering import (
+    across,
+    archive,
+    firm_trades,
+    gain_caps,
+    keys,
+    late_periods,
+    official_split,
+    periods,
+    readings,
+    settlement,
+)
 from chaincode.metering.archive_records import Archive, ArchivePhase, PageOfRows, Row
 from chaincode.metering.kept import load_period, require_kept
 from chaincode.metering.records import (
@@ -228,6 +239,9 @@ metering.transaction(roles=[UTILITY])(settlement.state_sums)
 metering.transaction(roles=[UTILITY])(settlement.bill_homes)
 metering.transaction(roles=[HOME, UTILITY])(settlement.pay)
 metering.transaction(roles=[UTILITY], since=2)(archive.archive_period)
+metering.transaction(roles=[UTILITY], since=3)(late_periods.open_late_period)
+metering.transaction(roles=[UTILITY], since=3)(official_split.state_split)
+metering.transaction(roles=[UTILITY], since=3)(official_split.bill_split)
 metering.timer(settlement.reconcile)
 metering.timer(settlement.reconcile_bills, since=2)
 metering.timer(firm_trades.free_earnings)
@@ -247,3 +261,7 @@ metering.query(roles=[UTILITY, AUDITOR])(list_bills)
 metering.query(roles=[UTILITY, AUDITOR], since=2)(list_unpaid)
 metering.query(roles=[UTILITY, AUDITOR], since=2)(list_rows)
 metering.query(since=2)(list_archives)
+metering.query(since=3)(late_periods.read_window)
+metering.query(since=3)(official_split.read_split)
+metering.query(roles=[HOME, UTILITY, AUDITOR], since=3)(official_split.read_split_bill)
+metering.query(roles=[UTILITY, AUDITOR], since=3)(official_split.list_split_bills)

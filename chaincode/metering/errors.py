@@ -10,6 +10,7 @@ ChaincodeError
 |-- WindowClosed          the time for readings is over
 |-- MeterSignatureRefused      the home's meter has not signed this hash
 |-- AlreadyMeasured       the home has a bill by a better reading
+|-- BillSuperseded        a correction does not name the member's latest bill
 |-- AmountTooLarge        a bill passes what the home's connection could carry
 |-- BeyondCapacity        the home would promise more energy than its grid connection allows
 |-- NotYetFinal           the period can still change, so it cannot be archived
@@ -179,3 +180,16 @@ class NothingDue(ChaincodeError):
 
     def __init__(self, *, party_id: str) -> None:
         super().__init__(f"nothing of the bill of {party_id} is due", party_id=party_id)
+
+
+class BillSuperseded(ChaincodeError):
+    """A bill by the official split does not name the member's latest one; `latest` is empty for none."""
+
+    code = "BILL_SUPERSEDED"
+
+    def __init__(self, *, party_id: str, latest: str) -> None:
+        super().__init__(
+            f"the latest bill of {party_id} is {latest or 'none'}: name that in corrects",
+            party_id=party_id,
+            latest=latest,
+        )

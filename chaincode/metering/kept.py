@@ -5,6 +5,7 @@ from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive, ArchivePhase
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import Period
+from chaincode.metering.split_records import LateWindow
 
 
 def is_dropped(ctx: Context, organisation: str, slot_start_s: int) -> bool:
@@ -25,3 +26,10 @@ def load_period(ctx: Context, organisation: str, slot_start_s: int) -> Period:
     """Return a period; raise `NotFound` or `Archived`."""
     require_kept(ctx, organisation, slot_start_s)
     return ctx.state.get(keys.period(organisation, slot_start_s), Period)
+
+
+def closes_s(ctx: Context, period: Period) -> int:
+    """Return the deadline for a period's readings and bills, which is later if it was opened late."""
+    key = keys.late(period.organisation, period.slot_start_s)
+    late = ctx.state.find(key, LateWindow) if ctx.rules_version >= 3 else None
+    return (late or period).closes_s

@@ -3,7 +3,7 @@
 from chaincode.api import keys
 from chaincode.api.records import split_party
 
-BY_PERIOD = ("bill", "commitment", "gain_cap", "period", "sums", "versions")
+BY_PERIOD = ("bill", "commitment", "gain_cap", "late", "period", "sums", "versions")
 """Kinds of keys that go on with organisation and start of a period."""
 
 
@@ -95,3 +95,24 @@ def bill(party_id: str, slot_start_s: int) -> str:
     """`bill/<organisation>/<start>/<name>`, so that a period's bills are one range."""
     organisation, name = split_party(party_id)
     return keys.join("bill", organisation, keys.number(slot_start_s), name)
+
+
+def late(organisation: str, slot_start_s: int) -> str:
+    """`late/<organisation>/<start>`."""
+    return keys.join("late", organisation, keys.number(slot_start_s))
+
+
+def split(organisation: str, slot_start_s: int) -> str:
+    """`split/<organisation>/<start>`."""
+    return keys.join("split", organisation, keys.number(slot_start_s))
+
+
+def split_bill(party_id: str, slot_start_s: int) -> str:
+    """`split_bill/<organisation>/<start>/<name>`."""
+    organisation, name = split_party(party_id)
+    return keys.join("split_bill", organisation, keys.number(slot_start_s), name)
+
+
+def corrected_split_bill(party_id: str, slot_start_s: int, version: int) -> str:
+    """`corrected_split_bill/<party>/<start>/<version>`; only archives keep it."""
+    return keys.join("corrected_split_bill", party_id, keys.number(slot_start_s), keys.number(version))

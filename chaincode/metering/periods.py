@@ -33,9 +33,26 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
     # READ
     organisation = ctx.caller.organisation
     latest = ctx.state.find(keys.latest(organisation), Latest) or Latest()
-    market = market_rules(ctx)
-    period = Period(
-        organisation=organisation,
+    period = period_of(ctx, request, previous_end_s=latest.end_s)
+    # CHECK
+    if period.slot_start_s <= ctx.block_time_s:
+        raise PeriodHasBegun(slot_start_s=period.slot_start_s, block_time_s=ctx.block_time_s)
+    require_within_horizon(ctx, period.slot_start_s)
+    if period.slot_start_s < latest.end_s:
+        raise PeriodOverlaps(latest_end_s=latest.end_s)
+    check_terms(ctx, period)
+    # WRITE
+    ctx.state.put(keys.period(organisation, period.slot_start_s), period)
+    ctx.state.put(keys.latest(organisation), Latest(end_s=period.end_s))
+    gain_caps.record(ctx, period, request.gain_cap or None)
+    ctx.emit("period_opened", period)
+    return period
+
+
+def period_of(ctx: Context, request: OpenPeriod, *, previous_end_s: int) -> Period:
+    """Return the period that the caller asks for, unchecked."""
+    return Period(
+        organisation=ctx.caller.organisation,
         utility=ctx.caller.party_id,
         slot_start_s=request.slot_start_s,
         slot_s=request.slot_s,
@@ -45,30 +62,23 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
         sharing=request.sharing,
         wait_s=request.wait_s,
         correct_s=request.correct_s,
-        previous_end_s=latest.end_s,
+        previous_end_s=previous_end_s,
         by_meter=True if ctx.rules_version >= 2 else UNSET,
         provisional=request.provisional or UNSET,
         tariff_digest=request.tariff_digest,
     )
-    # CHECK
-    if period.slot_start_s <= ctx.block_time_s:
-        raise PeriodHasBegun(slot_start_s=period.slot_start_s, block_time_s=ctx.block_time_s)
-    require_within_horizon(ctx, period.slot_start_s)
-    if period.slot_start_s < latest.end_s:
-        raise PeriodOverlaps(latest_end_s=latest.end_s)
+
+
+def check_terms(ctx: Context, period: Period) -> None:
+    """Raise the refusals of `open_period` that do not depend on the time."""
+    market = market_rules(ctx)
     if period.wait_s > min(period.correct_s, market.hold_s):
         most_s = min(period.correct_s, market.hold_s)
         raise InvalidArgument(reason=f"wait_s is at most correct_s and the market's hold_s: here {most_s}")
     _check_prices(period, highest=market.highest_price_cap_nano_per_wh)
     if period.sharing is not None:
-        _check_parts(period.sharing, organisation)
+        _check_parts(period.sharing, period.organisation)
     transfers.free_nano(ctx, period.utility)
-    # WRITE
-    ctx.state.put(keys.period(organisation, period.slot_start_s), period)
-    ctx.state.put(keys.latest(organisation), Latest(end_s=period.end_s))
-    gain_caps.record(ctx, period, request.gain_cap or None)
-    ctx.emit("period_opened", period)
-    return period
 
 
 def cancel_period(ctx: Context, request: PeriodRef) -> None:

@@ -8,7 +8,7 @@ from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
 from chaincode.metering import keys
 from chaincode.metering.errors import MeterSignatureRefused, NotYetDelivered, WindowClosed
-from chaincode.metering.kept import load_period
+from chaincode.metering.kept import closes_s, load_period
 from chaincode.metering.records import Commitment, CommitReadings, Period, Quality, Vouched, WithdrawReadings
 from chaincode.registry import homes
 from chaincode.registry.clients import require_own
@@ -94,8 +94,8 @@ def check_time(ctx: Context, period: Period) -> None:
     """Raise `NotYetDelivered` or `WindowClosed` unless the period's readings and bills are taken now."""
     if ctx.block_time_s < period.end_s:
         raise NotYetDelivered(end_s=period.end_s, block_time_s=ctx.block_time_s)
-    if ctx.block_time_s > period.closes_s:
-        raise WindowClosed(closed_s=period.closes_s)
+    if ctx.block_time_s > (closed_s := closes_s(ctx, period)):
+        raise WindowClosed(closed_s=closed_s)
 
 
 def _check(ctx: Context, period: Period, vouched: Vouched) -> Quality:

@@ -34,6 +34,8 @@ NAMES: Final = frozenset(
         later("Reserve for the grid"),
         later("Promised to the grid and not delivered"),
         later("Energy fed in"),
+        later("Energy from the community"),
+        later("Energy to the community"),
         later("Instalment for electricity"),
         later("spot price"),
         later("month"),

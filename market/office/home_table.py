@@ -59,7 +59,7 @@ HEADINGS: Final = {
 
 DAYS: Final = ("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since")
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id")
-VALUES: Final = (*DAYS, "connection_kw", "owes_vat")
+VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "cents_per_kwh")
 """The columns in which a cell's value counts; in all others, the text that it shows."""
 
 _DIRECTION: Final = frozenset({"energierichtung", "richtung", "energydirection", "direction"})
@@ -79,6 +79,12 @@ _COLUMNS: Final = {
     for column, others in HEADINGS.items()
     for heading in (column, *filter(None, others.split(", ")))
 }
+_OF_POINTS: Final = {
+    **dict.fromkeys(_DIRECTION, "direction"),
+    **dict.fromkeys(map(_key, ("member", "member number", "mitgliedsnummer", "mitglied nr")), "member"),
+    **dict.fromkeys(map(_key, ("cents_per_kwh", "cent pro kwh")), "cents_per_kwh"),
+}
+"""The further columns of a table with a row for each metering point."""
 
 
 class Row(NamedTuple):
@@ -105,10 +111,13 @@ class HomeTable:
     rows: list[Row]
     headings: dict[str, str]
     ignored: list[str]
+    by_point: bool = False
 
 
-def read_home_table(file: Path) -> HomeTable:
+def read_home_table(file: Path, *, by_point: bool = False) -> HomeTable:
     """Read a CSV file, or the one sheet of a workbook that has homes.
+
+    With `by_point`, a table that has the column direction has a row for each metering point of a member.
 
     Raises
     ------
@@ -116,14 +125,16 @@ def read_home_table(file: Path) -> HomeTable:
     CellProblem : it has no table of homes, or more than one
     ReaderAway : the process that reads files is not to be had
     """
-    return read_apart(file, partial(_read, file))
+    return read_apart(file, partial(_read, file, by_point))
 
 
-def _read(file: Path) -> HomeTable:
+def _read(file: Path, by_point: bool) -> HomeTable:
     table, found = None, []
     with reading(file):
         for part in parts_of(file, Intake(as_shown=True)):
-            if not isinstance(part.content, str | NoReadings) and (each := _table(_lines(part.content))):
+            if not isinstance(part.content, str | NoReadings) and (
+                each := _table(_lines(part.content), by_point)
+            ):
                 found += [part.name] if each.rows else []
                 table = each if each.rows or table is None else table
     if table is None:
@@ -147,7 +158,7 @@ def _lines(blocks: Iterable[Block]) -> Iterator[Line]:
                 yield line, cells
 
 
-def _table(lines: Iterator[Line]) -> HomeTable | None:
+def _table(lines: Iterator[Line], by_point: bool) -> HomeTable | None:
     for _, header in islice(lines, HEADER_WITHIN_LINES):
         columns = [_COLUMNS.get(_key(cell[:100]), "") for cell in header]
         if {"home", "meter"} & set(columns) and sum(map(bool, columns)) > 1:
@@ -156,6 +167,9 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
         return None
     keys = [_key(cell[:100]) for cell in header]
     direction = next((at for at, key in enumerate(keys) if key in _DIRECTION), None)
+    if by_point := by_point and direction is not None:
+        columns = [_OF_POINTS.get(key, column) for key, column in zip(keys, columns, strict=True)]
+        direction = None
     rows = [
         _row(line, cells, columns, direction)
         for line, cells in islice(lines, MOST_ROWS + 1)
@@ -177,7 +191,7 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
         raise CellProblem("has more than %(most)s rows; split it", most=MOST_ROWS)
     _settle_day_order(rows)
     ignored = [printable(cell[:100]) for column, cell in zip(columns, header, strict=True) if not column]
-    return HomeTable(rows, headings, list(filter(None, ignored)))
+    return HomeTable(rows, headings, list(filter(None, ignored)), by_point)
 
 
 def _row(line: int, cells: list[str], columns: Sequence[str], direction: int | None) -> Row:

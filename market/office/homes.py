@@ -9,6 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from market.agents.household import Household
 from market.billing.bank.items import open_cents
@@ -81,7 +82,10 @@ def find_homes(
         problems.append(str(error))
         owed = None
     words, read_s, found = _plain(search).split(), records.last_read_days(), []
-    for each in records.households():
+    points = records.points()
+    for stored in records.households():
+        named = ", ".join(dict.fromkeys(point.point for point in points.get(stored.home, ())))
+        each = replace(stored, meter=named) if named else stored
         customer = customers.get(each.home) or Customer(name="")
         if state in (None, state_of(each, today)) and (not search.strip() or _has(words, each, customer)):
             day_s = read_s.get(each.home)

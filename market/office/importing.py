@@ -7,7 +7,6 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
-from functools import partial
 from typing import Final
 
 import msgspec
@@ -24,11 +23,14 @@ from market.office.damage import PADDED
 from market.office.doubts import LONG_IDS, doubts_of_customer, maybe_rounded, rounded_ids, short_numbers
 from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
+from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
 from market.office.roster import ImportRoster
 from market.town.folder import Town
-from market.town.periods import NameTaken, named
+from market.town.periods import NameTaken, PeriodChange, named
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, FieldChange
+from market.town.records.changes import Transaction
+from market.town.records.points import MeteringPoint
 
 HOME_COLUMNS: Final = tuple(home_cells(Household(home="", meter="")))
 COLUMNS: Final = (*HOME_COLUMNS, *cells_of(None))
@@ -117,7 +119,11 @@ def import_homes(
         plan = _ImportPlan(town, records, table, today, say)
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
             people = {name: (plan.customers_before[name], each) for name, each in plan.customers.items()}
-            log = partial(log_homes, town, by or command_user(), people)
+
+            def log(transaction: Transaction, change: PeriodChange) -> None:
+                transaction.put_points(plan.points)
+                log_homes(town, by or command_user(), people, transaction, change)
+
             town.change_periods(
                 records, plan.homes, today=today, now_s=now_s, customers=plan.customers, log=log
             )
@@ -133,13 +139,23 @@ def one_row(home: str, cells: Cells) -> HomeTable:
 def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes:
     """Return all homes and customers as a CSV file, which imports again without a change."""
     customers = homes_customers(town, records)
+    if town.settings.is_official:
+        by_point = (
+            {"home": home, **point_cells(each), **cells_of(customers.get(home))}
+            for home, points in records.points().items()
+            for each in points
+        )
+        return write_table(("home", *POINT_COLUMNS, *cells_of(None)), by_point, separator=separator)
     rows = (home_cells(each) | cells_of(customers.get(each.home)) for each in records.households())
     return write_table(COLUMNS, rows, separator=separator)
 
 
-def template(*, separator: str = ",") -> bytes:
+def template(*, separator: str = ",", by_point: bool = False) -> bytes:
     """Return a CSV file with the usual columns. It has no example row, which might get imported."""
-    return write_table(TEMPLATE_COLUMNS, (), separator=separator)
+    of_customer = TEMPLATE_COLUMNS[TEMPLATE_COLUMNS.index("name") :]
+    return write_table(
+        (*POINT_COLUMNS, *of_customer) if by_point else TEMPLATE_COLUMNS, (), separator=separator
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,13 +166,14 @@ class _GoodRow:
     customer: Customer | None
     before: Household | None
     customer_before: Customer | None
+    points: Sequence[FieldChange] = ()
 
     def fields(self) -> list[FieldChange]:
         """Return the columns that differ."""
         before = (home_cells(self.before) if self.before else {}) | cells_of(self.customer_before)
         after = home_cells(self.home) | cells_of(self.customer)
         changed = (FieldChange(column, before.get(column, ""), after[column]) for column in COLUMNS[1:])
-        return [each for each in changed if each.before != each.after]
+        return [each for each in changed if each.before != each.after] + list(self.points)
 
 
 class _ImportPlan:
@@ -172,7 +189,16 @@ class _ImportPlan:
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
-        rows = [row._replace(cells=self._roster.with_meters_as_stored(row.cells)) for row in table.rows]
+        self.points: dict[str, list[MeteringPoint]] = {}
+        self._points_before, self._members = records.points(), Members(table.rows, {}, {})
+        self._is_official = town.settings.is_official
+        if table.by_point:
+            self._members = fold_members(table.rows, self._points_before, self._roster.customers)
+        for line, problems in self._members.faults.items():
+            self.result.faults += self._remarks(line, problems)
+        rows = [
+            row._replace(cells=self._roster.with_meters_as_stored(row.cells)) for row in self._members.rows
+        ]
         self._rounded, self._lines = rounded_ids(rows), dict[str, int]()
         self._doubted: set[str] = set()
         short = short_numbers(rows)
@@ -214,9 +240,17 @@ class _ImportPlan:
         }
         damage |= {each.column: each for each in row.damage}
         problems += [each for column, each in damage.items() if row.cells[column] != known.get(column)]
-        home, customer = before, customer_before
+        home, customer, points = before, customer_before, self._members.points.get(row.line)
+        changes = list(point_changes(self._points_before.get(name, ()), points)) if points is not None else []
         with noting(problems):
-            home = household_from(row.cells, name, before, today=self._today)
+            if points is not None:
+                home = self._member(name, before, points if changes or before is None else None)
+            elif before is None and self._is_official:
+                raise CellProblem(
+                    "a new member needs a row for each metering point, with the column direction"
+                )
+            else:
+                home = household_from(row.cells, name, before, today=self._today)
             problems += roster.problems_of_home(home, before) if home != before else ()
         with noting(problems):
             if customer_before or _names_a_customer(row.cells):
@@ -225,7 +259,20 @@ class _ImportPlan:
         if problems or home is None:
             raise BadCells(problems)
         home = replace(home, home=name or roster.new_name())
-        return _GoodRow(home, customer, before, customer_before)
+        return _GoodRow(
+            replace(home, meter=home.meter or home.home), customer, before, customer_before, changes
+        )
+
+    def _member(
+        self, name: str, before: Household | None, points: Sequence[MeteringPoint] | None
+    ) -> Household:
+        """Return a member that takes part on the days of its new points; its name stands in for a meter."""
+        home = before or Household(home=name, meter="")
+        if not points:
+            return home
+        last = max(each.until or date.max for each in points)
+        until = home.until if home.wants_erasure else None if last == date.max else last
+        return replace(home, since=min(each.since for each in points), until=until)
 
     def _keep(self, source: Row, row: _GoodRow, short: Sequence[CellProblem]) -> None:
         line, home, customer, name = source.line, row.home, row.customer, row.home.home
@@ -239,6 +286,8 @@ class _ImportPlan:
         doubts += maybe_rounded({each.column: each.after for each in fields})
         self.result.warnings += self._remarks(line, [*short, *doubts, *self._doubts(row)])
         self._roster.put(home, customer)
+        if row.points:
+            self.points[name] = self._members.points[line]
         change = HomeChange(line=line, home=name, name=customer.name if customer else "", fields=fields)
         (self.result.changed if row.before else self.result.new).append(change)
         if row.before is None:

@@ -26,10 +26,11 @@ from market.portal.home import (
     visits,
 )
 from market.portal.home import page as home
-from market.portal.money import bill_pdf, history, proof
+from market.portal.money import bill_pdf, history, proof, shared
 from market.portal.money import page as money
 from market.portal.notices import page as notices
 from market.portal.office import pages as office
+from market.portal.official_split import leave_out_trading
 from market.portal.people import access, account, homes, sign_in, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.tariff_changes import follow_tariff
@@ -48,6 +49,7 @@ PAGES: Final = (
     bill_pdf.bp,
     proof.bp,
     history.bp,
+    shared.bp,
     devices.bp,
     meter.bp,
     services.bp,
@@ -108,6 +110,9 @@ def create_app(portal: Portal, *, url: str = "") -> Flask:
     portal.attach(app)
     wording.speak(app)
     access.protect(app)
+    app.jinja_env.globals["is_official"] = portal.town.settings.is_official
+    if portal.town.settings.is_official:
+        leave_out_trading(app)
     follow_tariff(app)
     for blueprint in PAGES:
         app.register_blueprint(blueprint)

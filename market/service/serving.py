@@ -17,6 +17,7 @@ from market.service.hosting import Houses
 from market.service.live_balance import open_transformer
 from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
+from market.service.official_split import keep_house
 from market.service.run import AGENDA, run
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
@@ -84,6 +85,10 @@ async def serve_market(
                 step = partial(asyncio.to_thread, declare_release, town, endpoint, "service", tasks)
                 await tasks.repeat(DECLARING["service"], step, every_s=DECLARE_EVERY_S)
 
+        if town.settings.is_official:
+            async with running(watch(), declare(), keep_mailing(market, tasks), keep_logging(market, tasks)):
+                await keep_house(market)
+            return
         started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over
         async with running(
             market.hosting.keep_ticking(market.homes),

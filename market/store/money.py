@@ -8,6 +8,7 @@ from chaincode.api.records import is_bearer, organisation_of
 from chaincode.escrow.agreements import Agreement
 from chaincode.escrow.records import Ordered, Paid, Reclaimed
 from chaincode.metering.records import Reconciled
+from chaincode.metering.split_records import SplitBill
 from chaincode.services.messages import Settled
 from chaincode.transactive.messages import WithdrawalsPaid
 from market.store import database as tables
@@ -43,6 +44,9 @@ def moved_by(event: Event) -> Iterator[Moved]:
         case "metering", "reconciled":
             bill = event.read(Reconciled)
             yield Moved(bill.party_id, -bill.moved_nano, MovementKind.BILL, str(bill.slot_start_s))
+        case "metering", "split_billed":
+            split = event.read(SplitBill)
+            yield Moved(split.party_id, -split.moved_nano, MovementKind.BILL, str(split.slot_start_s))
         case "services", "settled":
             served = event.read(Settled)
             subject = f"{served.event.programme_id}/{served.event.start_s}"

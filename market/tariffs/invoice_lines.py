@@ -164,12 +164,17 @@ def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Invoic
         for line in (
             *_energy_lines(tariff, delivered, calendar),
             *_peak_lines(tariff, delivered, calendar),
-            *_fixed_lines(tariff, calendar),
+            *fixed_lines(tariff, calendar),
         )
         if line.quantity
     ]
     income = [line for line in _income_lines(tariff, delivered, calendar) if line.quantity]
     income += [*_money_lines(delivered), *services]
+    return invoice_of(tariff, charges, income)
+
+
+def invoice_of(tariff: Tariff, charges: Sequence[InvoiceLine], income: Sequence[InvoiceLine]) -> Invoice:
+    """Round lines with and without VAT to cents, and add them up."""
     net_nano, income_nano = (sum(line.amount_nano for line in lines) for lines in (charges, income))
     net_cents, income_cents = to_cents(net_nano), to_cents(income_nano)
     return Invoice(
@@ -257,7 +262,7 @@ def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Ite
                 )
 
 
-def _fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[InvoiceLine]:
+def fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[InvoiceLine]:
     """Yield the fixed charges; a partial month pays pro rata by days."""
     for first, slots, days_of_month in _months(calendar):
         days = np.unique(calendar.day[slots])

@@ -8,7 +8,7 @@ import numpy as np
 
 from chaincode.governance.records import MarketRules
 from market.local_time import day_start_s
-from market.tariffs.charges import CENT_PER_KWH
+from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom
 from market.tariffs.errors import TariffError
 from market.tariffs.spot import QUARTER_S
 from market.tariffs.tariff import SlotPrices, Tariff
@@ -51,6 +51,22 @@ def require_marketable(tariff: Tariff) -> None:
             if times.any():
                 when = f"from {day}, such as {first_time(times.reshape(_WEEKS))}"
                 raise TariffError(f"{tariff.name}: {fault} {when}, which no market takes; {remedy}")
+
+
+def require_shared_only(tariff: Tariff) -> None:
+    """Raise `TariffError` if a tariff has prices that bills by the official split would leave out."""
+    others = [
+        e.name
+        for e in tariff.charges
+        if e.part != ChargePart.ENERGY or e.energy_from == EnergyFrom.NEIGHBOURS
+    ]
+    if named := ", ".join(
+        dict.fromkeys([*others, *["peak"] * bool(tariff.peak), *["spot"] * bool(tariff.spot)])
+    ):
+        raise TariffError(
+            f"{tariff.name}: the official split bills only shared energy and fixed fees; remove {named}, and "
+            "give each charge part: energy and energy_from: any"
+        )
 
 
 def needs_rules_2(tariff: Tariff) -> bool:

@@ -32,7 +32,21 @@ def refuse_mistakes(tariff: Tariff) -> None:
 
 def doubts(tariff: Tariff) -> list[str]:
     """Return warnings, each with a remedy, for entries that may be intended but are often mistakes."""
-    return [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
+    found = [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
+    return [*found, *no_prices(tariff)]
+
+
+def no_prices(tariff: Tariff) -> list[str]:
+    """Return a warning if the utility's energy and feed-in cost nothing, so that nothing is shared."""
+    own = [each for each in tariff.charges if each.energy_from is EnergyFrom.UTILITY]
+    own += [each for each in tariff.charges if (each.energy_from, each.part) == (EnergyFrom.ANY, "energy")]
+    if any(each.cents_per_kwh or each.spot_factor for each in (*own, *tariff.feed_in)):
+        return []
+    return [
+        f"{tariff.name}: the utility's energy and feed-in cost 0, so nothing is shared and energy is billed "
+        "at 0.00; write their prices. If members keep their own suppliers, make the market with "
+        "`wattloom market init --official-split`"
+    ]
 
 
 def spot_unit_doubts(tariff: Tariff, nano_per_wh: Iterable[int]) -> list[str]:

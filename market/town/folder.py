@@ -23,6 +23,7 @@ from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import TariffHistory, require_clock
+from market.tariffs.marketable import require_shared_only
 from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
@@ -217,7 +218,14 @@ class Town:
         found = read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
         require_clock(found, self.settings.zone)
         self.tariffs.require_fit(found)
+        if self.settings.is_official:
+            require_shared_only(found)
         return found
+
+    def require_full_supply(self, remedy: str) -> None:
+        """Raise `SettingsError` with a remedy if the market bills by the official split."""
+        if self.settings.is_official:
+            raise SettingsError(f"{self.path}: bills by the official split; {remedy}")
 
     def sharing_key(self) -> SharingKey:
         """Read the sharing key for days not yet opened, or the default key; raise `BillingError`."""

@@ -1,15 +1,19 @@
 """Proofs of bills, and the history of validators that proofs need once nodes have pruned old blocks."""
 
 import asyncio
+import time
 from collections.abc import Sequence
 from contextlib import closing
 from datetime import date
 from typing import Final
 
+from chaincode.api import NotFound
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering.records import Period
+from chaincode.metering.split_records import SplitBill, SplitBillRef
 from identity import files
-from market.billing.bills.proof import BillProof, Invoiced, make_proof
+from market.billing.bills.proof import ATTEMPTS, NEXT_BLOCK_S, BillProof, Invoiced, make_proof
+from market.billing.bills.split_proof import SplitProof, split_keys
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.off_ledger_days import OUTSIDE
@@ -18,7 +22,7 @@ from market.local_time import local_time
 from market.tariffs.sealed import seal
 from market.tariffs.spot import SpotPrices
 from market.town.folder import Town
-from network.client import AsyncClient, Client, ClientError
+from network.client import AsyncClient, Client, ClientError, NotAnswered, Refused, whole
 from network.proofs import Lineage
 from wattloom.health import Part, State
 from wattloom.logs import log
@@ -76,6 +80,36 @@ def prove_bills(
         except ClientError as error:
             failures.append(error)
     raise failures[0]
+
+
+def prove_split(town: Town, endpoint: Endpoint, home: str, month: date) -> SplitProof | None:
+    """Return the proof of a member's month by the official split; None without a bill, or its statement.
+
+    Raises
+    ------
+    ClientError : the ledger gives no proof
+    """
+    party_id, start_s = town.party(home), town.settings.slots_of(month).start
+    asked, auditor = SplitBillRef(party_id=party_id, slot_start_s=start_s), town.member("auditor")
+    client = Client(
+        endpoint.addresses, ca_certificate=endpoint.ca_certificate, identity=auditor, clock=endpoint.clock
+    )
+    with client, closing(town.records()) as records:
+        if start_s not in records.stated_months(home):
+            return None
+        for _ in range(ATTEMPTS):
+            try:
+                bill = client.evaluate("metering:read_split_bill", asked, whole(SplitBill))
+            except Refused as refusal:
+                if refusal.code != NotFound.code:
+                    raise
+                return None
+            state = client.prove_state(split_keys(party_id, start_s), read_lineage(town))
+            if any(each.value.encode() == encode(bill) for each in state.values):
+                statement = records.split_statement(home, start_s, bill.digest)
+                return None if statement is None else SplitProof(statement=statement, state=state)
+            time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
+    raise NotAnswered("the bill is being corrected, or the ledger makes no blocks; try again")
 
 
 def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:

@@ -84,6 +84,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     invoices_on : on this day of the month, the month before gets its invoices
     bill_closed_days_from : days that the ledger never opened are invoiced by the tariff from this one on;
         None: from the market's first day
+    open_late : whether those days are opened when their readings come, so that they keep their sharing
     correct_spot_prices : whether invoices bill a day with substitute spot prices by its own, once they come
     invoice_period : of homes that have no terms of their own
     first_invoiced_month : any day of it; None: that of each home's first bill
@@ -93,6 +94,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     bills: ClockTime = "08:00"
     invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
     bill_closed_days_from: date | None = None
+    open_late: bool = False
     correct_spot_prices: bool = False
     invoice_period: Literal["month", "quarter", "year"] = "month"
     first_invoiced_month: date | None = None
@@ -197,6 +199,7 @@ class ReadingsSettings(_Section, frozen=True, kw_only=True):
     ------
     estimate : whether silent meters are estimated; else their homes' bills and invoices wait
     estimate_after_days : days between the morning on which a reading is due and its estimate
+    bill_provisional : whether the official split is billed before its values are final
     """
 
     time_zone: str | None = None
@@ -205,6 +208,7 @@ class ReadingsSettings(_Section, frozen=True, kw_only=True):
     dates: DateOrder | None = None
     estimate: bool = True
     estimate_after_days: Annotated[int, Meta(ge=1, le=40)] = 3
+    bill_provisional: bool = False
 
     @property
     def answers(self) -> Answers:
@@ -219,6 +223,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     chain_id: str
     time_zone: Annotated[str, Meta(description="a time zone such as Europe/Vienna")]
     tariff: Annotated[str, Meta(description="a published tariff's name, or a file such as tariff.yaml")]
+    billing: Literal["full-supply", "official-split"] = "full-supply"
     sharing: str = ""
     slot_minutes: Literal[15, 30, 60] = 15
     credit: Annotated[int, Meta(ge=1, le=100_000)] = 500
@@ -240,6 +245,13 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
             raise WrongField("chain_id", f"is {self.chain_id[:80]!r}; {CHAIN_ID_RULE}")
         if wrong := _unknown_zone(("time_zone",), self.time_zone):
             raise wrong
+        if self.is_official and self.slot_minutes != 15:
+            raise WrongField("slot_minutes", "the official split comes in quarter hours; write 15")
+
+    @property
+    def is_official(self) -> bool:
+        """Whether members keep their suppliers, and pay only for the energy that the grid operator shares."""
+        return self.billing == "official-split"
 
     @property
     def zone(self) -> tzinfo:
@@ -291,6 +303,7 @@ invoices_on = 5               # day of the month on which the last month's invoi
 correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/invoice-periods.md
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too, by the tariff
+# open_late = true            # share on such days too, and on those that a long stop has left out
 
 [accounts]                    # see docs/reference/accounts.md
 set_off = true                # a customer's credits pay other open invoices before any money goes out
@@ -340,6 +353,52 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # sender = "energy@example.org"
 # user = "energy"             # its password stands in keys/mail.password
 # invoices_from = 2026-06-01  # e-mail the invoices and reminders that are written from this day on
+""")
+
+OFFICIAL_TEMPLATE: Final = Template("""\
+# A community whose members keep their suppliers; see docs/how-to/utility/official-split.md
+
+organisation = "$organisation"         # the community's name on the ledger
+chain_id = "$chain_id"             # the ledger's name
+time_zone = "$time_zone"   # time zone of the market; choose it before the first start
+tariff = "$tariff"        # the prices of received and given energy, fees and VAT
+billing = "official-split"    # only shared energy is billed, as the grid operator has split it
+
+[ledger]
+address = "$address"    # where pages and commands reach the ledger, which runs inside the service
+
+[day]
+invoice_period = "quarter"    # or "month" or "year"; see docs/how-to/utility/invoice-periods.md
+# first_invoiced_month = 2026-01-01   # if another program has billed earlier months that your files have
+
+[accounts]                    # see docs/reference/accounts.md
+set_off = true                # a customer's credits pay other open invoices before any money goes out
+second_person = true          # with two staff accounts, payouts to a new IBAN wait for a colleague's approval
+
+[readings]
+bill_provisional = false      # true: invoices do not wait for final values, and are corrected later
+
+# [mail]                      # sends invoices; see docs/how-to/utility/portal.md
+# host = "smtp.example.org"   # on port 587, with STARTTLS
+# sender = "energy@example.org"
+# user = "energy"             # its password stands in keys/mail.password
+# invoices_from = 2026-06-01  # e-mail the invoices and reminders that are written from this day on
+""")
+
+OFFICIAL_TARIFF: Final = Template("""\
+# Prices of shared energy, without VAT; see docs/how-to/utility/official-split.md
+name: Community tariff
+source: an example; put your own prices here
+currency: EUR
+time_zone: $time_zone
+valid_from: $valid_from
+vat_percent: 0
+charges:      # what members pay for the energy that they receive
+  - {name: Energy, part: energy, energy_from: any, cents_per_kwh: 11}
+feed_in:      # what they are paid for the energy that they give
+  - {cents_per_kwh: 9}
+# fixed:      # for each member
+#   - {name: Membership, per_month: 1}
 """)
 
 

@@ -17,6 +17,7 @@ from chaincode.api import Int64Array
 from chaincode.metering.records import MAX_HOMES, MAX_ROUNDS, MAX_SLOTS, OpenPeriod, Part, Rule, Sharing
 from market.local_time import Ints, day_start_s, local_time
 from market.tariffs.charges import HIGHEST_CENTS
+from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -93,6 +94,8 @@ def make_period(
     starts = range(start_s, end_s, slot_s)
     if len(starts) > MAX_SLOTS:
         raise BillingError(f"{len(starts)} slots are too many for a period: take at most {MAX_SLOTS}")
+    for doubt in no_prices(tariff):
+        log.warning(doubt)
     prices = tariff.prices(starts)
     highest = np.maximum(prices.utility - prices.neighbours, prices.feed_in)
     inside = (highest + prices.feed_in) // 2

@@ -26,6 +26,7 @@ from market.billing.invoicing.numbering import BANK as BANK
 from market.billing.invoicing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
 from market.billing.invoicing.numbering import ISSUED as ISSUED
 from market.billing.invoicing.numbering import last_number, state_format
+from market.billing.invoicing.split_invoice import split_table
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
@@ -160,6 +161,8 @@ def remove_unsent(folder: Path) -> None:
 
 def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
     """Return a CSV table with a row for each slot of an invoice; `tariff` is that of its month."""
+    if new.issued.by_official_split:
+        return split_table([each.split for each, _ in new.months(tariff) if each.split], tariff.zone)
     tables = [_month_table(*each) for each in new.months(tariff)]
     return tables[0].encode() if len(tables) == 1 else _joined(tables)
 

@@ -19,6 +19,7 @@ from chaincode.metering.records import Period, Sums
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
+from market.billing.bills.split_statement import SplitStatement
 from market.local_time import Ints, local_time
 from market.tariffs.invoice_lines import NANO_PER_CENT, SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import SlotPrices, Tariff
@@ -95,6 +96,7 @@ class HomeMonth:
     wrong : sentences on what does not fit
     served : its events that have paid or charged; `ledger_nano` and `days` are without them
     by_tariff_nano : what each slot costs that is billed by the tariff, off the ledger; by its start
+    split : its statement, if it is billed by the official split; it stands in for the figures of slots
     """
 
     party_id: str
@@ -108,6 +110,7 @@ class HomeMonth:
     rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
     served: Sequence[ServicePayment] = ()
     by_tariff_nano: Mapping[int, int] = field(default_factory=dict)
+    split: SplitStatement | None = None
 
     @property
     def rebate_nano(self) -> int:

@@ -126,6 +126,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     differences : small corrections of earlier months; they are not in `invoice`, which is the month's own
     format : of the folder when it was written; up to 2, days that were never opened were billed by hand
     special : left out of a plain invoice of one month; read it as `extras`
+    by_official_split : set if it bills shared energy only; `metered` then counts that energy
     """
 
     format: int = 2
@@ -151,6 +152,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     metered: Metered | None = None
     differences: tuple[Difference, ...] = ()
     special: Special | UnsetType = UNSET
+    by_official_split: bool | UnsetType = UNSET
 
     @property
     def extras(self) -> Special:

@@ -37,6 +37,7 @@ from market.billing.invoicing.other_documents import (
 )
 from market.billing.invoicing.payment import InvoicePayment, split_payment
 from market.billing.invoicing.self_billing import self_billed, vat_status
+from market.billing.invoicing.split_invoice import metered_by_split
 from market.billing.invoicing.terms import InvoiceTerms
 from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
@@ -127,7 +128,7 @@ class Issuer:
         NoPrice : the tariff does not cover the month
         """
         by_home: dict[str, list[BilledPeriod]] = {
-            home: [] for home in (*self._customers.homes, *month.by_tariff)
+            home: [] for home in (*self._customers.homes, *month.by_tariff, *(month.by_split or ()))
         }
         for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
             by_home.setdefault(each.statement.home, []).append(each)
@@ -154,6 +155,20 @@ class Issuer:
                 self._close(home, span)
         imbalances = find_imbalances(month.tariff, month.billed, self._customers.homes)
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
+
+    def is_due(self, home: str, month: date) -> bool:
+        """Tell whether the invoice period that has a home's month is over."""
+        return self._span(home, month)[1] <= self._through
+
+    def has_account(self, party_id: str) -> bool:
+        """Tell whether a party's account is known."""
+        return party_id in self._accounts
+
+    def charge_accounts(self, moved_nano: Mapping[str, int]) -> None:
+        """Count what the run's own bills take from accounts, or bring, before `add` of their month."""
+        for party_id, nano in moved_nano.items():
+            account = self._accounts.get(party_id) or Account(party_id=party_id)
+            self._accounts[party_id] = account.able_to_pay(nano).credit(-nano)
 
     def finish(self, *, last_chance: date) -> dict[str, list[Difference]]:
         """Issue corrections for differences that cannot be carried forward; return the others by home.
@@ -258,7 +273,7 @@ class Issuer:
         days = days or ([before.latest.first, before.latest.last] if before else days_of(month.first))
         tariff, customer = month.tariff, self._customer(home, month.first)
         alone = make_invoice(tariff, _alone(figures.delivered))
-        return IssuedInvoice(
+        draft = IssuedInvoice(
             format=INVOICES_FOLDER.version,
             number=self._number + 1,
             party_id=figures.party_id,
@@ -281,6 +296,10 @@ class Issuer:
             payment=InvoicePayment(due_cents=0, ledger_nano=0, carried_cents=0, left_nano=0),
             metered=metered_of(home, figures.delivered, tariff.zone, self._meters_of),
         )
+        if figures.split is None:
+            return draft
+        metered, total_cents = metered_by_split(figures.split, tariff.zone), figures.invoice.total_cents
+        return change(draft, by_official_split=True, metered=metered, alone_cents=total_cents)
 
     def _add(self, document: IssuedInvoice, months: Sequence[MonthFigures] = ()) -> None:
         document = with_reissues(document, self._others[document.home])

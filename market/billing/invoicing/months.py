@@ -36,6 +36,7 @@ class Month:
     due : days that the ledger is about to bill again
     organisation : that of the homes; needed with `by_tariff`
     on_ledger : `tariff` with the substitutes by which the ledger has billed, if spot prices have come late
+    by_split : in a market that bills by the official split, each home's figures or obstacles
     """
 
     first: date
@@ -47,6 +48,7 @@ class Month:
     due: Container[date] = ()
     organisation: str = ""
     on_ledger: Tariff | None = None
+    by_split: Mapping[str, HomeMonth | list[str]] | None = None
 
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""
@@ -77,6 +79,8 @@ def bill_home(
     ------
     NoPrice : the tariff does not cover the month
     """
+    if month.by_split is not None:
+        return month.by_split.get(home, [])
     if customer is None:
         is_billed = any(each.bill.amount_nano or not is_withdrawn(each) for each in periods)
         return [NO_CUSTOMER] if is_billed or month.by_tariff.get(home) else []

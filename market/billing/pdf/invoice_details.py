@@ -65,8 +65,11 @@ class _Details:
             name = words.say("%(meter)s (feed-in)", meter=each.meter) if each.feed_in else each.meter
             paper.row((name, words.moment(each.start), words.moment(each.end)), *METERS)
         drawn, fed_in = (f"{words.kwh(each, 3)} kWh" for each in (metered.drawn_wh, metered.fed_in_wh))
-        paper.row((words.say("Drawn from the grid"), "", drawn), *METERS, ruled=True)
-        paper.row((words.say("Fed into the grid"), "", fed_in), *METERS)
+        names = words.say("Drawn from the grid"), words.say("Fed into the grid")
+        if self.issued.by_official_split:
+            names = words.say("Energy from the community"), words.say("Energy to the community")
+        paper.row((names[0], "", drawn), *METERS, ruled=True)
+        paper.row((names[1], "", fed_in), *METERS)
         if days := words.days(each.day for each in self.issued.days if each.estimated):
             paper.paragraph(words.say("This includes estimates for %(days)s.", days=days), colour=PALE)
 
@@ -123,7 +126,9 @@ class _Details:
         amounts = {name: getattr(self.issued.reconciliation, field) for field, name in RECONCILED.items()}
         paper.heading(words.say("How this fits the ledger"), room=16 + 5.4 * sum(map(bool, amounts.values())))
         paper.paragraph(
-            words.say(
+            words.say("The community's ledger has a bill of each month, which nobody can change unseen.")
+            if self.issued.by_official_split
+            else words.say(
                 "The community's ledger bills your energy every day. Everybody in the community can check "
                 "that nobody has changed it."
             )
@@ -140,6 +145,13 @@ class _Details:
         paper.heading(words.say("How to check this invoice"), room=15)
         paper.paragraph(
             words.say(
+                "The table that comes with this invoice (%(file)s) has each metering point's shared energy "
+                "and price by quarter hour. Get a month's proof in the portal or from us, and run: wattloom "
+                "bill check FILE --genesis HASH. It computes the energy's amounts again, offline.",
+                file=table,
+            )
+            if self.issued.by_official_split
+            else words.say(
                 "The table that comes with this invoice (%(file)s) has your energy and its price for each "
                 "quarter hour or hour. Get the month's proof in the portal or from us, and run: wattloom "
                 "bill check FILE --genesis HASH. It computes this invoice again, offline.",

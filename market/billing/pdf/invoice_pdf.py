@@ -147,7 +147,7 @@ class _Invoice(PdfDocument):
         """Write the month's energy totals: from and to neighbours, from and to the utility."""
         self.make_room(14)
         top, step = self.y, WIDTH / len(FLOWS)
-        for number, (flow, name, colour) in enumerate(FLOWS):
+        for number, (flow, name, colour) in enumerate(FLOWS[::2] if self.issued.by_official_split else FLOWS):
             x, energy_wh = LEFT + number * step, sum(getattr(day, flow) for day in self.issued.days)
             self.set_fill_color(*colour)
             self.rect(x, top, 1.2, 12, style="F")

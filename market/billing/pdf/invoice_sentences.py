@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from market.billing.bank import sepa
+from market.billing.invoicing.home_month import DayFigures
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.invoice_kinds import TITLES, special_payment
 from market.billing.wording import Wording
@@ -89,7 +90,15 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
     """Yield which days are estimated, billed by the tariff alone, or left out."""
     if not issued.days:
         yield words.say("You were not our customer in this month.")
-    if days := words.days(each.day for each in issued.days if each.estimated):
+    elif issued.by_official_split:
+        yield words.say(
+            "We bill the energy that your grid operator has counted as shared. Your supplier bills the rest."
+        )
+    if (days := words.days(each.day for each in issued.days if each.estimated)) and issued.by_official_split:
+        yield words.say(
+            "* Provisional values: %(days)s. If the final ones differ, we correct the amount.", days=days
+        )
+    elif days:
         yield words.say(
             "* Estimated, because readings are missing: %(days)s. If they still come in time, we correct the "
             "amount.",
@@ -124,6 +133,9 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     changed = list(issued.changed_days())
     read = [(before, after) for before, after in changed if before.metered_wh != after.metered_wh]
     for before, after in read[:MOST_DAYS]:
+        if issued.by_official_split:
+            yield from _changed_shares(before, after, words)
+            continue
         energy = {"before": words.kwh(before.metered_wh, 3), "after": words.kwh(after.metered_wh, 3)}
         yield words.say(
             "%(day)s: %(after)s kWh in place of %(before)s kWh", day=words.day(after.day), **energy
@@ -132,6 +144,17 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
         yield words.say("More days with other readings: %(days)s", days=days)
     if days := words.days(after.day for before, after in changed if before.metered_wh == after.metered_wh):
         yield words.say("Other shares of energy from or to neighbours: %(days)s", days=days)
+
+
+def _changed_shares(before: DayFigures, after: DayFigures, words: Wording) -> Iterator[str]:
+    for name, flow in (
+        ("Energy from the community", "from_neighbours_wh"),
+        ("Energy to the community", "to_neighbours_wh"),
+    ):
+        if (old_wh := getattr(before, flow)) != (new_wh := getattr(after, flow)):
+            energy = {"before": words.kwh(old_wh, 3), "after": words.kwh(new_wh, 3)}
+            day = f"{words.name(name)}, {words.day(after.day)}"
+            yield words.say("%(day)s: %(after)s kWh in place of %(before)s kWh", day=day, **energy)
 
 
 def in_fours(iban: str) -> str:

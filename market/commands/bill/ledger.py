@@ -18,6 +18,7 @@ from market.billing.bills.key import SharingKey, make_period, read_key
 from market.billing.bills.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, BillProof, make_proof
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import read_signed, salts_of, vouch
+from market.billing.bills.split_proof import SplitProof
 from market.billing.bills.statement import BillCheck, Statement, audit, check_bill
 from market.commands.bill.guard import refuse_market_with_invoices
 from market.commands.bill.proof_report import check_offline, write_proof
@@ -240,8 +241,8 @@ def check(
     A proof needs --genesis and nothing else. A statement needs a member's key and access to a gateway. The
     exit code is 1 if the bill is wrong, or the proof is not valid.
     """
-    if _is_proof(statement):
-        check_offline(statement, read_record(statement, BillProof), genesis, as_json=as_json)
+    if kind := _kind_of_proof(statement):
+        check_offline(statement, read_record(statement, kind), genesis, as_json=as_json)
         return
     if genesis is not None or as_json:
         fail(
@@ -282,11 +283,12 @@ def prove(
     write_proof(proof, to)
 
 
-def _is_proof(file: Path) -> bool:
+def _kind_of_proof(file: Path) -> type[BillProof | SplitProof] | None:
     try:
         if file.stat().st_size > MOST_BYTES:
             fail(f"{file}: has more than {MOST_BYTES >> 20} MiB, so it is neither a proof nor a statement")
-        return b'"bill-proof"' in file.read_bytes()
+        text = file.read_bytes()
+        return BillProof if b'"bill-proof"' in text else SplitProof if b'"split-proof"' in text else None
     except OSError as error:
         fail(f"{file}: cannot be read: {error.strerror}")
 

@@ -9,6 +9,7 @@ import typer
 from chaincode.api.records import encode
 from identity import files
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
+from market.billing.bills.split_proof import SplitProof, SplitVerdict, check_split_proof
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
 from network.chain.errors import ChainError
@@ -19,7 +20,7 @@ from wattloom.terminal import fail, show_facts
 HASH_BYTES = 32
 
 
-def check_offline(file: Path, proof: BillProof, genesis: str | None, *, as_json: bool) -> None:
+def check_offline(file: Path, proof: BillProof | SplitProof, genesis: str | None, *, as_json: bool) -> None:
     """Print what a proof shows; end the command with 1 unless it is valid and its bills are right."""
     if genesis is None:
         fail(
@@ -28,27 +29,61 @@ def check_offline(file: Path, proof: BillProof, genesis: str | None, *, as_json:
             "the network"
         )
     try:
-        verdict = check_proof(proof, _trusted_hash(genesis))
+        verdict = _checked(proof, _trusted_hash(genesis))
     except ProofInvalid as error:
         fail(_printable(f"{file}: proves nothing: {error}"), exit_code=1)
     if as_json:
         show_facts(msgspec.to_builtins(verdict), as_json=True)
     else:
-        for name, value in _lines(verdict):
+        for name, value in _lines(verdict) if isinstance(verdict, ProofResult) else _split_lines(verdict):
             show_facts({name: _printable(value)}, as_json=False)
     if verdict.wrong:
         raise typer.Exit(1)
 
 
-def write_proof(proof: BillProof, to: Path) -> None:
+def write_proof(proof: BillProof | SplitProof, to: Path) -> None:
     """Write a proof to a new file, and say how to check it; end the command if it would prove nothing."""
     genesis_hash = proof.state.lineage.genesis_hash
     try:
-        check_proof(proof, genesis_hash)
+        _checked(proof, genesis_hash)
     except ProofInvalid as error:
         fail(f"no proof is written: {error}")
     files.write_new(to, encode(proof), mode=files.PRIVATE)
     typer.echo(f"check it with: wattloom bill check {to} --genesis {genesis_hash.hex()}")
+
+
+def _checked(proof: BillProof | SplitProof, genesis_hash: bytes) -> ProofResult | SplitVerdict:
+    if isinstance(proof, SplitProof):
+        return check_split_proof(proof, genesis_hash)
+    return check_proof(proof, genesis_hash)
+
+
+def _split_lines(verdict: SplitVerdict) -> list[tuple[str, str]]:
+    def both(received_milli_wh: int, given_milli_wh: int) -> str:
+        return f"{received_milli_wh / 10**6:.3f} kWh received, {given_milli_wh / 10**6:.3f} kWh given"
+
+    bill = verdict.bill
+    return [
+        ("home", bill.party_id),
+        ("ledger", f"{verdict.chain_id}, after block {verdict.height}"),
+        ("transaction", bill.tx_id),
+        *([("corrects", bill.corrects)] if bill.corrects else []),
+        *(
+            (
+                each.direction.value,
+                f"{each.point}: {each.milli_wh / 10**6:.3f} kWh at {each.nano_per_wh / 10**4:g} cents",
+            )
+            for each in verdict.points
+        ),
+        ("energy", f"{_amount(to_cents(bill.amount_nano), '')}without VAT"),
+        ("community", both(verdict.received_milli_wh, verdict.given_milli_wh)),
+        ("all bills", both(verdict.billed_received_milli_wh, verdict.billed_given_milli_wh)),
+        (
+            "not proven",
+            "VAT and fixed fees; and that the energy is the grid operator's: compare it in its portal",
+        ),
+        *([("WRONG", each) for each in verdict.wrong] or [("found", "right")]),
+    ]
 
 
 def _trusted_hash(genesis: str) -> bytes:

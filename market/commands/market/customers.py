@@ -53,7 +53,7 @@ def import_homes(
     """
     town = Town(folder)
     try:
-        table = read_home_table(file)
+        table = read_home_table(file, by_point=town.settings.is_official)
     except CellProblem as problem:
         fail(f"{file}: {problem}")
     with closing(town.records()) as records, show_progress() as shown:
@@ -93,7 +93,7 @@ def export_homes(
     with closing(town.records()) as records:
         count = 0 if template else len(records.households())
         if template:
-            data = importing.template(separator=separator)
+            data = importing.template(separator=separator, by_point=town.settings.is_official)
         else:
             data = importing.export_homes(town, records, separator=separator)
     files.write_new(file, data, mode=files.PRIVATE)

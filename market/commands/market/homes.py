@@ -1,6 +1,7 @@
 """`wattloom market change-home` and `readings`: change a home, and import meter files."""
 
 import json
+from contextlib import closing
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -8,6 +9,7 @@ from typing import Annotated, Any, Final
 import msgspec
 import typer
 
+from market.commands.market.split import show_months
 from market.data.curves.plausibility import LARGEST_CONNECTION_KW
 from market.data.curves.quality import Quality
 from market.data.meter_table.layouts import described_in
@@ -127,6 +129,10 @@ def readings(
         records.close()
         fail("\nerror: ".join(refusals))
     today = market_today(town, records)
+    if town.settings.is_official:
+        with closing(records):
+            show_months(town, records, today, as_json=as_json)
+        return
     found = [_facts(town, records, today - timedelta(days=number)) for number in range(days, 0, -1)]
     silent = silent_meters(town, records, today)
     records.close()

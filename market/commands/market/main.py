@@ -28,6 +28,7 @@ from market.commands.market.letters import mail, remind
 from market.commands.market.moves import change_meter, move
 from market.commands.market.proof import proof
 from market.commands.market.replay import replay
+from market.commands.market.split import begin_official
 from market.commands.market.status import bills, status
 from market.commands.market.tariff import change_tariff
 from market.commands.market.utilities import utilities
@@ -38,10 +39,11 @@ from market.replay.practice import PRACTICE
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.files import read_tariff, tariff_file
 from market.tariffs.history import require_clock
-from market.tariffs.marketable import require_marketable
+from market.tariffs.marketable import require_marketable, require_shared_only
+from market.tariffs.mistakes import no_prices
 from market.town.folder import Town
 from market.town.membership import membership, remote_membership
-from market.town.settings import TEMPLATE
+from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE
 from network.client import ClientError
 from wattloom import logs
 from wattloom.processes import run_until_stopped
@@ -143,6 +145,14 @@ def init(
             "Default: none."
         ),
     ] = None,
+    official_split: Annotated[
+        bool,
+        typer.Option(
+            "--official-split",
+            help="Bill only shared energy, as the grid operator has split it; members keep their suppliers. "
+            "Default: the market supplies its homes in full.",
+        ),
+    ] = False,
 ) -> None:
     """Create a market: its settings, its keys, and its own ledger or a connection to a network."""
     place = None if network is None else membership(network, organisation)
@@ -158,7 +168,11 @@ def init(
     if stated is not None:  # before anything is written
         require_clock(stated, zone_named(time_zone))
         require_marketable(stated)
-    text = TEMPLATE.substitute(
+        if official_split:
+            require_shared_only(stated)
+        for doubt in () if official_split else no_prices(stated):
+            warn(doubt)
+    text = (OFFICIAL_TEMPLATE if official_split else TEMPLATE).substitute(
         organisation=organisation,
         chain_id=organisation if place is None else place.chain_id,
         time_zone=time_zone,
@@ -168,6 +182,11 @@ def init(
     )
     Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
+    if official_split:
+        if tariff is not None:
+            shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
+        begin_official(folder, time_zone, has_tariff=tariff is not None)
+        return
     if tariff is None:
         first = date(date.today().year, 1, 1)  # noqa: DTZ011 - any clock's year will do
         assume_tariff(str(EXAMPLE_TARIFF), folder / "tariff.yaml", first, time_zone)
@@ -235,6 +254,7 @@ def add_home(
             fail(f"{option} {value:g}: give a number from 0.1 to {most:g}")
     battery = None if battery_kwh is None else HomeBattery(capacity_kwh=battery_kwh, power_kw=battery_kw)
     town, now_s = Town(folder), int(time.time())
+    town.require_full_supply("import the member's metering points with `wattloom market import-homes`")
     tomorrow = local_time(now_s, town.settings.zone).date() + timedelta(days=1)
     home = Household(
         home=name,

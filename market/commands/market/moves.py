@@ -20,6 +20,8 @@ Preview = Annotated[bool, typer.Option("--preview", help="Show what would change
 
 DAY = ["%Y-%m-%d"]
 
+BY_IMPORT = "import the metering points with their first and last days: wattloom market import-homes"
+
 
 def move(
     folder: Folder,
@@ -72,6 +74,7 @@ def move(
         next_first_day=first_day if next_home else None,
     )
     town = Town(folder)
+    town.require_full_supply(BY_IMPORT)
     with closing(town.records()) as records:
         outcome = moves.move(town, records, request, today=market_today(town, records), save=not preview)
     _show(town, outcome, as_json=as_json)
@@ -103,6 +106,7 @@ def change_meter(
     another time, or another meter at the same time.
     """
     town, request = Town(folder), MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
+    town.require_full_supply(BY_IMPORT)
     with closing(town.records()) as records:
         outcome = moves.change_meter(
             town, records, request, today=market_today(town, records), save=not preview

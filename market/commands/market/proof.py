@@ -26,10 +26,22 @@ def proof(
     from market.commands.bill.proof_report import write_proof  # loads the tariffs and the client
     from market.commands.tariff import days_of
     from market.town.ledger import endpoint_of
-    from market.town.proofs import latest_invoice, prove_bills
+    from market.town.proofs import latest_invoice, prove_bills, prove_split
     from network.client import NotAnswered
 
     town, (first, days) = Town(folder), days_of(period)
+    if town.settings.is_official:
+        try:
+            by_split = prove_split(town, endpoint_of(town), home, first.replace(day=1))
+        except NotAnswered as error:
+            fail(
+                f"the ledger gives no proof; is `wattloom market serve {folder}` running? {error}",
+                exit_code=1,
+            )
+        write_proof(
+            by_split or fail(f"{home} has no bill in {period}; see wattloom market invoices {folder}"), to
+        )
+        return
     start_s, end_s = (town.settings.slots_of(first + timedelta(days=more)).start for more in (0, days))
     with closing(town.records()) as records:
         statements = records.statements(start_s, end_s, home=home)

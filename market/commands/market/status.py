@@ -275,6 +275,7 @@ def bills(
     from market.store.views import Views
 
     town = Town(folder)
+    town.require_full_supply("see `wattloom market readings` and `wattloom market invoices`")
     database = open_views(town)
     views, zone = Views(database), town.settings.zone
     known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}

@@ -27,6 +27,7 @@ def change_tariff(
     The preview also bills the last 30 days' readings by it. Opened and invoiced days keep their tariff.
     """
     town = Town(folder)
+    town.require_full_supply(f"add the new prices to {town.settings.tariff}, each with its valid_from")
     read_tariff(file)  # names a file that is missing or too large
     with closing(town.records()) as records:
         text, today = tariff_file(file).read_bytes(), bank_today(town, records, time.time)

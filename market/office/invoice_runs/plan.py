@@ -33,10 +33,13 @@ from market.office.invoice_runs.report import (
     RunReport,
     last_run,
 )
+from market.office.invoice_runs.split_bills import make_split_bills, settle_split
 from market.office.tariff_entry import follow_tariff_file
+from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
 from market.town.agenda import INCOMPLETE, Duty
 from market.town.folder import SETTINGS
+from market.town.readings.split_months import split_months
 
 MONTHS: Final = 3
 """Number of past months that may still get corrections; the ledger accepts them for 60 days."""
@@ -58,14 +61,21 @@ class RunPlan:
     prices: MorePrices
 
 
-async def make_plan(office: Office, customers: Customers, through: date, progress: Progress) -> RunPlan:
-    """Make the new invoices up to the month of `through`; raise `InvoicesHeld` after a restore."""
+async def make_plan(
+    office: Office, customers: Customers, through: date, progress: Progress, *, settles: bool = False
+) -> RunPlan:
+    """Make the new invoices up to the month of `through`; raise `InvoicesHeld` after a restore.
+
+    With `settles`, bills by the official split go to the ledger, each month's before its invoices are made.
+    """
     from market.billing.invoicing.documents import read_issued  # slow to import: PDF libraries
 
     town, folder, last = office.town, office.town.invoices, last_run(office.town)
     await asyncio.to_thread(follow_tariff_file, town, office.today)  # the service may be away
     through = through if last is None else max(through, last.through)
     months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
+    if town.settings.is_official:
+        months = split_months(town, office.records, through) or [through]
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
     terms = read_terms(folder, town.settings.day.invoice_period)
@@ -93,11 +103,15 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
     for done, first in enumerate(months):
         progress(False, done, len(months))
-        found = await read_month(office, first, plan.prices, is_by_hand=first in by_hand, invoiced=invoiced)
+        if town.settings.is_official:
+            is_lost = f"{first:%Y-%m}" in gap.lost_months
+            found = await _split_month(office, customers, first, issuer, run, settles=settles and not is_lost)
+        else:
+            by_clerk = first in by_hand
+            found = await read_month(office, first, plan.prices, is_by_hand=by_clerk, invoiced=invoiced)
         if f"{first:%Y-%m}" in gap.lost_months:
-            run.notes.extend(
-                [f"{first:%Y-%m}: {LOST}"] if found.month.billed or found.month.by_tariff else []
-            )
+            has_bills = found.month.billed or found.month.by_tariff or found.month.by_split
+            run.notes.extend([f"{first:%Y-%m}: {LOST}"] if has_bills else [])
             continue
         lost = _lost_on_ledger(issuer, found)
         in_doubt = _in_lost_period(customers, terms, first, gap.lost_months)
@@ -130,12 +144,26 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     run.invoices.extend(Document.of(each.issued) for each in plan.new)
     run.unpaid.extend(_unpaid(issuer, customers, through))
     run.warnings.extend(old.warnings)
+    if not town.settings.is_official and plan.new:
+        run.warnings.extend(dict.fromkeys(one for each in plan.tariffs.values() for one in no_prices(each)))
     run.warnings.extend(await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]))
     uninvoiced = (each for each in run.held if standing_of(issuer.sent[each.home], each.month) is None)
     unfinished = {each.month for each in uninvoiced} | {each.month for each in run.small}
     run.open_months.extend(sorted(unfinished | issuer.waiting_months))
     run = replace(run, invoiced_later=len(issuer.invoiced_later))
     return RunPlan(run, plan.new, plan.tariffs, plan.prices)
+
+
+async def _split_month(
+    office: Office, customers: Customers, first: date, issuer: Issuer, run: RunReport, *, settles: bool
+) -> TownMonth:
+    """Bill a month by the official split; a preview only counts what that would move."""
+    bills = await make_split_bills(office, customers, first, lambda home: issuer.is_due(home, first))
+    if settles:
+        await settle_split(office, bills, issuer.has_account)
+    issuer.charge_accounts(bills.moved_nano)
+    run.warnings.extend(bills.warnings)
+    return TownMonth(bills.month, [])
 
 
 def _in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, lost: Container[str]) -> set[str]:

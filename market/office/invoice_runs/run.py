@@ -85,7 +85,7 @@ async def write_run(
         unbooked = await book_payouts(folder, office.bank)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         # (2) Make all invoices, and say that the run has begun.
-        plan = await make_plan(office, customers, through or _last_month(office), progress)
+        plan = await make_plan(office, customers, through or _last_month(office), progress, settles=True)
         plan.prices.store()
         months = sorted({*plan.run.open_months, *(one for each in plan.new for one in each.issued.months)})
         keep_run(town, replace(plan.run, is_finished=False, open_months=months))

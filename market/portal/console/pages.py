@@ -8,7 +8,9 @@ from flask.typing import ResponseReturnValue
 from market.portal.console import explorer, grid, members, network, overview, proposals, utilities, words
 from market.portal.console.ledger import unanswered
 from market.portal.console.words import ConsoleError
+from market.portal.context import the_portal
 from market.portal.language import gettext
+from market.portal.official_split import IN_PLACE, LEFT_OUT
 from market.portal.people.access import require_office
 from network.client import ClientError
 
@@ -25,7 +27,7 @@ for word in words.WORDS:
 @bp.app_template_global()
 def console_navigation() -> list[tuple[str, str]]:
     """Return endpoint and name of each entry in the console's navigation."""
-    return [
+    entries = [
         ("console.overview.show", gettext("Overview")),
         ("console.network.show", gettext("Network")),
         ("console.explorer.show", gettext("Explorer")),
@@ -39,6 +41,11 @@ def console_navigation() -> list[tuple[str, str]]:
         ("office.bank.show", gettext("Bank")),
         ("office.changes.show", gettext("Changes")),
         ("account.show", gettext("Account")),
+    ]
+    if not the_portal().town.settings.is_official:
+        return entries
+    return [
+        (IN_PLACE.get(each, each), name) for each, name in entries if each.rpartition(".")[0] not in LEFT_OUT
     ]
 
 

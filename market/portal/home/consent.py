@@ -22,6 +22,7 @@ NEED_NO_CONSENT: Final = frozenset(
         "homes",
         "console",
         "office",
+        "shared",
         "account",
         "sign_in",
         "description",

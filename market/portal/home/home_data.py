@@ -25,6 +25,7 @@ from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
 from market.store.records import TradesBySource
+from market.town.readings.split_months import read_split_month, split_months
 from market.town.records.change_log import ChangeAuthor
 from market.town.records.plans import DAY_PLANS_KEPT_S
 from wattloom import DAY_S
@@ -132,6 +133,24 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         "baselines": records.baselines_of_home(name),
         "payments": portal.views.movements(party, 0, ALWAYS_S),
         "agents": portal.views.agents(party),
+    } | (_of_member(portal, household) if portal.town.settings.is_official else {})
+
+
+def _of_member(portal: Portal, household: Household) -> dict[str, object]:
+    """Return a member's metering points, and their shared energy by month."""
+    town, records, stays = portal.town, portal.records, {household.home: household}
+    months = (
+        read_split_month(town, records, each, stays) for each in split_months(town, records, portal.today())
+    )
+    return {
+        "metering_points": records.points().get(household.home, []),
+        "shared_energy": [
+            {"point": each.point.point, "direction": each.point.direction, "slot_start_s": each.slots.start}
+            | {"shared_milli_wh": each.shared_milli_wh.tolist(), "quality": each.quality.tolist()}
+            for month in months
+            for each in month.values
+            if each.quality.any()
+        ],
     }
 
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
+from market.billing.bills.split_proof import SplitProof
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
@@ -16,7 +17,7 @@ from market.portal.language import gettext
 from market.portal.money.home_bills import DayTotal, month_bills, month_end
 from market.portal.money.page import date_of_address
 from market.tariffs.errors import TariffError
-from market.town.proofs import latest_invoice, prove_bills
+from market.town.proofs import latest_invoice, prove_bills, prove_split
 from network.client import ClientError
 from wattloom.logs import log
 
@@ -56,7 +57,7 @@ def file(period: str) -> ResponseReturnValue:
     """Return the proof of a day or a month, for `wattloom bill check`; a wrong bill's is evidence."""
     is_month = period.count("-") == 1
     asked = Checked(first=date_of_address(f"{period}-01" if is_month else period), is_month=is_month)
-    proof = _prove(asked)
+    proof = _prove_split(asked) if the_portal().town.settings.is_official else _prove(asked)
     if proof is None:
         return render_template("checked.html", figures=_unavailable(asked)), 503
     return download(encode(proof), f"proof-{period}.json", "application/json")
@@ -86,6 +87,15 @@ def _prove(asked: Checked) -> BillProof | None:
         return None
     invoice = latest_invoice(portal.town, home, asked.first) if asked.is_month else None
     return replace(proof, total_nano=sum(each.total_nano for each in days), invoice=invoice)
+
+
+def _prove_split(asked: Checked) -> SplitProof | None:
+    portal, month = the_portal(), asked.first.replace(day=1)
+    try:
+        return prove_split(portal.town, portal.ledger(), own_household().home, month) or abort(404)
+    except ClientError as error:
+        log.warning("no proof of a bill", period=asked.period, reason=str(error))
+        return None
 
 
 def _billed_days(asked: Checked) -> list[DayTotal]:

@@ -48,7 +48,7 @@ def upload() -> ResponseReturnValue:
     sent = uploaded()
     try:
         with sent.as_file() as file:
-            table = read_home_table(file)
+            table = read_home_table(file, by_point=the_portal().town.settings.is_official)
     except (CellProblem, DataError) as fault:
         why = fault.said(gettext) if isinstance(fault, CellProblem) else _unreadable(fault)
         return render_template("import.html", figures=ImportPage(), problem=f"{sent.name}: {why}"), 422
@@ -62,7 +62,8 @@ def upload() -> ResponseReturnValue:
 @bp.get("/office/import/template.csv")
 def template_as_csv() -> Response:
     """Return an empty table to fill in."""
-    return download(template(separator=separator()), "homes-template.csv", "text/csv")
+    by_point = the_portal().town.settings.is_official
+    return download(template(separator=separator(), by_point=by_point), "homes-template.csv", "text/csv")
 
 
 @bp.get("/office/homes.csv")
@@ -108,6 +109,7 @@ def column_name(column: str) -> str:
     """Return the display name of a column of the table of homes."""
     names = {
         "meter": gettext("Meter ID"),
+        "metering_point": gettext("Metering point"),
         "feed_in_meter": gettext("Feed-in meter ID"),
         "connection_kw": gettext("Connection limit in kW"),
         "since": gettext("First day"),

@@ -17,6 +17,7 @@ from market.office.invoice_runs.months import NO_READINGS
 from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
+from market.office.invoice_runs.split_bills import NO_VALUES, NOT_FINAL
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
@@ -149,6 +150,8 @@ def _reason(reason: str) -> str:
     usual = {
         NO_BILL: gettext("There is no bill yet. Import the readings; the next morning bills them."),
         NO_READINGS: gettext("Readings are missing. Import them."),
+        NO_VALUES: gettext("Values are missing. Import the grid operator's file."),
+        NOT_FINAL: gettext("Values are provisional. Import the final ones."),
         MOVE_WAITS: gettext("The next morning's bills follow the move."),
         NO_CUSTOMER: gettext("The home has no customer. Enter name and address."),
     }

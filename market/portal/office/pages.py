@@ -25,12 +25,14 @@ from market.portal.office import (
     letters,
     moves,
     readings,
+    split,
     tariff,
     users,
 )
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
 from market.portal.people.accounts import Role
+from market.town.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
 
@@ -38,6 +40,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     customer.bp,
     moves.bp,
     readings.bp,
+    split.bp,
     importing.bp,
     invitations.bp,
     invoices.bp,
@@ -73,6 +76,12 @@ def customer_name(home: str) -> str:
         except BillingError:  # a mistake in customers.yaml must not close pages that do without it
             g.customers = the_portal().records.customers()
     return str(g.customers[home].name) if home in g.customers else ""
+
+
+@bp.app_template_global()
+def metering_points(home: str) -> list[MeteringPoint]:
+    """Return a member's metering points."""
+    return the_portal().records.points().get(home, [])
 
 
 @bp.errorhandler(ClientError)

@@ -8,6 +8,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
+from market.portal.office.split import split_figures
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.accounts import Role
 from market.town.readings.inbox import file_notes, hand_in
@@ -52,10 +53,10 @@ def take() -> ResponseReturnValue:
     """Import a meter file."""
     portal, upload = the_portal(), uploaded()
     taken = hand_in(portal.town, portal.records, upload.name, upload.data)
-    page = render_template(
-        "readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken
-    )
-    return page, 200 if taken.homes else 422
+    is_official = portal.town.settings.is_official
+    template, figures = ("split.html", split_figures()) if is_official else ("readings.html", _figures())
+    page = render_template(template, figures=figures, largest_mb=LARGEST_MB, name=upload.name, taken=taken)
+    return page, 200 if taken.is_taken else 422
 
 
 def _figures() -> ReadingsPage:

@@ -21,6 +21,7 @@ from market.billing.bills.signed_readings import commit, withdraw
 from market.billing.bills.statement import Statement
 from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
+from market.service.duties.late_days import closes_s, open_late
 from market.service.duties.opening import AHEAD, admit_late
 from market.service.duties.private_trades import trades_of_day
 from market.service.duties.signed_days import commit_signed
@@ -58,7 +59,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         if refusal.code != Archived.code:
             raise
         return DutyResult(TOO_LATE, INCOMPLETE)
-    if period is None:
+    if (period := period or await open_late(market, day)) is None:
         has_begun = day >= min(market.town.tariffs.first_days(), default=date.max)
         note = "no bills: the market was not open on that day"
         return (
@@ -66,7 +67,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
             if has_begun
             else DutyResult(note)
         )
-    if market.clock.seconds() + MARGIN_S > period.closes_s:
+    if market.clock.seconds() + MARGIN_S > await closes_s(market, period):
         return DutyResult(TOO_LATE, INCOMPLETE)
     if period.provisional and day in market.town.spot_prices.waiting_days():
         raise PricesAwaited("its spot prices are not set")  # a bill would make the fallback price final

@@ -73,6 +73,8 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
         if any(each.home == home for each in run.unpaid):
             yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
+    elif town.settings.is_official:  # nothing is billed without a run
+        yield "its last invoices are not written; run `wattloom market invoices`"
     waiting = waiting_numbers(town.invoices)
     for item in open_items(town.invoices, home):
         if item.open_cents and item.number in waiting:

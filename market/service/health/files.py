@@ -14,6 +14,7 @@ from market.agents.household import Household
 from market.billing.bills.key import BillingError
 from market.office.customers import CUSTOMERS, customers_in_file
 from market.service.health.moment import CheckMoment, some_of
+from market.tariffs.mistakes import no_prices
 from market.tariffs.spot import Spot
 from market.tariffs.tariff import TariffError
 from market.town.agenda import moment_s
@@ -139,6 +140,10 @@ def _tariff(moment: CheckMoment) -> Check:
         summary, last = tariff_standing(moment.town)
     except TariffError as error:
         return TARIFF.failing(f"cannot be used: {error}")
+    if moment.town.settings.is_official:  # a month without prices only waits
+        return TARIFF.ok(moment.town.stated_tariff().name)
+    if doubts := no_prices(moment.town.stated_tariff()):
+        return TARIFF.warning(doubts[0])
     left = timedelta.max if last is None else last - moment.today
     return TARIFF.found(state_by_days_left(left.days), summary)
 

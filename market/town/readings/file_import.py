@@ -1,6 +1,7 @@
 """Import one meter file: read it, match its meters to homes, and store the readings."""
 
 import shlex
+import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -24,6 +25,7 @@ from market.data.tables.table import DataError, Unclear
 from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
 from market.town.periods import CORRECTION, FOR_EVER_S, METERS, keep_readings, own_meters
+from market.town.readings.split_import import take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
 from wattloom.errors import WattloomError
@@ -54,6 +56,7 @@ class ImportedFile:
     left_out : a sentence for each part that was not imported
     warnings : a sentence for each part that was imported, but should be checked
     layout : name of the layout by which it was read; empty if none
+    is_split : whether it has an official split, which is kept even if no member has its metering points
     """
 
     understood: str
@@ -62,6 +65,12 @@ class ImportedFile:
     left_out: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     layout: str = ""
+    is_split: bool = False
+
+    @property
+    def is_taken(self) -> bool:
+        """Whether anything of the file is stored."""
+        return bool(self.homes) or self.is_split
 
 
 def take_file(
@@ -86,6 +95,8 @@ def take_file(
     DataError : the file cannot be read, or has none of the market's meters
     ReaderAway : the process that reads files is not to be had
     """
+    if town.settings.is_official:
+        return _take_split(town, records, file, uploaded_by)
     by_meter = homes_by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
@@ -148,6 +159,14 @@ def take_file(
         remedy = f"see their first and last days: wattloom market homes {town.path}"
         imported.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
     return imported
+
+
+def _take_split(town: Town, records: Records, file: Path, uploaded_by: str) -> ImportedFile:
+    if uploaded_by:
+        raise DataError(file=file, problem="is a member's own", remedy="only the grid operator's files count")
+    found = take_split_file(town, records, file, now_s=int(time.time()))
+    understood = f"{found.layout}, {found.points} metering points"
+    return ImportedFile(understood, found.homes, found.days, warnings=found.warnings, is_split=True)
 
 
 def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:

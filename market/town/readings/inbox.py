@@ -173,7 +173,7 @@ def _take_waiting(
         problem = f"cannot be read: {type(failure).__name__}"
         imported = ImportedFile("", left_out=[f"{file}: {problem}; keep the file, and report this"])
     again = [f"When this is mended, put the file into {origin} again."] if imported.left_out else []
-    if imported.homes:
+    if imported.is_taken:
         _move(file, town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
         log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
     elif keeps_faulty or any(UNKNOWN in each for each in imported.left_out):
@@ -186,7 +186,7 @@ def _take_waiting(
 
 
 def _verdict(imported: ImportedFile) -> str:
-    if not imported.homes:
+    if not imported.is_taken:
         return "is refused"
     return "is used in part" if imported.left_out else "has warnings" if imported.warnings else ""
 

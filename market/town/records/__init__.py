@@ -21,6 +21,7 @@ from market.town.records.changes import Transaction, put_homes, read_households
 from market.town.records.journal import JournalRecords
 from market.town.records.meters import MeterRecords
 from market.town.records.plans import PlanRecords
+from market.town.records.points import PointRecords, erase_values
 from market.town.records.tables import customers, households, metadata, put_rows
 from wattloom import databases
 
@@ -31,7 +32,7 @@ _CUSTOMER: Final = select(customers).where(customers.c.home == bindparam("home")
 _HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("homes", expanding=True)))
 
 
-class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords):
+class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecords):
     """The database, with its homes and customers; `url` is as in `wattloom.databases`."""
 
     def __init__(self, url: str) -> None:
@@ -92,6 +93,7 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords):
     def erase(self, home: str) -> None:
         """Erase a home from every table."""
         with self._database.erasing() as connection:
+            erase_values(connection, home)
             for table in metadata.tables.values():
                 if "home" in table.c:
                     connection.execute(delete(table).where(table.c.home == home))

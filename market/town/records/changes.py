@@ -12,6 +12,7 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer
 from market.town.records.change_log import ChangeLog
+from market.town.records.points import MeteringPoint, put_points
 from market.town.records.tables import (
     customers,
     due_days,
@@ -57,6 +58,10 @@ class Transaction:
     ) -> None:
         """Add homes and customers, or change them."""
         put_homes(self._connection, homes, people or {})
+
+    def put_points(self, points: Mapping[str, Sequence[MeteringPoint]]) -> None:
+        """Replace all metering points of some members."""
+        put_points(self._connection, points)
 
     def is_billed(self, day_start_s: int) -> bool:
         """Tell whether a day has any statement."""

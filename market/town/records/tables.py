@@ -176,6 +176,34 @@ meter_findings = Table(
     Column("at_s", BigInteger, nullable=False),
     Column("detail", String(200), nullable=False),
 )
+metering_points = Table(
+    "metering_points",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("points", LargeBinary, nullable=False),
+)
+point_values = Table(
+    "point_values",
+    metadata,
+    Column("month_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("point", String(64), primary_key=True),
+    Column("direction", String(16), primary_key=True),
+    Column("curves", LargeBinary, nullable=False),
+)
+split_statements = Table(
+    "split_statements",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("month_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("digest", String(64), primary_key=True),
+    Column("statement", LargeBinary, nullable=False),
+)
+split_tariffs = Table(
+    "split_tariffs",
+    metadata,
+    Column("month_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("tariff", LargeBinary, nullable=False),
+)
 
 
 def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]]) -> None:

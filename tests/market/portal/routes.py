@@ -71,6 +71,7 @@ TABLE = {
         GET /money/month/<month>/check[.json]
         GET /money/proof/<period>
         GET /money/savings[.json]
+        GET /money/shared[.json]
     """,
     (GUEST, RESIDENT, STAFF): """
         GET /money/invoice/<int:number>.pdf
@@ -125,6 +126,7 @@ TABLE = {
         GET /office/homes/<name>/meter[.json]
         GET /office/homes/<name>/move[.json]
         GET /office/readings[.json]
+        GET /office/split[.json]
     """,
     (STAFF,): """
         POST /console/grid/announce

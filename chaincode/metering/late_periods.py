@@ -1,0 +1,66 @@
+"""Periods that open after delivery, for groups whose readings come before their market has run."""
+
+from typing import Final
+
+from chaincode.api import Context, InvalidArgument
+from chaincode.api.records import decode
+from chaincode.metering import keys
+from chaincode.metering.archive_records import Archive
+from chaincode.metering.errors import NotYetDelivered, PeriodOverlaps
+from chaincode.metering.kept import closes_s, load_period
+from chaincode.metering.periods import check_terms, period_of
+from chaincode.metering.records import MAX_SLOTS, OpenPeriod, Period, PeriodRef
+from chaincode.metering.split_records import LateWindow, OfficialSplit
+from wattloom import DAY_S
+
+OLDEST_S: Final = 5 * 366 * DAY_S
+"""How long after its start a period can still be opened."""
+
+
+def open_late_period(ctx: Context, request: OpenPeriod) -> Period:
+    """Open a period that is over; its readings and bills are taken for `correct_s` from now on.
+
+    Raises
+    ------
+    NotYetDelivered : it is not over
+    PeriodOverlaps : the organisation has, or has had, a period in its slots
+    InvalidArgument : it began more than five years ago, is provisional or caps gains; or as in `open_period`
+    PriceTooHigh, NotFound : as in `open_period`
+    """
+    # READ
+    period = period_of(ctx, request, previous_end_s=0)
+    # CHECK
+    require_past_and_free(ctx, period.slot_start_s, period.end_s)
+    if request.provisional or request.gain_cap:
+        raise InvalidArgument(reason="a period that is over has final prices, and no gain_cap")
+    check_terms(ctx, period)
+    # WRITE
+    ctx.state.put(keys.period(period.organisation, period.slot_start_s), period)
+    window = LateWindow(closes_s=ctx.block_time_s + period.correct_s)
+    ctx.state.put(keys.late(period.organisation, period.slot_start_s), window)
+    ctx.emit("period_opened", period)
+    return period
+
+
+def read_window(ctx: Context, request: PeriodRef) -> LateWindow:
+    """Show until when a period's readings and bills are taken.
+
+    Raises
+    ------
+    NotFound, Archived : no such period, or it has been dropped
+    """
+    return LateWindow(closes_s=closes_s(ctx, load_period(ctx, request.organisation, request.slot_start_s)))
+
+
+def require_past_and_free(ctx: Context, start_s: int, end_s: int) -> None:
+    """Raise unless a time is over, and no period of the caller's organisation could bill it a second time."""
+    if ctx.block_time_s < end_s:
+        raise NotYetDelivered(end_s=end_s, block_time_s=ctx.block_time_s)
+    if start_s < ctx.block_time_s - OLDEST_S:
+        raise InvalidArgument(reason="slot_start_s is more than five years ago: check the date")
+    organisation, earliest_s = ctx.caller.organisation, max(start_s - MAX_SLOTS * 3_600, 0)
+    for key, kind in ((keys.period, Period), (keys.archive, Archive), (keys.split, OfficialSplit)):
+        for _, value in list(ctx.state.scan(key(organisation, earliest_s), key(organisation, end_s)))[-1:]:
+            other: Period | Archive | OfficialSplit = decode(value, kind)  # type: ignore[assignment]
+            if other.end_s > start_s:
+                raise PeriodOverlaps(latest_end_s=other.end_s)

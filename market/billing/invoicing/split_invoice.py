@@ -1,0 +1,145 @@
+"""A member's month by the official split: invoice lines by metering point, and the table of its slots."""
+
+import dataclasses
+from collections.abc import Container, Iterator, Sequence
+from datetime import date, datetime, tzinfo
+from decimal import Decimal
+from functools import lru_cache
+from typing import Final
+
+import numpy as np
+
+from chaincode.metering.official_split import MILLI
+from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatement, SplitStatement
+from market.billing.invoicing.home_month import DayFigures, HomeMonth, reconcile
+from market.billing.invoicing.meters import Metered, MeterUse
+from market.billing.invoicing.off_ledger_days import no_days
+from market.data.splits.points import STEP_S
+from market.local_time import Ints, local_time
+from market.tariffs.invoice_lines import InvoiceLine, fixed_lines, invoice_of
+from market.tariffs.tariff import Tariff
+from market.tariffs.times import Calendar
+from market.units import NANO, WH_PER_KWH
+
+RECEIVED, GIVEN = "Energy from the community", "Energy to the community"
+
+
+def bill_split_month(tariff: Tariff, statement: SplitStatement, provisional: Container[date]) -> HomeMonth:
+    """Compute a member's invoice of a month; fixed charges are due for the days with a metering point.
+
+    Raises
+    ------
+    NoPrice : the tariff does not cover these days
+    """
+    lines = [line for each in statement.points for line in _lines(each, tariff.zone)]
+    days = _days(statement, tariff.zone, provisional)
+    noons_s = [int(datetime(*each.day.timetuple()[:3], 12, tzinfo=tariff.zone).timestamp()) for each in days]
+    charges = [each for each in lines if each.part == "energy"]
+    charges += [each for each in fixed_lines(tariff, tariff.calendar(noons_s)) if each.quantity]
+    invoice = invoice_of(tariff, charges, [each for each in lines if each.part == "income"])
+    bills_nano = sum(each.amount_nano for each in lines)
+    return dataclasses.replace(
+        no_days(tariff, statement.party_id, STEP_S),
+        invoice=invoice,
+        reconciliation=reconcile(invoice, trades_nano=0, bills_nano=bills_nano, on_trades_nano=0),
+        days=days,
+        split=statement,
+    )
+
+
+def metered_by_split(statement: SplitStatement, zone: tzinfo) -> Metered:
+    """Return a member's metering points, with the energy that it has received and given."""
+    bill, points = statement.bill(), statement.points
+    return Metered(
+        meters=tuple(
+            MeterUse(
+                meter=each.point,
+                feed_in=each.sign < 0,
+                start=datetime.fromisoformat(_shown(each.slots.start, zone)),
+                end=datetime.fromisoformat(_shown(each.slots.stop, zone)),
+            )
+            for each in points
+        ),
+        drawn_wh=_whole_wh(bill.received_milli_wh),
+        fed_in_wh=_whole_wh(bill.given_milli_wh),
+    )
+
+
+SPLIT_COLUMNS: Final = ("slot_start", "metering_point", "received_kwh", "given_kwh", "price")
+"""Columns of the slot table; the price is per kWh, without VAT. Slots without shared energy have no row."""
+
+
+def split_table(statements: Sequence[SplitStatement], zone: tzinfo) -> bytes:
+    """Return a CSV table of some months; IDs are letters and digits, so no cell needs quotes."""
+    rows = [",".join(SPLIT_COLUMNS)]
+    for each in (point for statement in statements for point in statement.points):
+        prices = {nano: f"{Decimal(nano * WH_PER_KWH) / NANO:f}" for nano in set(each.nano_per_wh)}
+        before, after = (f",{each.point},", ",,") if each.sign > 0 else (f",{each.point},,", ",")
+        slots = zip(_times(each.slots, zone), each.shared_milli_wh, each.arrays()[1].tolist(), strict=True)
+        rows += [
+            f"{at}{before}{wh / MILLI_WH_PER_KWH:.6f}{after}{prices[nano]}" for at, wh, nano in slots if wh
+        ]
+    return "\n".join([*rows, ""]).encode()
+
+
+def _lines(point: PointStatement, zone: tzinfo) -> Iterator[InvoiceLine]:
+    part, name = ("energy", RECEIVED) if point.sign > 0 else ("income", GIVEN)
+    days, prices = _ordinals(point.slots, zone), point.arrays()[1]
+    for each in point.by_price():
+        first, last = (date.fromordinal(int(day)) for day in days[prices == each.nano_per_wh][[0, -1]])
+        yield InvoiceLine(
+            part,
+            f"{name}, {point.point}",
+            Decimal(each.milli_wh) / MILLI_WH_PER_KWH,
+            "kWh",
+            Decimal(each.nano_per_wh * WH_PER_KWH) / NANO,
+            each.amount_nano,
+            **({} if first.day == 1 and _ends_month(last) else {"first": first, "last": last}),  # type: ignore[arg-type]
+        )
+
+
+def _ends_month(day: date) -> bool:
+    return date.fromordinal(day.toordinal() + 1).day == 1
+
+
+def _days(statement: SplitStatement, zone: tzinfo, provisional: Container[date]) -> tuple[DayFigures, ...]:
+    totals: dict[int, list[int]] = {}
+    for each in statement.points:
+        days, (energy, prices) = _ordinals(each.slots, zone), each.arrays()
+        firsts = np.flatnonzero(np.diff(days, prepend=-1))
+        rows = np.add.reduceat([energy, energy * prices // MILLI], firsts, axis=1).T.tolist()
+        for day, (milli_wh, nano) in zip(days[firsts].tolist(), rows, strict=True):
+            total = totals.setdefault(day, [0, 0, 0])
+            total[each.sign < 0] += milli_wh
+            total[2] += each.sign * nano
+    return tuple(
+        DayFigures(
+            day=date.fromordinal(day),
+            metered_wh=_whole_wh(received) - _whole_wh(given),
+            from_neighbours_wh=_whole_wh(received),
+            to_neighbours_wh=_whole_wh(given),
+            from_utility_wh=0,
+            to_utility_wh=0,
+            ledger_nano=nano,
+            estimated=date.fromordinal(day) in provisional,
+        )
+        for day, (received, given, nano) in sorted(totals.items())
+    )
+
+
+def _whole_wh(milli_wh: int) -> int:
+    return (milli_wh + MILLI // 2) // MILLI
+
+
+@lru_cache(maxsize=64)
+def _ordinals(slots: range, zone: tzinfo) -> Ints:
+    return Calendar.of(slots, zone).day
+
+
+@lru_cache(maxsize=16)
+def _times(slots: range, zone: tzinfo) -> list[str]:
+    return [_shown(start_s, zone) for start_s in slots]
+
+
+def _shown(at_s: int, zone: tzinfo) -> str:
+    return local_time(at_s, zone).isoformat(timespec="minutes")

@@ -1,0 +1,68 @@
+"""What commands print in a market that bills by the official split."""
+
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import typer
+
+from market.billing.bills.split_statement import MILLI_WH_PER_KWH
+from market.town.folder import Town
+from market.town.readings.split_months import month_qualities
+from market.town.records import Records
+from market.town.settings import OFFICIAL_TARIFF
+from wattloom.terminal import show_json, show_table, warn
+
+MOST_MONTHS, MOST_GAPS = 18, 20
+
+QUALITIES: Final = ("measured", "substituted", "provisional", "missing")
+
+
+def begin_official(folder: Path, time_zone: str, *, has_tariff: bool) -> None:
+    """Write an example tariff into a new market unless it has one, and print the next steps."""
+    if not has_tariff:
+        first = date(datetime.now(UTC).year - 1, 1, 1)  # its first files are of the past
+        text = OFFICIAL_TARIFF.substitute(time_zone=time_zone, valid_from=first)
+        (folder / "tariff.yaml").write_text(text, encoding="utf-8")
+    typer.echo(f"{folder / 'tariff.yaml'}: see that it has your prices and your VAT")
+    typer.echo(f"add members: wattloom market import-homes {folder} FILE, with a row for each metering point")
+    typer.echo(f"add values:  wattloom market readings {folder} FILE, from the grid operator")
+    typer.echo(f"then start:  wattloom market serve {folder}")
+
+
+def show_months(town: Town, records: Records, today: date, *, as_json: bool) -> None:
+    """Print how complete the newest months are, and the metering points that they wait for."""
+    months = month_qualities(town, records, today, most=MOST_MONTHS)[::-1]
+    if as_json:
+        show_json({"months": [msgspec.to_builtins(each) | {"is_ready": each.is_ready} for each in months]})
+        return
+    if not months:
+        typer.echo("no month that is over has values yet")
+        return
+    show_table(
+        ("month", "points", *QUALITIES, "received kWh", "given kWh", "ready"),
+        [
+            (
+                *(f"{each.month:%Y-%m}", each.points, *(getattr(each, name) for name in QUALITIES)),
+                *(kwh(each.received_milli_wh), kwh(each.given_milli_wh), "yes" if each.is_ready else "no"),
+            )
+            for each in months
+        ],
+    )
+    gaps = [gap for each in months for gap in each.gaps]
+    if rows := [(e.home, e.point, ", ".join(e.missing), ", ".join(e.provisional)) for e in gaps[:MOST_GAPS]]:
+        show_table(("home", "metering point", "missing", "provisional"), rows)
+    if len(gaps) > MOST_GAPS:
+        typer.echo(f"and {len(gaps) - MOST_GAPS} more; --json lists all")
+    for each in months:
+        if each.unassigned:
+            warn(f"{each.month:%Y-%m}: no member has {', '.join(each.unassigned[:MOST_GAPS])} on some days")
+        if each.uneven_slots and not each.missing:
+            warn(f"{each.month:%Y-%m}: received and given energy differ in {each.uneven_slots} quarter hours")
+
+
+def kwh(milli_wh: int) -> str:
+    """Return energy in kWh with three decimals."""
+    return f"{Decimal(milli_wh) / MILLI_WH_PER_KWH:.3f}"

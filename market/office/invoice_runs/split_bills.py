@@ -1,0 +1,217 @@
+"""A month of a run by the official split: make members' statements, and put those that are new on the ledger.
+
+A run looks at every month since the first, and compares hashes with the ledger. So no change can be
+forgotten, whether of values or of metering points, and an interrupted run bills nothing twice.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from functools import cache
+from itertools import groupby
+from typing import Final, cast
+
+from msgspec.structs import replace
+
+from chaincode.accounts.records import CreditLimit, Party
+from chaincode.api import AlreadyExists, Int64Array
+from chaincode.metering.records import MAX_HOMES, PageOfPeriod
+from chaincode.metering.split_records import BillSplit, SplitAmount, SplitBill, StateSplit
+from market.billing.bills.key import NANO_PER_WH_OF_CENT, BillingError
+from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatement, SplitStatement
+from market.billing.customers import Customers
+from market.billing.invoicing.home_month import HomeMonth
+from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of, name_days
+from market.billing.invoicing.split_invoice import bill_split_month
+from market.data.curves.quality import Quality
+from market.data.splits.points import PointDirection
+from market.office.invoice_runs.months import Office
+from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
+from market.town.readings.split_months import (
+    OwnValues,
+    SplitMonth,
+    month_slots,
+    read_split_month,
+    some_points,
+)
+from market.units import NANO
+from network.client import AsyncClient, Refused, list_all_async, whole
+
+AT_ONCE, BILLS_AT_ONCE = 50, 250
+"""Accounts that are opened together, and bills in one transaction."""
+
+SPLIT_RULES: Final = 3
+
+NO_VALUES: Final = "values are missing; import the grid operator's file"
+NOT_FINAL: Final = "values are provisional; import final ones, or set bill_provisional in market.toml"
+
+
+@dataclass(slots=True)
+class SplitBills:
+    """A month's input for invoices, and the bills that the ledger lacks.
+
+    Attributes
+    ----------
+    new : each with its statement
+    moved_nano : what they take from each party's account
+    """
+
+    values: SplitMonth
+    tariff: Tariff
+    figures: dict[str, HomeMonth | list[str]] = field(default_factory=dict)
+    new: list[tuple[SplitAmount, SplitStatement]] = field(default_factory=list)
+    moved_nano: dict[str, int] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def month(self) -> Month:
+        """The month as the issuer of invoices takes it."""
+        return Month(self.values.first, self.tariff, (), by_split=self.figures)
+
+
+async def make_split_bills(
+    office: Office, customers: Customers, first: date, is_due: Callable[[str], bool]
+) -> SplitBills:
+    """Compute the bills of a month that is over, for the members that are due; it changes nothing.
+
+    Raises
+    ------
+    BillingError : the ledger's rules are too old
+    """
+    if (await _client(office).describe()).rules_version < SPLIT_RULES:
+        raise BillingError(
+            "bills by the official split need rules 3; let the network's members vote for them"
+        )
+    settings = office.town.settings
+    start_s = settings.slots_of(first).start
+    asked = PageOfPeriod(organisation=settings.organisation, slot_start_s=start_s, limit=MAX_HOMES)
+    listed = list_all_async(office.utility, "metering:list_split_bills", asked, whole(SplitBill))
+    billed = {each.party_id: each async for each in listed}
+    return await asyncio.to_thread(_make, office, customers, first, is_due, billed)
+
+
+async def settle_split(office: Office, bills: SplitBills, has_account: Callable[[str], bool]) -> None:
+    """Put a month's sums and new bills on the ledger, which moves their money."""
+    if not bills.new:
+        return
+    town, values = office.town, bills.values
+    start_s = month_slots(values.calendar, values.first).start
+    lacking = [each for each in (town.party("utility"), *bills.moved_nano) if not has_account(each)]
+    for at in range(0, len(lacking), AT_ONCE):
+        await asyncio.gather(*(_open_account(office, each) for each in lacking[at : at + AT_ONCE]))
+    received, given = (Int64Array(values.sums(each).tolist()) for each in PointDirection)
+    sums = StateSplit(slot_start_s=start_s, slot_s=900, received_milli_wh=received, given_milli_wh=given)
+    await _client(office).submit("metering:state_split", sums)
+    statements = {bill.digest: statement for bill, statement in bills.new}
+    await asyncio.to_thread(office.records.put_split_statements, start_s, bills.tariff, statements)
+    amounts = sorted((bill for bill, _ in bills.new), key=lambda each: bills.moved_nano[each.party_id] < 0)
+    for at in range(0, len(amounts), BILLS_AT_ONCE):
+        some = BillSplit(slot_start_s=start_s, bills=amounts[at : at + BILLS_AT_ONCE])
+        await _client(office).submit("metering:bill_split", some)
+
+
+def _client(office: Office) -> AsyncClient:
+    return cast("AsyncClient", office.utility)  # a market's office always has a gateway's
+
+
+async def _open_account(office: Office, party_id: str) -> None:
+    """Open an account. Bills need no credit, but a direct debit that comes back does."""
+    registrar = _client(office).acting_as(office.town.member("registrar"))
+    try:
+        await registrar.submit("accounts:open", Party(party_id=party_id))
+    except Refused as refusal:
+        if refusal.code != AlreadyExists.code:
+            raise
+    else:
+        limit = CreditLimit(party_id=party_id, limit_nano=office.town.settings.credit * NANO)
+        await _client(office).submit("accounts:set_credit_limit", limit)
+
+
+def _make(
+    office: Office,
+    customers: Customers,
+    first: date,
+    is_due: Callable[[str], bool],
+    billed: Mapping[str, SplitBill],
+) -> SplitBills:
+    town, records = office.town, office.records
+    stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
+    values, start_s = read_split_month(town, records, first, stays), town.settings.slots_of(first).start
+    stated = town.stated_tariff()
+    found = SplitBills(values, (records.split_tariff(start_s) if billed else None) or stated)
+    by_home = {home: list(own) for home, own in groupby(values.values, lambda each: each.home)}
+    prices = cache(found.tariff.prices)
+    for home in stays:
+        party_id, own = town.party(home), by_home.get(home, [])
+        before = billed.get(party_id)
+        if before is None and not (own and is_due(home)):
+            continue
+        reasons = list(_obstacles(values, own, takes_provisional=town.settings.readings.bill_provisional))
+        if reasons or home not in customers.homes:
+            found.figures[home] = reasons or [NO_CUSTOMER]
+            continue
+        provisional = {day for each in own for day in each.days_of(Quality.ESTIMATED, values.calendar)}
+        try:
+            points = tuple(_priced(each, prices(each.slots)) for each in own)
+        except NoPrice as error:
+            found.figures[home] = [str(error)]
+            continue
+        salt = town.secret_of(f"{party_id}/{start_s}/split")
+        statement = SplitStatement(party_id=party_id, slot_start_s=start_s, salt=salt, points=points)
+        found.figures[home], bill = bill_split_month(found.tariff, statement, provisional), statement.bill()
+        if before is None or before.digest != bill.digest:
+            found.new.append((replace(bill, corrects=before.tx_id if before else None), statement))
+            found.moved_nano[party_id] = bill.amount_nano - (before.amount_nano if before else 0)
+    is_first = town.settings.day.first_invoiced_month is None and records.value_months()[:1] == [start_s]
+    if found.new and is_first and any((each.since or first) < first for each in stays.values()):
+        found.warnings.append(f"{first:%Y-%m}: earlier months have no values, and are not invoiced")
+    found.warnings += [f"{first:%Y-%m}: {each}" for each in _doubts(found, stated)]
+    return found
+
+
+def _obstacles(values: SplitMonth, own: Sequence[OwnValues], *, takes_provisional: bool) -> Iterator[str]:
+    faults = {Quality.MISSING: NO_VALUES} | ({} if takes_provisional else {Quality.ESTIMATED: NOT_FINAL})
+    for each in own:
+        for quality, reason in faults.items():
+            if days := name_days(each.days_of(quality, values.calendar)):
+                yield f"{each.point.point}, {', '.join(days)}: {reason}"
+
+
+def _priced(own: OwnValues, tariff: SlotPrices) -> PointStatement:
+    prices = (
+        tariff.utility if own.point.direction is PointDirection.CONSUMPTION else tariff.feed_in
+    ).tolist()
+    if own.point.cents_per_kwh is not None:
+        prices = [int(own.point.cents_per_kwh * NANO_PER_WH_OF_CENT)]
+    return PointStatement(
+        point=own.point.point,
+        direction=own.point.direction,
+        slot_start_s=own.slots.start,
+        shared_milli_wh=Int64Array(own.shared_milli_wh.tolist()),
+        nano_per_wh=Int64Array(prices[:1] if min(prices) == max(prices) else prices),
+    )
+
+
+def _doubts(found: SplitBills, stated: Tariff) -> Iterator[str]:
+    """Yield what the treasurer should know before the month's new bills are written."""
+    days = [day.toordinal() for day in days_of(found.values.first)]
+    days = [day for day in days if stated.covers(day) and found.tariff.covers(day)]
+    if any(stated.lines_on(day) != found.tariff.lines_on(day) for day in days):
+        yield "keeps the tariff by which it was billed; in the tariff file, give new prices a valid_from"
+    if not found.new:
+        return
+    quality = found.values.quality()
+    if found.values.unassigned:
+        yield f"no member has {some_points(found.values.unassigned)} on some days, so that is not billed"
+    if quality.uneven_slots and not quality.missing:
+        kwh = [
+            f"{each / MILLI_WH_PER_KWH:.3f}" for each in (quality.received_milli_wh, quality.given_milli_wh)
+        ]
+        yield (
+            f"members have received {kwh[0]} kWh and given {kwh[1]} kWh, and {quality.uneven_slots} quarter "
+            "hours do not add up; see that the members and the files have all metering points"
+        )
+    points = (point for _, statement in found.new for point in statement.points)
+    if free := {(e.point, e.direction) for e in points if not any(e.nano_per_wh) and any(e.shared_milli_wh)}:
+        yield f"the price of {some_points(free)} is 0; if that is not meant, correct the tariff first"

@@ -1,0 +1,60 @@
+"""With `open_late`, a day that was not opened in time is opened when its readings come, and keeps sharing."""
+
+from datetime import date, timedelta
+
+from msgspec.structs import replace
+
+from chaincode.metering.records import Period, PeriodRef
+from chaincode.metering.split_records import LateWindow
+from market.billing.bills.key import BillingError, make_period
+from market.billing.invoicing.months import months_later
+from market.office.invoice_runs.months import first_closed_day
+from market.office.invoice_runs.plan import MONTHS
+from market.office.invoice_runs.report import invoiced_through
+from market.service.duties.settlement_mode import with_community_price
+from market.service.market import Market
+from market.tariffs.sealed import digest_of
+from market.tariffs.tariff import TariffError
+from market.town.proofs import sealed_tariff
+from wattloom.logs import log
+
+
+async def open_late(market: Market, day: date) -> Period | None:
+    """Open a day that is over, if the settings ask for it; None if it stays closed, as with spot prices."""
+    town, settings = market.town, market.settings
+    if not await _may_be_late(market, day) or day < first_closed_day(town):
+        return None
+    try:
+        tariff = town.tariff(before=day + timedelta(days=1))
+        if tariff.follows_spot(day):
+            return None
+        period = make_period(
+            tariff,
+            town.sharing_key(),
+            first=day,
+            days=1,
+            slot_s=settings.slot_s,
+            organisation=settings.organisation,
+        )
+    except (TariffError, BillingError) as error:
+        log.warning("a day cannot be opened late", day=str(day), reason=str(error))
+        return None
+    period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
+    await market.utility.submit("metering:open_late_period", await with_community_price(market, period))
+    return await market.period(day, to_bill=True)
+
+
+async def closes_s(market: Market, period: Period) -> int:
+    """Return until when a day is billed again; one that was opened late has longer."""
+    if not await _may_be_late(market, market.day(period.slot_start_s)):
+        return period.closes_s
+    ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
+    return (await market.utility.evaluate("metering:read_window", ref, LateWindow)).closes_s
+
+
+async def _may_be_late(market: Market, day: date) -> bool:
+    """Tell whether settings and rules allow a late day, and a run of invoices will still look at it."""
+    if not market.settings.day.open_late or (await market.utility.describe()).rules_version < 3:
+        return False
+    today, through = market.day(int(market.clock.seconds())), invoiced_through(market.town, market.records)
+    return through is None or day >= min(months_later(through, 1), months_later(today, -MONTHS))

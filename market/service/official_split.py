@@ -1,0 +1,41 @@
+"""The service of a market that bills by the official split: it has no agenda, so a pause loses nothing.
+
+It runs the ledger and does the housekeeping. Bills and invoices wait for the treasurer's run.
+"""
+
+import asyncio
+from typing import Final
+
+from market.office.bank import catch_up
+from market.service.duties.erasure import erase_due
+from market.service.market import Market
+from market.town.ledger import extend_certificate
+from market.town.readings.inbox import take_inbox
+from wattloom.health import Part
+from wattloom.logs import log
+from wattloom.supervision import Task
+
+EVERY_S: Final = 600
+
+HOUSEKEEPING: Final = Task(
+    Part.MARKET,
+    "housekeeping",
+    "The treasurer: files in readings/ are not imported, and the ledger may lack payments.",
+    "Remove the cause that the check names. The service tries again every ten minutes.",
+    does="imports files, counts payments and erases former members",
+)
+
+
+async def keep_house(market: Market) -> None:
+    """Do the housekeeping now, and then every ten minutes."""
+    town, records = market.town, market.records
+
+    async def step() -> None:
+        today = market.day(int(market.clock.seconds()))
+        extend_certificate(town)
+        notes = await asyncio.to_thread(take_inbox, town, records)
+        for note in (*notes, *await asyncio.to_thread(erase_due, town, records, today)):
+            log.info(note)
+        await catch_up(town.invoices, market.member("bank"), today)
+
+    await market.tasks.repeat(HOUSEKEEPING, step, every_s=EVERY_S)

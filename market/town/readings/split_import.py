@@ -1,0 +1,128 @@
+"""Import a grid operator's file with the official split: store each metering point's shared energy.
+
+A newer file replaces the values of an older one, but provisional values never replace final ones. Values of
+metering points that no member has are kept too, so files and members can come in any order.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+import numpy as np
+
+from market.billing.invoicing.months import months_later
+from market.data.curves.quality import Quality
+from market.data.reader_process import read_apart
+from market.data.splits.points import STEP_S, EnergyCurve, SplitFile
+from market.data.splits.reading import read_split_file
+from market.data.tables.table import DataError
+from market.town.folder import Town
+from market.town.readings.split_months import month_slots, some_points
+from market.town.records import Records
+from market.town.records.points import PointKey, PointValues
+from wattloom.processes import check_stop
+
+MOST_MILLI_WH: Final = 10**10
+"""Shared energy of a metering point in a quarter hour: 40 MW."""
+
+LONGEST_ID: Final = 64
+
+
+@dataclass(slots=True)
+class ImportedSplit:
+    """What a file has brought: the members that it has values of, and the start of each changed day."""
+
+    layout: str
+    points: int
+    homes: set[str] = field(default_factory=set)
+    days: set[int] = field(default_factory=set)
+    warnings: list[str] = field(default_factory=list)
+    passed_over: set[str] = field(default_factory=set)
+
+
+def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> ImportedSplit:
+    """Import a file, whole or not at all.
+
+    Raises
+    ------
+    DataError : it cannot be read, has no shared energy, or has impossible values
+    ReaderAway : the process that reads files is not to be had
+    """
+    found = read_apart(file, partial(read_split_file, file))
+    imported = ImportedSplit(
+        found.layout, len(found.points), warnings=[f"{file}: {e}" for e in found.warnings]
+    )
+    _require_shares(file, found)
+    records.change_values(_changes(town, found, min(found.created_s or now_s, now_s), imported))
+    keys, known = {(each.point, each.direction) for each in found.points}, set[PointKey]()
+    for home, points in records.points().items():
+        if own := keys.intersection(each.key for each in points):
+            imported.homes.add(home)
+            known |= own
+    if unknown := keys - known:
+        problem = f"no member has {some_points(unknown)}"
+        imported.warnings.append(f"{file}: {problem}; the values are kept, and billed once you import it")
+    if named := ", ".join(sorted(imported.passed_over)[:5]):
+        imported.warnings.append(f"{file}: some values, such as of {named}, stay: they are newer, or final")
+    return imported
+
+
+def _require_shares(file: Path, found: SplitFile) -> None:
+    has_shares = False
+    for each in found.points:
+        shared = each.shared()
+        has_shares |= bool(shared.quality.any())
+        if len(each.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():
+            problem = f"{each.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
+            raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
+    if not has_shares:
+        remedy = "export the community's energy data with all series, not the meters' readings alone"
+        raise DataError(file=file, problem="has no shared energy", remedy=remedy)
+
+
+def _changes(
+    town: Town, found: SplitFile, created_s: int, imported: ImportedSplit
+) -> Iterator[tuple[int, PointKey, Callable[[PointValues | None], PointValues]]]:
+    calendar = town.settings.calendar
+    for each in found.points:
+        check_stop()
+        curves, month = (each.shared(), each.measured()), calendar.day(each.start_s).replace(day=1)
+        while (slots := month_slots(calendar, month)).start < each.end_s:
+            new = _in_month(*curves, (each.start_s - slots.start) // STEP_S, len(slots), created_s)
+            merge = partial(_merged, town, imported, each.point, slots, new)
+            yield slots.start, (each.point, each.direction), merge
+            month = months_later(month, 1)
+
+
+def _in_month(
+    shared: EnergyCurve, measured: EnergyCurve, offset: int, slots: int, created_s: int
+) -> PointValues:
+    """Return the part of curves that lies in a month; they begin at its slot `offset`, or before it."""
+    month, first, stop = PointValues.blank(slots), max(offset, 0), min(offset + len(shared.quality), slots)
+    for row, values in zip(month, (shared.milli_wh, shared.quality, measured.milli_wh), strict=False):
+        row[first:stop] = values[first - offset : stop - offset]
+    month.created_s[:] = created_s
+    return month
+
+
+def _merged(
+    town: Town, imported: ImportedSplit, point: str, slots: range, new: PointValues, old: PointValues | None
+) -> PointValues:
+    old = old or PointValues.blank(len(slots))
+    new_rank, old_rank = (np.minimum(each.quality, Quality.PROVISIONAL) for each in (new, old))
+    is_there, differs = new.quality != Quality.MISSING, new.shared_milli_wh != old.shared_milli_wh
+    wins = is_there & ((new_rank > old_rank) | ((new_rank == old_rank) & (new.created_s >= old.created_s)))
+    if (is_there & ~wins & differs).any():
+        imported.passed_over.add(point)
+    changed, calendar = (
+        np.flatnonzero(wins & (differs | (new.quality != old.quality))),
+        town.settings.calendar,
+    )
+    at = 0
+    while at < changed.size:  # a day at a time
+        day = calendar.slots_of(calendar.day(slots[changed[at]]))
+        imported.days.add(day.start)
+        at = int(np.searchsorted(changed, (day.stop - slots.start) // STEP_S))
+    return PointValues(*np.where(wins, new, old))

@@ -1,0 +1,191 @@
+"""A month by the official split: which member has which metering point when, and what is still missing."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import Final, NamedTuple
+
+import msgspec
+import numpy as np
+
+from market.agents.household import Household
+from market.billing.customers import Customer
+from market.billing.invoicing.months import days_of, months_later, name_days
+from market.data.curves.quality import Quality
+from market.data.splits.points import STEP_S, PointDirection
+from market.local_time import Ints, SlotCalendar
+from market.town.folder import Town
+from market.town.records import Records
+from market.town.records.points import MeteringPoint, PointKey, PointValues
+
+MOST_NAMED: Final = 5
+
+ROUNDING_MILLI_WH: Final = 1_000
+"""Difference of a slot's received and given energy, for each metering point, that counts as rounding."""
+
+
+class OwnValues(NamedTuple):
+    """A member's metering point on its days of a month; the arrays are (T,), and begin with `slots`."""
+
+    home: str
+    point: MeteringPoint
+    days: list[date]
+    slots: range
+    shared_milli_wh: Ints
+    quality: Ints
+
+    def days_of(self, quality: Quality, calendar: SlotCalendar) -> list[date]:
+        """Return the days that have a value of some quality."""
+        if not (found := self.quality == quality).any():
+            return []
+        firsts = [self.slots.index(calendar.slots_of(day).start) for day in self.days]
+        return [day for day, has in zip(self.days, np.logical_or.reduceat(found, firsts), strict=True) if has]
+
+
+class PointGaps(msgspec.Struct, frozen=True, kw_only=True):
+    """The days, as ranges, on which a member's metering point lacks values, or has provisional ones."""
+
+    home: str
+    point: str
+    direction: PointDirection
+    missing: list[str]
+    provisional: list[str]
+
+
+class MonthQuality(msgspec.Struct, frozen=True, kw_only=True):
+    """How complete a month's values are.
+
+    Fields
+    ------
+    points : the members' metering points; `gaps` has those whose values are not all final
+    measured, substituted, provisional, missing : their quarter hours; in Austria L1, L2, L3, and none
+    uneven_slots : quarter hours in which received and given energy differ by more than rounding
+    unassigned : metering points with shared energy on days on which no member has them
+    """
+
+    month: date
+    points: int
+    measured: int
+    substituted: int
+    provisional: int
+    missing: int
+    received_milli_wh: int
+    given_milli_wh: int
+    uneven_slots: int
+    gaps: list[PointGaps]
+    unassigned: list[str]
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether all values are final, belong to members, and add up."""
+        return not (self.gaps or self.unassigned or self.uneven_slots)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class SplitMonth:
+    """The values of a month that begins on `first`; `unassigned` as in `MonthQuality`."""
+
+    first: date
+    calendar: SlotCalendar
+    values: Sequence[OwnValues]
+    unassigned: Sequence[PointKey]
+
+    def sums(self, direction: PointDirection) -> Ints:
+        """Return what all members have received, or given, in each slot, (T,)."""
+        slots = month_slots(self.calendar, self.first)
+        total = np.zeros(len(slots), dtype=np.int64)
+        for each in self.values:
+            if each.point.direction is direction:
+                total[slots.index(each.slots.start) :][: len(each.slots)] += each.shared_milli_wh
+        return total
+
+    def quality(self) -> MonthQuality:
+        """Return how complete the values are."""
+        counts = sum(
+            (np.bincount(each.quality, minlength=len(Quality)) for each in self.values),
+            np.zeros(len(Quality), dtype=np.int64),
+        )
+        received, given = self.sums(PointDirection.CONSUMPTION), self.sums(PointDirection.GENERATION)
+        return MonthQuality(
+            month=self.first,
+            points=len({each.point.key for each in self.values}),
+            measured=int(counts[Quality.MEASURED]),
+            substituted=int(counts[Quality.PROVISIONAL]),
+            provisional=int(counts[Quality.ESTIMATED]),
+            missing=int(counts[Quality.MISSING]),
+            received_milli_wh=int(received.sum()),
+            given_milli_wh=int(given.sum()),
+            uneven_slots=int((np.abs(received - given) > ROUNDING_MILLI_WH * len(self.values)).sum()),
+            gaps=[
+                PointGaps(
+                    home=each.home,
+                    point=each.point.point,
+                    direction=each.point.direction,
+                    missing=name_days(each.days_of(Quality.MISSING, self.calendar)),
+                    provisional=name_days(each.days_of(Quality.ESTIMATED, self.calendar)),
+                )
+                for each in self.values
+                if each.quality.min() <= Quality.ESTIMATED
+            ],
+            unassigned=[f"{point} ({direction})" for point, direction in self.unassigned],
+        )
+
+
+def month_slots(calendar: SlotCalendar, first: date) -> range:
+    """Return when each quarter hour of a month begins."""
+    return range(calendar.slots_of(first).start, calendar.slots_of(months_later(first, 1)).start, STEP_S)
+
+
+def split_months(town: Town, records: Records, through: date) -> list[date]:
+    """Return the months from the first with values, or the first that is invoiced, up to `through`."""
+    known = map(town.settings.calendar.day, records.value_months())
+    month, months = (town.settings.day.first_invoiced_month or next(known, date.max)).replace(day=1), []
+    while month <= through:
+        months.append(month)
+        month = months_later(month, 1)
+    return months
+
+
+def read_split_month(
+    town: Town, records: Records, first: date, stays: Mapping[str, Household | Customer]
+) -> SplitMonth:
+    """Return a month's values; a metering point counts only within its member's stay."""
+    calendar, owners = town.settings.calendar, dict[PointKey, list[tuple[str, MeteringPoint]]]()
+    for home, points in records.points().items():
+        for each in points if home in stays else ():
+            owners.setdefault(each.key, []).append((home, each))
+    slots, found, unassigned = month_slots(calendar, first), list[OwnValues](), list[PointKey]()
+
+    def assign(key: PointKey, values: PointValues) -> Iterator[OwnValues]:
+        rest = values.shared_milli_wh.copy()
+        for home, point in owners.pop(key, ()):
+            since = max(point.since, stays[home].since or date.min)
+            until = min(point.until or date.max, stays[home].until or date.max)
+            if days := [day for day in days_of(first) if since <= day <= until]:
+                start_s, end_s = (calendar.slots_of(day).start for day in (days[0], days[-1] + timedelta(1)))
+                own = slice((start_s - slots.start) // STEP_S, (end_s - slots.start) // STEP_S)
+                rows = values.shared_milli_wh[own].copy(), values.quality[own].copy()
+                rest[own] = 0
+                yield OwnValues(home, point, days, slots[own], *rows)
+        if rest.any():
+            unassigned.append(key)
+
+    for key, values in records.point_values(slots.start):
+        found += assign(key, values)
+    for key in list(owners):
+        found += assign(key, PointValues.blank(len(slots)))
+    found.sort(key=lambda each: (each.home, each.point.direction, each.point.point, each.point.since))
+    return SplitMonth(first, calendar, found, sorted(unassigned))
+
+
+def month_qualities(town: Town, records: Records, today: date, *, most: int) -> list[MonthQuality]:
+    """Return how complete each of the newest months is that are over, the newest first."""
+    homes = {each.home: each for each in records.households()}
+    months = split_months(town, records, months_later(today, -1))[::-1][:most]
+    return [read_split_month(town, records, each, homes).quality() for each in months]
+
+
+def some_points(keys: Collection[PointKey]) -> str:
+    """Name the first few of some metering points, and count the rest."""
+    named, more = [f"{point} ({way})" for point, way in sorted(keys)[:MOST_NAMED]], len(keys) - MOST_NAMED
+    return ", ".join(named) + (f" and {more} more" if more > 0 else "")

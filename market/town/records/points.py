@@ -1,0 +1,165 @@
+"""The records of a market that bills by the official split: metering points, values and statements."""
+
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import date
+from decimal import Decimal
+from typing import NamedTuple
+
+import msgspec
+import numpy as np
+from sqlalchemy import Connection, delete, select
+
+from chaincode.api.records import decode, encode, split_party
+from market.billing.bills.split_statement import SplitStatement
+from market.data.splits.points import PointDirection
+from market.local_time import Ints
+from market.tariffs.tariff import Tariff
+from market.town.records.part import RecordsPart
+from market.town.records.tables import (
+    metering_points,
+    point_values,
+    put_rows,
+    split_statements,
+    split_tariffs,
+)
+
+PointKey = tuple[str, PointDirection]
+"""A metering point's ID and direction; Swiss points have one ID for both."""
+
+
+class MeteringPoint(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A member's metering point from its first to its last day; `cents_per_kwh` replaces the tariff's."""
+
+    point: str
+    direction: PointDirection
+    since: date
+    until: date | None = None
+    cents_per_kwh: Decimal | None = None
+
+    @property
+    def key(self) -> PointKey:
+        """The key of its values."""
+        return self.point, self.direction
+
+    def overlaps(self, other: "MeteringPoint") -> bool:
+        """Tell whether both are the same metering point on some day."""
+        last = min(self.until or date.max, other.until or date.max)
+        return self.key == other.key and max(self.since, other.since) <= last
+
+
+class PointValues(NamedTuple):
+    """A metering point's month, (T,) each.
+
+    Attributes
+    ----------
+    shared_milli_wh, quality : what it got from the community or gave to it, and the `Quality` of that
+    measured_milli_wh : all that its meter has counted
+    created_s : when the file with the slot's value was made, or else imported
+    """
+
+    shared_milli_wh: Ints
+    quality: Ints
+    measured_milli_wh: Ints
+    created_s: Ints
+
+    @classmethod
+    def blank(cls, slots: int) -> "PointValues":
+        """Return a month in which all values are missing."""
+        return cls(*np.zeros((len(cls._fields), slots), dtype=np.int64))
+
+    @classmethod
+    def unpack(cls, packed: bytes) -> "PointValues":
+        """Read the stored form."""
+        return cls(*np.frombuffer(zlib.decompress(packed), dtype="<i8").reshape(len(cls._fields), -1))
+
+    def pack(self) -> bytes:
+        """Return the stored form."""
+        return zlib.compress(np.array(self, dtype="<i8").tobytes(), level=1)
+
+
+class PointRecords(RecordsPart):
+    """The part of `Records` behind bills by the official split; a month is given by its first second."""
+
+    def points(self) -> dict[str, list[MeteringPoint]]:
+        """Return the metering points of each member."""
+        with self._database.reading() as connection:
+            return read_points(connection)
+
+    def value_months(self) -> list[int]:
+        """Return the months of which any metering point has values, in order."""
+        asked = select(point_values.c.month_start_s).distinct()
+        return sorted(row[0] for row in self._database.rows(asked))
+
+    def point_values(self, month_start_s: int) -> Iterator[tuple[PointKey, PointValues]]:
+        """Yield a month's values, one metering point at a time; also of those that no member has."""
+        for row in self._database.rows(
+            select(point_values).where(point_values.c.month_start_s == month_start_s)
+        ):
+            yield (row.point, PointDirection(row.direction)), PointValues.unpack(row.curves)
+
+    def change_values(
+        self, changes: Iterable[tuple[int, PointKey, Callable[[PointValues | None], PointValues]]]
+    ) -> None:
+        """Replace the values of months and metering points by functions of them, in one transaction."""
+        with self._database.writing() as connection:
+            for month_start_s, (point, direction), change in changes:
+                row = {"month_start_s": month_start_s, "point": point, "direction": direction.value}
+                stored = connection.scalar(select(point_values.c.curves).filter_by(**row))
+                after = change(None if stored is None else PointValues.unpack(stored))
+                if after.quality.any():
+                    put_rows(connection, point_values, [row | {"curves": after.pack()}])
+
+    def split_tariff(self, month_start_s: int) -> Tariff | None:
+        """Return the tariff by which a month was first billed."""
+        rows = self._database.rows(select(split_tariffs).filter_by(month_start_s=month_start_s))
+        return msgspec.json.decode(rows[0].tariff, type=Tariff) if rows else None
+
+    def split_statement(self, home: str, month_start_s: int, digest: str) -> SplitStatement | None:
+        """Return the statement behind a bill."""
+        key = {"home": home, "month_start_s": month_start_s, "digest": digest}
+        rows = self._database.rows(select(split_statements).filter_by(**key))
+        return decode(zlib.decompress(rows[0].statement), SplitStatement) if rows else None
+
+    def stated_months(self, home: str) -> list[int]:
+        """Return the months of which a member has statements, in order."""
+        asked = select(split_statements.c.month_start_s).filter_by(home=home).distinct()
+        return sorted(row[0] for row in self._database.rows(asked))
+
+    def put_split_statements(
+        self, month_start_s: int, tariff: Tariff, statements: Mapping[str, SplitStatement]
+    ) -> None:
+        """Store a month's tariff, and statements by their hashes; call this before they go to the ledger."""
+        month = {"month_start_s": month_start_s}
+        rows = [
+            {
+                "home": split_party(each.party_id)[1],
+                "digest": digest,
+                "statement": zlib.compress(encode(each), level=1),
+                **month,
+            }
+            for digest, each in statements.items()
+        ]
+        with self._database.writing() as connection:
+            put_rows(connection, split_tariffs, [month | {"tariff": msgspec.json.encode(tariff)}])
+            put_rows(connection, split_statements, rows)
+
+
+def read_points(connection: Connection) -> dict[str, list[MeteringPoint]]:
+    """Return the metering points of each member."""
+    rows = connection.execute(select(metering_points).order_by(metering_points.c.home))
+    return {row.home: msgspec.json.decode(row.points, type=list[MeteringPoint]) for row in rows}
+
+
+def put_points(connection: Connection, points: Mapping[str, Sequence[MeteringPoint]]) -> None:
+    """Replace all metering points of some members."""
+    rows = [{"home": home, "points": msgspec.json.encode(own)} for home, own in points.items()]
+    put_rows(connection, metering_points, rows)
+
+
+def erase_values(connection: Connection, home: str) -> None:
+    """Delete the values of a member's metering points, but for those that another member has, or had."""
+    points = read_points(connection)
+    own = {each.point for each in points.pop(home, ())}
+    own -= {each.point for others in points.values() for each in others}
+    connection.execute(delete(point_values).where(point_values.c.point.in_(sorted(own))))

@@ -1,0 +1,179 @@
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Supply
+from chaincode.api import Forbidden, Int64Array, InvalidArgument, NotFound
+from chaincode.api.errors import UnknownFunction
+from chaincode.metering.archive_records import ArchivePeriod
+from chaincode.metering.errors import (
+    AmountTooLarge,
+    BillSuperseded,
+    NotYetDelivered,
+    NotYetFinal,
+    PeriodOverlaps,
+    WindowClosed,
+)
+from chaincode.metering.records import OpenPeriod, Period, PeriodRef
+from chaincode.metering.split_records import (
+    BillSplit,
+    OfficialSplit,
+    SplitAmount,
+    SplitBill,
+    SplitBillRef,
+    StateSplit,
+)
+from chaincode.testing import caller
+from tests.chaincode.metering.world import DAY_S, DELIVERY_S, SHORTFALL, SURPLUS, UTILITY, World
+
+PAST_S = DELIVERY_S - 100 * DAY_S
+"""Long before the ledger's first block."""
+
+KWH = 10**6
+
+
+def state(world, start_s=PAST_S, received=(2 * KWH, KWH), given=(2 * KWH, KWH), by=UTILITY):
+    sums = {"received_milli_wh": Int64Array(received), "given_milli_wh": Int64Array(given)}
+    world.submit(by, "metering:state_split", StateSplit(slot_start_s=start_s, slot_s=900, **sums))
+
+
+def amount(party_id, received_kwh, given_kwh, cents, corrects=None):
+    return SplitAmount(
+        party_id=party_id,
+        digest="a" * 64,
+        received_milli_wh=received_kwh * KWH,
+        given_milli_wh=given_kwh * KWH,
+        amount_nano=cents * 10**7,
+        corrects=corrects,
+    )
+
+
+def bill(world, *amounts, by=UTILITY):
+    world.submit(by, "metering:bill_split", BillSplit(slot_start_s=PAST_S, bills=list(amounts)))
+
+
+def read(world, home, version=None, by=None):
+    asked = SplitBillRef(party_id=home.party_id, slot_start_s=PAST_S, version=version)
+    return world.evaluate(by or home, "metering:read_split_bill", asked, SplitBill)
+
+
+def open_late(world, start_s=PAST_S, **changes):
+    usual = OpenPeriod(
+        slot_start_s=start_s,
+        slots=1,
+        shortfall_nano_per_wh=Int64Array([SHORTFALL]),
+        surplus_nano_per_wh=Int64Array([SURPLUS]),
+        wait_s=600,
+        correct_s=60 * DAY_S,
+    )
+    return world.call(UTILITY, "metering:open_late_period", replace(usual, **changes), Period)
+
+
+@pytest.fixture
+def billed():
+    """Nobody has money or credit. The second member both receives and gives."""
+    world = World(money_nano=1, utility_nano=0)
+    world.keeps_dropped = True
+    state(world)
+    ann, ben = (each.party_id for each in world.homes)
+    bill(world, amount(ben, 1, 3, -14), amount(ann, 2, 0, 20))
+    return world
+
+
+def balances(world):
+    return [world.account(each).balance_nano // 10**7 for each in (*world.homes, UTILITY)]
+
+
+def test_bills_move_money_at_once_whatever_the_credit_limits(billed):
+    assert balances(billed) == [-20, 14, 6]
+    supply = billed.evaluate(caller("north.auditor", "auditor"), "accounts:total", None, Supply)
+    assert supply.total_nano == billed.all_money_nano()
+
+
+def test_every_member_sees_that_received_and_given_energy_add_up(billed):
+    ref = PeriodRef(organisation="north", slot_start_s=PAST_S)
+    split = billed.evaluate(billed.homes[0], "metering:read_split", ref, OfficialSplit)
+    assert split.billed_received_milli_wh == sum(split.received_milli_wh) == 3 * KWH
+    assert split.billed_given_milli_wh == sum(split.given_milli_wh) == 3 * KWH
+
+
+def test_a_correction_after_400_days_names_the_bill_that_it_archives(billed):
+    ann = billed.homes[0]
+    first = read(billed, ann)
+    billed.advance_to(billed.time_s + 400 * DAY_S)
+    bill(billed, amount(ann.party_id, 1, 0, 10, corrects=first.tx_id))
+    second = read(billed, ann)
+    assert (second.version, second.corrects, second.moved_nano) == (2, first.tx_id, -(10**8))
+    assert read(billed, ann, version=1) == first
+    assert balances(billed) == [-10, 14, -4]
+    for stale in (None, first.tx_id):
+        with pytest.raises(BillSuperseded):
+            bill(billed, amount(ann.party_id, 1, 0, 10, corrects=stale))
+
+
+@pytest.mark.parametrize(
+    ("stated", "refusal"),
+    [
+        ([amount("north.h00", 0, 0, 1)], AmountTooLarge),
+        ([amount("north.h00", 4, 0, 1)], InvalidArgument),
+        ([amount("north.h00", 1, 0, 1)] * 2, InvalidArgument),
+        ([amount("north.utility", 1, 0, 1)], InvalidArgument),
+        ([amount("south.h00", 1, 0, 1)], Forbidden),
+        ([amount("north.nobody", 1, 0, 1)], NotFound),
+    ],
+)
+def test_impossible_bills_are_refused(world, stated, refusal):
+    state(world)
+    with pytest.raises(refusal):
+        bill(world, *stated)
+
+
+def test_only_those_concerned_state_bill_and_read(billed):
+    ann, ben = billed.homes
+    other = caller("north.other", "utility")
+    for call in (
+        lambda: state(billed, by=other),
+        lambda: bill(billed, amount(ann.party_id, 1, 0, 1), by=other),
+        lambda: read(billed, ann, by=ben),
+        lambda: read(billed, ann, by=caller("south.utility", "utility")),
+    ):
+        with pytest.raises(Forbidden):
+            call()
+
+
+@pytest.mark.parametrize("first", [state, open_late])
+@pytest.mark.parametrize("second", [state, open_late])
+def test_no_slot_is_in_two_periods(world, first, second):
+    first(world)
+    for shift_s in (-900, 900):
+        with pytest.raises(PeriodOverlaps):
+            second(world, PAST_S + shift_s)
+    second(world, PAST_S + 3_600)
+    second(world, PAST_S - 3_600)
+
+
+@pytest.mark.parametrize("opens", [state, open_late])
+def test_a_period_opens_late_only_when_it_is_over_and_under_rules_3(world, opens):
+    with pytest.raises(NotYetDelivered):
+        opens(world, world.time_s - 900)
+    with pytest.raises(InvalidArgument, match="five years"):
+        opens(world, PAST_S - 2_000 * DAY_S)
+    with pytest.raises(UnknownFunction):
+        opens(World(rules_version=2))
+
+
+@pytest.mark.parametrize("received", [(1,), (1, -1), (10**15, 1), ()])
+def test_bad_sums_are_refused(world, received):
+    with pytest.raises(InvalidArgument):
+        state(world, received=received)
+
+
+def test_a_late_period_takes_bills_for_its_time_from_the_opening(world):
+    open_late(world)
+    opened_s, home = world.time_s, world.homes[0]
+    world.advance_to(opened_s + 59 * DAY_S)
+    assert world.bill_for(home, [1_000], slot_start_s=PAST_S).amount_nano == 1_000 * SHORTFALL
+    with pytest.raises(NotYetFinal):
+        world.submit(UTILITY, "metering:archive_period", ArchivePeriod(slot_start_s=PAST_S, root="0" * 64))
+    world.advance_to(opened_s + 61 * DAY_S)
+    with pytest.raises(WindowClosed):
+        world.bill_for(home, [2_000], slot_start_s=PAST_S)
