@@ -11,6 +11,7 @@ from msgspec.structs import asdict, replace
 from identity.digests import agent_id
 from market.agents import pairing
 from market.agents.pairing import MarketFacts, Nothing, Started, Welcome
+from market.agents.private.desk import PRIVATE, TradeDesk
 from market.agents.store import Source
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink, utility_of
@@ -90,8 +91,18 @@ def ask_for_mandate(folder: HomeFolder, settings: HomeSettings) -> str:
 
 
 def leave(folder: HomeFolder) -> None:
-    """Hand the agent back to the utility, with the model of the home's devices."""
+    """Hand the agent back to the utility, with the model of the home's devices.
+
+    Raises
+    ------
+    HomeError : its wallet has money, which the utility could never reach
+    """
     settings, facts = folder.settings(), folder.facts()
+    if not TradeDesk(folder.path / PRIVATE).is_settled():
+        raise HomeError(
+            "private trades are open, or money is in purses; let the agent run until they have ended, "
+            "and move the money to your account on its page"
+        )
     utility_of(folder, settings, facts.member.home).call(pairing.LEAVE, settings.model.portable(), Nothing)
     folder.store(settings, facts).put_note(HAS_LEFT, value=True)
 

@@ -22,12 +22,14 @@ from market.agents.forecast.history import recent_days, state_before
 from market.agents.grid.envelopes import KnownLimits
 from market.agents.grid.services import OwnServices, note_skipped
 from market.agents.ledger import Alone, OwnLedger
+from market.agents.private.trader import STEP_S
 from market.at_home.balance_link import BALANCE_S, BalanceLink
 from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first
 from market.at_home.link import MarketLink
 from market.at_home.page.server import Serve, serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
+from market.at_home.private_trading import OwnTrading
 from market.at_home.sessions import OwnSessions
 from market.at_home.status import LastStep, check_advice
 from market.at_home.store import HANDED_OVER
@@ -70,6 +72,7 @@ class HomeProcess:
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
         self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
         self._jobs = Jobs(link.clock)
+        self._trading = OwnTrading(link)
         self._balance = BalanceLink(lambda report: link.utility.call(pairing.BALANCE, report, BalanceAnswer))
         self._logged_faults: list[str] = []
         self._doing, self._page_url = "", ""
@@ -100,12 +103,15 @@ class HomeProcess:
                     self._steer(),
                     stop.wait(),
                 ]
+                if not self._dry_run:
+                    jobs += [self._trade()]
                 if self._devices is not None and not self._dry_run:
                     jobs += [self._jobs.repeat("session", self._take_part, SESSION_S, waits=True)]
                     jobs += [self._jobs.repeat("balance", self._follow_balance, BALANCE_S)]
                     jobs += [self._jobs.repeat("statistics", self._record_bills, BILLS_S)]
                 await until_first(*jobs)
         finally:
+            await self._trading.close()
             if self.check is not None:
                 await asyncio.to_thread(self.check.cancel)
             await asyncio.to_thread(self._agent.stop)
@@ -122,6 +128,12 @@ class HomeProcess:
             ) from None
         finally:
             self._portal_asked.set()
+        await self._trading.ask_portal()
+
+    async def _trade(self) -> None:
+        while True:
+            await self._jobs.attempt("private trades", self._trading.step)
+            await asyncio.sleep(STEP_S)
 
     async def _steer(self) -> None:
         with suppress(TimeoutError):
@@ -342,6 +354,7 @@ class HomeProcess:
             skip=lambda ref: asyncio.run_coroutine_threadsafe(self._skip(ref), self._loop).result(),
             portal_url=link.settings.portal,
             check=self.check,
+            private=None if self._dry_run else self._trading.site,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,
         )
 

@@ -24,6 +24,7 @@ REMARKS: Final = {
     "portal_ca": "root certificate (PEM) of the portal, if this system lacks it",
     "gateways": "host:port of the ledger, in the place of those that the portal names",
     "tick_s": "seconds between two looks at the devices, 5 to 60",
+    "meter_folder": "folder of `wattloom meter run` on this computer: its receipts pay private purchases",
     "boldness": 'how far plans rely on forecasts: "careful", "balanced" or "bold"',
     "efficiency": "one way, 0 to 1",
     "wear_per_kwh": "what a kWh through the battery costs you, in the tariff's currency",
@@ -51,6 +52,7 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     portal_ca: str = ""
     gateways: Annotated[tuple[str, ...], Meta(max_length=20)] = ()
     tick_s: Annotated[int, Meta(ge=5, le=60)] = 20
+    meter_folder: str | msgspec.UnsetType = msgspec.UNSET
     boldness: Boldness = Boldness.BOLD
     battery: HomeBattery | None = None
     car: HomeCar | None = None

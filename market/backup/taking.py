@@ -133,6 +133,7 @@ def named_elsewhere(town: Town) -> list[str]:
         "sharing": settings.sharing,
         "gateway_ca": settings.ledger.gateway_ca,
         "hold_node": settings.trading.hold_node,
+        "backbone": settings.trading.backbone,
         "password_file": settings.mail.password_file if settings.mail else "",
     }
     home = town.path.absolute()

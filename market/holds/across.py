@@ -10,7 +10,6 @@ from it which trades were declared together, and so may be one home's.
 """
 
 import asyncio
-import time
 from collections import defaultdict
 from collections.abc import Callable
 from typing import Annotated, Final
@@ -112,7 +111,7 @@ class Agreements:
 
         Raises `ClientError` if the ledger does not answer.
         """
-        since_s = int(time.time()) - ASKED_S
+        since_s = int(self._ledger.clock.contracts_s()) - ASKED_S
         waiting = await asyncio.to_thread(self._trades.list_unagreed, self._organisation, since_s)
         bought = defaultdict[tuple[int, str], list[str]](list)
         for trade in waiting:

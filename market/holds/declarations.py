@@ -67,6 +67,21 @@ class PrivateTrade(Record, frozen=True, kw_only=True):
     price_nano_per_wh: int | None = None
 
 
+class Countersignature(Record, frozen=True, kw_only=True):
+    """The home's part of a declaration; an agent without the home's own key gets it from its utility."""
+
+    chain: list[Certificate]
+    signature: Signature
+
+
+def countersign(
+    home: ClientIdentity, side: TradeSide, commitment: Commitment, *, chain_id: str
+) -> Countersignature:
+    """Return a home's signature that it was this side of a trade."""
+    statement = _statement(side, commitment_id(chain_id, commitment), home.certificate)
+    return Countersignature(chain=list(home.chain[:-1]), signature=home.sign(statement))
+
+
 def declare(
     home: ClientIdentity,
     purse: OpenSslSigner,
@@ -77,15 +92,29 @@ def declare(
     chain_id: str,
 ) -> Declaration:
     """Return a home's declaration of a trade, in which it used the purse of this key."""
-    statement = _statement(side, commitment_id(chain_id, commitment), home.certificate)
+    signed = countersign(home, side, commitment, chain_id=chain_id)
+    return declare_with(signed, purse, side, commitment, deal, chain_id=chain_id)
+
+
+def declare_with(
+    home: Countersignature,
+    purse: OpenSslSigner,
+    side: TradeSide,
+    commitment: Commitment,
+    deal: Deal,
+    *,
+    chain_id: str,
+) -> Declaration:
+    """Return the declaration that a home has countersigned."""
+    statement = _statement(side, commitment_id(chain_id, commitment), home.chain[0])
     return Declaration(
         side=side,
         commitment=commitment,
         deal=deal,
         public_key=purse.spki,
         signature=purse.sign(statement),
-        chain=list(home.chain[:-1]),
-        home_signature=home.sign(statement),
+        chain=home.chain,
+        home_signature=home.signature,
     )
 
 
@@ -93,13 +122,16 @@ def _statement(side: TradeSide, commitment: str, certificate: bytes) -> bytes:
     return with_lengths(_LABEL, side.encode(), bytes.fromhex(commitment), certificate)
 
 
-def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authority: bytes) -> PrivateTrade:
+def verify_declaration(
+    chain_id: str, said: Declaration, paid: Paid, *, authority: bytes, at_s: int | None = None
+) -> PrivateTrade:
     """Return the trade, if the home has proven that it was part of it.
 
     Parameters
     ----------
     paid : what the ledger says of the commitment (`escrow:read_paid`)
     authority : certificate of the organisation whose homes declare here
+    at_s : when the home's certificate must be valid; None: now
 
     Raises
     ------
@@ -113,7 +145,7 @@ def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authorit
         purse, other = other, purse
     # (1) a home of this organisation, which says so itself
     try:
-        member = verify_client((*said.chain, authority), authority, at_s=int(time.time()))
+        member = verify_client((*said.chain, authority), authority, at_s=at_s or int(time.time()))
     except IdentityRejected as error:
         raise DeclarationRefused(f"declare trades to your own organisation: {error}") from error
     statement = _statement(said.side, name, said.chain[0])

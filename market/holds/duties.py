@@ -6,7 +6,6 @@ All of it can be repeated, so a node that was killed goes on where it was.
 """
 
 import asyncio
-import time
 from typing import Final
 
 from chaincode.api import NotFound, Record
@@ -142,7 +141,7 @@ class Duties:
         """
         while True:
             newest = await self._newest_term()
-            if newest is not None and time.time() > newest.ends_at_s - TERM_S // 2:
+            if newest is not None and self._ledger.clock.contracts_s() > newest.ends_at_s - TERM_S // 2:
                 await self._submit("escrow:open_term", None)
             await asyncio.sleep(EVERY_S)
 

@@ -5,10 +5,12 @@ that concerns a single purse goes through a hold node, so the ledger's readers c
 """
 
 import time
+from collections.abc import Callable, Container
 from types import NoneType
 from typing import Final
 
 from chaincode.api import Record
+from chaincode.api.records import organisation_of
 from chaincode.escrow.errors import NumberUsed
 from chaincode.escrow.hold_nodes import TERM_S
 from chaincode.escrow.records import (
@@ -17,6 +19,8 @@ from chaincode.escrow.records import (
     Deal,
     Exit,
     Held,
+    Order,
+    OrderRef,
     Paid,
     PaidRef,
     PurseRef,
@@ -36,10 +40,10 @@ from chaincode.escrow.statements import (
     sale_statement,
 )
 from chaincode.existence.records import Spend
-from identity.credentials import ClientIdentity
+from identity.credentials import AgentIdentity, ClientIdentity
 from identity.parsing import parse
 from market.holds import holds_pb2 as wire
-from market.holds.declarations import TradeSide, declare
+from market.holds.declarations import Countersignature, TradeSide, countersign, declare_with
 from market.holds.errors import NodeRefused, NoPurse, PurseSpoiled
 from market.holds.nodes import HoldNodes
 from market.holds.statements import recovery_statement
@@ -63,17 +67,29 @@ class PurseOwner:
     Parameters
     ----------
     client : the home's own; its organisation's gateway sees what it asks
-    identity : the home's, whose account pays for purses
+    identity : the home's, whose account pays for purses. An agent's key can neither pay for them nor declare
+        trades: override `submit_order`, `cancel_order` and `countersign`
+    now_s : the time of the ledger's contracts, which in a simulation is not the machine's
     """
 
     def __init__(
-        self, wallet: Wallet, client: AsyncClient, *, chain_id: str, identity: ClientIdentity
+        self,
+        wallet: Wallet,
+        client: AsyncClient,
+        *,
+        chain_id: str,
+        identity: ClientIdentity | AgentIdentity,
+        now_s: Callable[[], float] | None = None,
     ) -> None:
         self.wallet: Final = wallet
         self.client, self.chain_id, self._identity = client, chain_id, identity
-        shown = parse(identity.certificate)
-        self.organisation = shown.organisation
-        self._party_id = f"{shown.organisation}.{shown.common_name}"
+        self.now_s: Final = now_s or (lambda: time.time())
+        if isinstance(identity, AgentIdentity):
+            self._party_id = identity.party_id
+        else:
+            shown = parse(identity.certificate)
+            self._party_id = f"{shown.organisation}.{shown.common_name}"
+        self.organisation = organisation_of(self._party_id)
         self._nodes: dict[int, HoldNodes] = {}
         self._newest_until_s = 0
         self._series: dict[SeriesRef, Series] = {}  # they never change
@@ -88,7 +104,7 @@ class PurseOwner:
 
     async def nodes(self, term: int | None = None) -> HoldNodes:
         """Return the hold nodes of a term, or of the newest; raise `Refused` if there is none."""
-        if term is None and time.time() <= self._newest_until_s:
+        if term is None and self.now_s() <= self._newest_until_s:
             term = max(self._nodes)
         if term not in self._nodes:
             found = await self.client.evaluate("escrow:read_term", TermRef(number=term), Term)
@@ -108,7 +124,7 @@ class PurseOwner:
         NoPurse : no single purse has enough free
         NotHeld : too few hold nodes have signed; `complete` goes on with it
         """
-        chosen = self.wallet.purse(purse) if purse else await self._choose(deal.price_nano, expires_at_s)
+        chosen = self.wallet.purse(purse) if purse else await self.choose(deal.price_nano, expires_at_s)
         return Payment(held=await self._commit(chosen, deal, deal.price_nano, expires_at_s), deal=deal)
 
     async def complete(self, purse: str) -> None:
@@ -148,16 +164,18 @@ class PurseOwner:
             self.wallet.keep(held)
         self.compared.add(purse.name)
 
-    async def _choose(self, amount_nano: int, until_s: int) -> KeptPurse:
+    async def choose(self, amount_nano: int, until_s: int, terms: Container[int] | None = None) -> KeptPurse:
         """Return the smallest purse that can pay an amount; read the ledger only if none seems to.
 
         One that has traded is the last choice: a purse shows that all its trades are one home's.
+        `terms` are those that the payee has purses of. Raises `NoPurse`.
         """
         newest = (await self.nodes()).term.number
         running = [
             purse
             for purse in self.wallet.purses(from_term=newest - 1)  # no earlier term still runs
             if until_s <= (await self.nodes(purse.place.term)).term.ends_at_s
+            and (terms is None or purse.place.term in terms)
             and len(self.wallet.promises(purse.name)) < MAX_NUMBER
         ]
         for look in (False, True):
@@ -222,8 +240,22 @@ class PurseOwner:
         bought = self.wallet.owns(commitment.purse)
         side = TradeSide.BOUGHT if bought else TradeSide.SOLD
         key = self.wallet.signer(self.wallet.purse(commitment.purse if bought else deal.payee))
-        said = declare(self._identity, key, side, commitment, deal, chain_id=self.chain_id)
+        signed = await self.countersign(side, payment)
+        said = declare_with(signed, key, side, commitment, deal, chain_id=self.chain_id)
         await (await self.nodes(commitment.term)).declare(self.organisation, said)
+
+    async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
+        """Return the home's own signature for its declaration of a trade."""
+        assert isinstance(self._identity, ClientIdentity)  # noqa: S101 - see the class
+        return countersign(self._identity, side, payment.held.commitment, chain_id=self.chain_id)
+
+    async def submit_order(self, order: Order) -> None:
+        """Pay for an order out of the home's account; raise `ClientError`."""
+        await self.client.submit("escrow:order_purses", order)
+
+    async def cancel_order(self, order: OrderRef) -> None:
+        """Take back what the home's account has paid for an order that nobody has signed."""
+        await self.client.submit("escrow:cancel_order", order)
 
     async def withdraw(self, purse: str, amount_nano: int) -> Paid:
         """Move money from a purse into the home's account; the ledger's readers then know whose it was."""
@@ -232,7 +264,7 @@ class PurseOwner:
     async def leave(self, purse: KeptPurse, way: Exit, amount_nano: int) -> Paid:
         """Pay money out of a purse to `way`: the home's account, or an order of new purses."""
         nodes = await self.nodes(purse.place.term)
-        until_s = min(int(time.time()) + WITHDRAW_S, nodes.term.ends_at_s)
+        until_s = min(int(self.now_s()) + WITHDRAW_S, nodes.term.ends_at_s)
         return await self.exit(await self._commit(purse, way, amount_nano, until_s), way)
 
     async def exit(self, held: Held, way: Exit) -> Paid:
@@ -260,7 +292,7 @@ class PurseOwner:
     async def reclaim_to(self, purse: KeptPurse, way: Exit) -> None:
         """Pay the balance of a purse whose term is over to `way`: an account, or an order of new purses."""
         key = self.wallet.signer(purse)
-        until_s = int(time.time()) + WITHDRAW_S
+        until_s = int(self.now_s()) + WITHDRAW_S
         statement = reclaim_statement(
             self.chain_id, purse=purse.name, purpose=purpose_of(way), until_s=until_s
         )

@@ -1,7 +1,9 @@
 """A hold node's reads and writes on the ledger, through its organisation's gateways."""
 
+import time
 from collections import OrderedDict
-from typing import Final, TypeVar
+from collections.abc import Callable
+from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -30,10 +32,21 @@ MAX_PURSES: Final = 10_000
 Fact = TypeVar("Fact")
 
 
+class LedgerTime(NamedTuple):
+    """The time of a ledger's contracts, and that of its certificates; only a simulation has its own."""
+
+    contracts_s: Callable[[], float] = lambda: time.time()
+    certificates_s: Callable[[], float] = lambda: time.time()
+
+
+REAL_TIME: Final = LedgerTime()
+
+
 class LedgerViews:
     """A hold node's cache of the ledger: terms and series, which never change, and purses as last read."""
 
-    def __init__(self, chain_id: str, client: AsyncClient) -> None:
+    def __init__(self, chain_id: str, client: AsyncClient, clock: LedgerTime = REAL_TIME) -> None:
+        self.clock: Final = clock
         self.client: Final = client
         self._chain_id = chain_id
         self._terms: dict[int, Term] = {}

@@ -1,6 +1,5 @@
 """How a home gets new purses: it pays out of its account or an old purse, and fills them when signed."""
 
-import time
 from types import NoneType
 from typing import Final
 
@@ -39,7 +38,7 @@ async def fill_purses(home: PurseOwner) -> list[str]:
     for order_id, purses in home.wallet.unsigned().items():
         first = purses[0]
         series = await home.series(first.place.term, first.place.amount_nano)
-        ordered = await _find_order(home, first.place.term, order_id)
+        ordered = await find_order(home, first.place.term, order_id)
         if ordered is not None and ordered.signatures:
             home.wallet.fill(series, order_id, ordered.signatures)
             home.compared |= {purse.name for purse in purses}
@@ -49,10 +48,10 @@ async def fill_purses(home: PurseOwner) -> list[str]:
             await _pay_again(home, order_id, first.paid_by)
         elif ordered is None:
             await _place(home, home.wallet.order_again(series, order_id))
-        elif ordered is not None and time.time() > ordered.made_at_s + SIGN_S + CANCEL_S:
+        elif ordered is not None and home.now_s() > ordered.made_at_s + SIGN_S + CANCEL_S:
             reference = OrderRef(term=first.place.term, organisation=home.organisation, order_id=order_id)
             if first.paid_by is None:
-                await home.client.submit("escrow:cancel_order", reference)
+                await home.cancel_order(reference)
             else:  # under the home's name, this would tell whose purse has paid
                 await (await home.nodes()).relay("cancel_order", reference, NoneType)
             home.wallet.forget(order_id)
@@ -62,7 +61,7 @@ async def fill_purses(home: PurseOwner) -> list[str]:
 async def _pay_again(home: PurseOwner, order_id: str, purse: str) -> None:
     """Pay for an order out of a purse, if it has committed that; else forget the order."""
     for held, purpose in home.wallet.promises(purse):
-        is_open = time.time() <= held.commitment.expires_at_s
+        is_open = home.now_s() <= held.commitment.expires_at_s
         if is_open and isinstance(purpose, Exit) and purpose.order and purpose_of(purpose.order) == order_id:
             await home.complete(purse)
             await home.exit(home.wallet.promises(purse)[held.commitment.number - 1].held, purpose)
@@ -75,7 +74,7 @@ async def renew_purse(home: PurseOwner, purse: str, amount_nano: int, count: int
     old, newest = home.wallet.purse(purse), await home.nodes()
     series = await home.series(newest.term.number, amount_nano)
     way = Exit(order=(order := home.wallet.order(series, count, paid_by=purse)))
-    if time.time() > (await home.nodes(old.place.term)).term.ends_at_s:
+    if home.now_s() > (await home.nodes(old.place.term)).term.ends_at_s:
         await home.reclaim_to(old, way)
     else:
         await home.leave(old, way, order.total_nano)
@@ -84,14 +83,14 @@ async def renew_purse(home: PurseOwner, purse: str, amount_nano: int, count: int
 async def _place(home: PurseOwner, order: Order) -> None:
     """Place an order, unless the ledger has it already."""
     try:
-        await home.client.submit("escrow:order_purses", order)
+        await home.submit_order(order)
     except Refused as refusal:
         if refusal.code != AlreadyExists.code:
             home.wallet.forget(purpose_of(order))
             raise
 
 
-async def _find_order(home: PurseOwner, term: int, order_id: str) -> Ordered | None:
+async def find_order(home: PurseOwner, term: int, order_id: str) -> Ordered | None:
     """Return an order as the ledger has it.
 
     One that bears the home's name is asked for under that name, because hold nodes see the home's purses

@@ -1,6 +1,5 @@
 """The payee's side: check before delivery that a payment is held, and prove the hold by ledger roots."""
 
-import time
 from contextlib import suppress
 from typing import Final
 
@@ -40,7 +39,7 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
         offered = await (await home.nodes(commitment.term)).relay("read_offer", named, Offered)
         check_sale(offered, deal, deal.energy_wh)
     # (2) with time to settle after delivery
-    if commitment.expires_at_s < max(deal.ends_at_s, int(time.time())) + SETTLE_S:
+    if commitment.expires_at_s < max(deal.ends_at_s, int(home.now_s())) + SETTLE_S:
         raise PaymentRefused(f"the commitment expires within {SETTLE_S} s after delivery")
     # (3) held by a quorum
     nodes = await home.nodes(commitment.term)

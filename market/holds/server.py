@@ -12,10 +12,11 @@ from market.holds.across import Agreements
 from market.holds.database import DeclaredTrades, SqlBooks
 from market.holds.duties import Duties
 from market.holds.folder import HoldFolder
-from market.holds.ledger import LedgerViews
+from market.holds.ledger import REAL_TIME, LedgerTime, LedgerViews
 from market.holds.roots import HoldTree
 from market.holds.service import MAX_REQUEST_BYTES, HoldService, status_of
 from market.holds.tls import NodeTls
+from network.client import AsyncClient
 from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
 from wattloom.rpc.rates import RateLimiter
@@ -45,15 +46,22 @@ class HoldServer:
     Parameters
     ----------
     address : host:port to listen on; port 0 takes a free one, which `address` then names
+    client, clock : of a simulated ledger, in the place of the folder's gateways and the machine's time
     """
 
     def __init__(
-        self, folder: HoldFolder, *, address: str = ANY_PORT, metrics_port: int | None = None
+        self,
+        folder: HoldFolder,
+        *,
+        address: str = ANY_PORT,
+        metrics_port: int | None = None,
+        client: AsyncClient | None = None,
+        clock: LedgerTime = REAL_TIME,
     ) -> None:
         settings, key = folder.settings, folder.key()
         self._folder, self._ends_s = folder, parse(folder.member().certificate).not_after_s
         self._database = folder.database()
-        self._ledger = LedgerViews(settings.chain_id, folder.connect())
+        self._ledger = LedgerViews(settings.chain_id, client or folder.connect(), clock)
         tree = HoldTree(self._database)
         trades = DeclaredTrades(self._database)
         organisation = folder.registration().organisation

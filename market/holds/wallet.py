@@ -154,6 +154,11 @@ class Wallet:
         self._add(places, None)
         return self._keys.name(places[0])
 
+    def next_for_payments(self, term: int, count: int) -> list[str]:
+        """Return the names that the next calls of `open_for_payments` will give."""
+        [first] = self._next_places(term, 0, 1)
+        return [self._keys.name(first._replace(batch=first.batch + more)) for more in range(count)]
+
     def unsigned(self, order_id: str | None = None) -> dict[str, list[KeptPurse]]:
         """Return the purses that wait for their organisation's signature, by order: of all orders, or one."""
         waiting: dict[str, list[KeptPurse]] = {}

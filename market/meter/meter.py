@@ -276,7 +276,7 @@ class Meter:
             self.chain_id, contract=contract, root=tree.root, subject=subject, energy_wh=energy_wh
         )
         return Spend(
-            epoch=epoch,
+            epoch=use.tree.epoch,  # a repeat may come in a later one
             root=tree.root.hex(),
             index=use.place,
             path=list(tree.path(use.place)),
@@ -284,6 +284,21 @@ class Meter:
             subject=subject.hex(),
             energy_wh=energy_wh,
             signature=key.sign(signed),
+        )
+
+    def receipt_up_to(
+        self, *, epoch: int, subject: bytes, most_wh: int, received: range, contract: str
+    ) -> Spend | None:
+        """Sign for as much of `most_wh` as the readings show; None until they reach the end of `received`.
+
+        A repeat returns the same receipt. Raises as `receipt` does.
+        """
+        shown_wh = self._store.receivable_wh(subject, received)
+        if shown_wh is None:
+            return None
+        energy_wh = min(shown_wh, most_wh)
+        return self.receipt(
+            epoch=epoch, subject=subject, energy_wh=energy_wh, received=received, contract=contract
         )
 
     def left(self, epoch: int) -> int:

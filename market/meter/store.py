@@ -245,6 +245,16 @@ class MeterStore:
             )
         return Use(tree, place)
 
+    def receivable_wh(self, subject: bytes, received: range) -> int | None:
+        """Return the energy of a subject's receipt, or that without one; None until all is read."""
+        used = self._db.execute("SELECT energy_wh FROM used WHERE subject = ?", (subject,)).fetchone()
+        if used is not None:
+            return int(used[0])
+        if not self._db.execute("SELECT 1 FROM slot WHERE ends_at_s >= ?", (received.stop,)).fetchone():
+            return None
+        query = "SELECT total(unreceipted_wh) FROM slot WHERE starts_at_s >= ? AND ends_at_s <= ?"
+        return int(self._db.execute(query, (received.start, received.stop)).fetchone()[0])
+
     def _take(self, received: range, energy_wh: int) -> None:
         slots = self._db.execute(
             "SELECT starts_at_s, unreceipted_wh FROM slot WHERE starts_at_s >= ? AND ends_at_s <= ?"

@@ -14,6 +14,7 @@ from market.replay.town import Replayed
 from market.service.duties.opening import gather
 from market.service.hosting import Houses
 from market.service.market import Market
+from market.service.private_trading import keep_trading
 from market.service.run import Told, run
 from market.service.views import keeping_views
 from market.store.keeper import Keeper
@@ -22,6 +23,7 @@ from market.town.clock import Clock, ReplayClock
 from market.town.folder import Town
 from market.town.heartbeat import Heartbeat, beating
 from market.town.ledger import HEARTBEAT_S, clock_of, running_ledger
+from wattloom.supervision import running
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,7 @@ async def simulating(
         beat.gateways = endpoint.addresses
         beat.simulated_s = int(clock.seconds()) if isinstance(clock, ReplayClock) else None
         keeper = await stack.enter_async_context(keeping_views(market))
+        await stack.enter_async_context(running(keep_trading(market)))
         yield Simulation(market, endpoint, start_s, beat, keeper)
 
 

@@ -18,6 +18,7 @@ from market.service.live_balance import open_transformer
 from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
 from market.service.official_split import keep_house
+from market.service.private_trading import keep_trading
 from market.service.run import AGENDA, run
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
@@ -96,5 +97,6 @@ async def serve_market(
             declare(),
             keep_mailing(market, tasks),
             keep_logging(market, tasks),
+            keep_trading(market),
         ):
             await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))

@@ -127,6 +127,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     gate_closure_minutes : how long before delivery an order book closes
     market : the utility in whose order books agents trade what newer forecasts change; empty: in none
     hold_node : folder of the utility's hold node, to which homes declare private trades; empty: it has none
+    backbone : `backbone.yaml` of the servers that carry negotiations; with both, pages make such trades
     """
 
     coordination: Literal["second-order", "admm", "none"] = "second-order"
@@ -137,6 +138,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
     hold_node: str = ""
+    backbone: str = ""
 
 
 class MailSettings(_Section, frozen=True, kw_only=True):
@@ -317,6 +319,7 @@ battery_resale = false        # true: batteries may buy from the grid to sell to
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 gate_closure_minutes = 5      # until so long before delivery
 # hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
+# backbone = "backbone.yaml"  # with a hold node: families make private trades on their pages
 # market = "north"            # in whose books agents order, for the homes that have chosen that
 
 # [databases]                 # PostgreSQL instead of files in this folder; choose before you add homes

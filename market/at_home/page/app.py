@@ -21,11 +21,14 @@ from market.portal.formats import EXTENSION, the_place
 from market.portal.today.car import read_wish
 from market.portal.today.pledges import named_pledge, skip_problem
 from market.portal.today.wording import speak
+from market.portal.trading import desk_pages
+from market.portal.trading.desk_figures import SITE, DeskFigures, desk_figures, the_site
 from network.client import ClientError
 
 LONGEST_FORM: Final = 4 * 1024
 
 bp = Blueprint("today", __name__)
+private = Blueprint("private_trades", __name__)
 
 
 def create_page(source: PageBackend, settings: PageSettings, *, code: str | None) -> Flask:
@@ -46,6 +49,10 @@ def unguarded_page(source: PageBackend) -> Flask:
     app.extensions[EXTENSION] = source
     speak(app)
     app.register_blueprint(bp)
+    if source.private is not None:
+        app.extensions[SITE] = app.jinja_env.globals["private_site"] = source.private
+        app.register_blueprint(private)
+        app.register_blueprint(desk_pages.bp)
     app.register_error_handler(HTTPException, _explain)
     return app
 
@@ -91,6 +98,14 @@ def skip() -> ResponseReturnValue:
             return jsonify(error=skip_problem(error)), 422
         return render_template("at_home.html", figures=figures, skip_problem=skip_problem(error)), 422
     return redirect(url_for("today.show", _anchor="events"), code=303)
+
+
+@private.get("/market/private", endpoint="show")
+@private.get("/market/private.json", endpoint="as_json")
+def private_trades() -> PageResponse[DeskFigures]:
+    """Show the home's code, purses and private trades."""
+    site = the_site()
+    return show("private_at_home.html", desk_figures(site), site=site)
 
 
 @bp.get("/evcc/<any(grid, feedin):kind>")

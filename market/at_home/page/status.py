@@ -14,6 +14,7 @@ from market.agents.store import Store
 from market.at_home.balance_link import BalanceStatus
 from market.devices.check import DeviceCheck
 from market.local_time import SlotCalendar
+from market.portal.trading.desk_figures import DeskSite
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Standing
 
@@ -63,6 +64,7 @@ class PageBackend:
     skip : skips an event and has the agent plan again. Only this call blocks; raises `ClientError`
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
     check : the check of the running agent's devices; None without devices
+    private : the home's private trades; None if the agent makes none
     """
 
     home: str
@@ -78,6 +80,7 @@ class PageBackend:
     skip: Callable[[EventRef], None] = lambda _ref: None
     handed_over_s: int = 0
     check: DeviceCheck | None = None
+    private: Callable[[], DeskSite] | None = None
 
     @property
     def zone(self) -> tzinfo:

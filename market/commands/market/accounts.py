@@ -84,10 +84,35 @@ def join_accounts(
         tell("nothing is saved yet; add --book")
 
 
+def deposit(
+    folder: Folder,
+    home: Annotated[str, typer.Argument(help="Name of a home, such as home0001.")],
+    amount: Annotated[str, typer.Argument(help="Amount that has come to your bank account, such as 20.00.")],
+    reference: Annotated[
+        str,
+        typer.Option(
+            help="ID of the transfer in lower-case letters, digits and hyphens, such as its movement, "
+            "3fa85f6457174562. Each is booked once for a home."
+        ),
+    ],
+    book: Annotated[bool, typer.Option("--book", help="Book it. Default: only show it.")] = False,
+) -> None:
+    """Book a family's transfer into its account on the ledger, where it buys purses for private trades."""
+    from market.commands.market.deposits import book_deposit
+    from market.office.invoice_runs.single_documents import cents_of
+
+    cents = cents_of(amount)
+    balance_cents = book_deposit(Town(folder), home, cents, reference, save=book)
+    typer.echo(f"{home}: {money(cents)} paid in; its balance on the ledger is then {money(balance_cents)}")
+    if not book:
+        tell("nothing is booked yet; add --book")
+
+
 def add_to(app: Commands) -> None:
     """Add these commands to `wattloom market`."""
     app.command()(account)
     app.command("join-accounts")(join_accounts)
+    app.command()(deposit)
 
 
 def _show_balances(found: Sequence[AccountBalance]) -> None:

@@ -80,7 +80,7 @@ app = Commands(
             "refund",
             "mark-paid",
         ),
-        "Customers' accounts": ("account", "write-off", "join-accounts"),
+        "Customers' accounts": ("account", "write-off", "join-accounts", "deposit"),
         "Letters to customers": ("remind", "mail"),
         "Backups and keys": (
             *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),

@@ -1,4 +1,4 @@
-"""The API for agents at home: pairing, market facts, bills, baselines, and moving back.
+"""The API for agents at home: pairing, market facts, bills, baselines, private trades, and moving back.
 
 The records are those of `market.agents.pairing`. No request has a cookie: a pairing code or the agent's
 signature admits it, the latter only while the key has its mandate on the ledger.
@@ -13,6 +13,7 @@ import msgspec
 from flask import Blueprint, Response, abort, request
 from msgspec.structs import replace
 
+from chaincode.escrow.statements import purpose_of
 from chaincode.registry.homes import NO_CERTIFICATE
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
@@ -31,15 +32,23 @@ from market.agents.pairing import (
     PortalProblem,
     SettledDay,
 )
+from market.agents.private import facts as private
+from market.agents.private.desk import AskedOrder
+from market.agents.private.trade import LONGEST_S, MOST_NANO_PER_WH
 from market.agents.store import Source
+from market.holds.declarations import countersign
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
 from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, vat_rates
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
+from market.service.private_trading import desk_of, trading_facts
+from market.units import WH_PER_KWH
 from network.client import ClientError, Refused
 from wattloom import DAY_S
+from wattloom.errors import WattloomError
 from wattloom.form import WrongField
+from wattloom.logs import log
 
 bp = Blueprint("agent_api", __name__)
 
@@ -182,6 +191,41 @@ def balance() -> Response:
     return answer(
         BalanceAnswer(signal=portal.live_reports.exchange(household.home, report, at_s=int(portal.now_s())))
     )
+
+
+@bp.post(private.FACTS)
+@public
+def private_facts() -> Response:
+    """Tell an agent the backbone and the purses of private trades."""
+    signed(Nothing)
+    try:
+        return answer(trading_facts(the_portal().town))
+    except WattloomError as error:
+        log.error("private trades cannot be made", reason=str(error))
+        _refuse(503, "its settings for private trades cannot be used")
+
+
+@bp.post(private.PURSE_ORDER)
+@public
+def purse_order() -> Response:
+    """Keep an agent's blinded order of a purse for the family to confirm: the agent may take no money."""
+    household, asked = signed(AskedOrder)
+    desk_of(the_portal().town, household.home).ask_to_order(asked)
+    return answer(Nothing())
+
+
+@bp.post(private.COUNTERSIGN)
+@public
+def countersignature() -> Response:
+    """Sign a declaration with the home's key, if the family's page could have made the trade."""
+    town, (household, asked) = the_portal().town, signed(private.AskCountersignature)
+    deal = asked.deal
+    most_wh = household.connection_kw * WH_PER_KWH * min(deal.ends_at_s - deal.starts_at_s, LONGEST_S) / 3_600
+    is_possible = deal.energy_wh <= most_wh and deal.price_nano_per_wh <= MOST_NANO_PER_WH
+    if not is_possible or purpose_of(deal) != asked.commitment.purpose:
+        _refuse(422, "the deal is beyond the limits of a private trade, or is not the commitment's")
+    member = town.member(household.home)
+    return answer(countersign(member, asked.side, asked.commitment, chain_id=town.settings.chain_id))
 
 
 @bp.errorhandler(ClientError)

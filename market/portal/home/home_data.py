@@ -22,8 +22,10 @@ from market.portal.language import gettext
 from market.portal.people.access import guests_too, sees_customer
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
+from market.portal.trading.desk_figures import trade_figures
 from market.portal.trading.private_trades import declared_by
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
+from market.service.private_trading import desk_of
 from market.store.records import TradesBySource
 from market.town.readings.split_months import read_split_month, split_months
 from market.town.records.change_log import ChangeAuthor
@@ -125,6 +127,9 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         "day_plans": _day_plans(portal, name),
         "trades": {} if registered is None else _trades(portal, party, registered.registered.at_s),
         "private_trades": declared_by(portal, name),
+        "private_offers": [
+            trade_figures(each, int(portal.now_s())) for each in desk_of(portal.town, name).trades()
+        ],
         "statements": records.statements(0, ALWAYS_S, home=name),
         "bills": [
             version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)

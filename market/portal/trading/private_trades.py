@@ -1,21 +1,36 @@
-"""Private trades: what is on offer, and what the home has declared. The utility learns nothing new by this.
+"""Private trades: a hosted home's own, what is on offer, and what the home has declared.
 
-Offers are read under the utility's key, so no gateway sees who looks. Prices of trades are not read, because
-to ask for a home's payments together would link them. Negotiations never come here: `static/negotiations.js`.
+Offers are read under the utility's key, so no gateway sees who looks. Prices of declared trades are not read,
+because to ask for a home's payments together would link them. Negotiations of the command line never come
+here: `static/negotiations.js`.
 """
 
 from typing import Final
 
 import msgspec
-from flask import Blueprint
+from flask import Blueprint, redirect, render_template, request, url_for
+from flask.blueprints import BlueprintSetupState
+from flask.typing import ResponseReturnValue
 
-from chaincode.api import Page
+from chaincode.accounts.records import Account, Party
+from chaincode.api import AlreadyExists, Page
 from chaincode.escrow.offers import Offered, PageOfOffers
+from chaincode.escrow.statements import purpose_of
+from market.agents.private.facts import TradingFacts
+from market.portal import signing
 from market.portal.answers import PageResponse, show
-from market.portal.context import Portal, own_household, the_portal
-from market.portal.signing import client_of
+from market.portal.context import Portal, own_household, the_account, the_portal
+from market.portal.formats import money
+from market.portal.home import custody
+from market.portal.language import gettext
+from market.portal.people.accounts import Role
+from market.portal.people.passwords import require_password
+from market.portal.signing import ContractCall, FormRefused, client_of
+from market.portal.trading.desk_figures import SITE, DeskFigures, DeskSite, desk_figures
 from market.service.duties.private_trades import declared_trades
-from network.client import ClientError
+from market.service.private_trading import desk_of, trading_facts
+from market.town.meters import certified_meter
+from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -34,33 +49,122 @@ class DeclaredTrade(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PrivateTrades(msgspec.Struct, frozen=True, kw_only=True):
-    """The next offers and the home's latest trades; None: the ledger, or the hold node, does not answer."""
+    """The next offers and the home's latest trades; None: the ledger, or the hold node, does not answer.
+
+    Fields
+    ------
+    trades : those that the home has declared
+    desk : the trades that the utility makes for the home; None if it makes none
+    asked_nano : the price of a purse that the home's agent has ordered, and the family has to confirm
+    """
 
     offers: list[Offered] | None
     trades: list[DeclaredTrade] | None
     has_hold_node: bool
     currency: str
     time_zone: str
+    desk: DeskFigures | None = None
+    asked_nano: int | None = None
 
 
 @bp.get("/market/private", endpoint="show")
 @bp.get("/market/private.json", endpoint="as_json")
 def private_trades() -> PageResponse[PrivateTrades]:
     """Show neighbours' offers, and the home's negotiated trades with their state."""
+    site = _site()
+    return show("private_trades.html", _figures(site), site=site)
+
+
+@bp.post("/market/private/purse")
+def confirm_purse() -> ResponseReturnValue:
+    """Pay for the purse that the home's agent has ordered, under the home's own key, wherever that is."""
+    portal, home = the_portal(), own_household().home
+    desk = desk_of(portal.town, home)
+    asked = desk.asked_order(int(portal.now_s()))
+    if asked is None or request.form.get("order", order_id := purpose_of(asked.order)) != order_id:
+        raise FormRefused(gettext("Your agent does not need this purse any more."))
+    call, browser = ContractCall("escrow:order_purses", asked.order), custody.custody_of(portal, home).browser
+    if "confirmed" not in request.form:
+        sentence = gettext(
+            "%(amount)s go from your account into a purse.", amount=money(asked.order.total_nano)
+        )
+        return signing.ask_to_confirm(call, browser, gettext("Confirm the purse"), [sentence], order=order_id)
+    if browser is None:
+        require_password()
+        transaction = signing.signed_by_portal(call, portal.town.member(home))
+    else:
+        transaction = signing.signed_by_browser(call, browser)
+    try:
+        signing.send(transaction)
+    except Refused as refusal:
+        if refusal.code != AlreadyExists.code:
+            raise
+    desk.ask_to_order(None)
+    return redirect(url_for("private_trades.show"), code=303)
+
+
+@bp.errorhandler(ClientError)
+@bp.errorhandler(FormRefused)
+def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
+    """Say why a purse was not paid for."""
+    site, problem = _site(), signing.problem_of(error)
+    return render_template("private_trades.html", figures=_figures(site), site=site, problem=problem), 422
+
+
+@bp.record_once
+def _attach(state: BlueprintSetupState) -> None:
+    state.app.extensions[SITE] = _site
+
+
+def _site() -> DeskSite:
     portal, household = the_portal(), own_household()
+    try:
+        facts = trading_facts(portal.town)
+    except WattloomError as error:
+        log.error("private trades cannot be made", reason=str(error))
+        facts = TradingFacts()
+    return DeskSite(
+        desk=desk_of(portal.town, household.home),
+        household=household,
+        calendar=portal.town.settings.calendar,
+        tariff=lambda: portal.tariff,
+        now_s=int(portal.now_s()),
+        amounts_nano=facts.amounts_nano,
+        balance_nano=lambda: _balance_nano(portal, household.home),
+        has_meter=certified_meter(portal.records, household) is not None,
+        may_trade=bool(facts.servers) and household.is_hosted,
+        may_change=the_account().role is Role.HOME,
+        portal_url=request.url_root.rstrip("/"),
+    )
+
+
+def _balance_nano(portal: Portal, home: str) -> int | None:
+    try:
+        with client_of(portal.town.member("bank")) as client:
+            account = client.evaluate("accounts:statement", Party(party_id=portal.town.party(home)), Account)
+    except ClientError:
+        return None
+    return account.free_nano - account.credit_limit_nano
+
+
+def _figures(site: DeskSite) -> PrivateTrades:
+    portal, household = the_portal(), site.household
+    desk = desk_figures(site)
+    asked = site.desk.asked_order(site.now_s)
     try:
         trades = declared_by(portal, household.home)[:SHOWN]
     except WattloomError as error:
         log.error("private trades cannot be read", reason=str(error))
         trades = None
-    figures = PrivateTrades(
+    return PrivateTrades(
         offers=_offers(portal),
         trades=trades,
         has_hold_node=bool(portal.town.settings.trading.hold_node),
         currency=portal.tariff.currency,
         time_zone=portal.town.settings.time_zone,
+        desk=desk if desk.may_trade or desk.trades or desk.money.purses_nano else None,
+        asked_nano=None if asked is None else asked.order.total_nano,
     )
-    return show("private_trades.html", figures)
 
 
 def declared_by(portal: Portal, home: str) -> list[DeclaredTrade]:

@@ -21,6 +21,7 @@ from market.office.customers import CUSTOMERS
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import last_run
 from market.service.duties.private_trades import declared_trades
+from market.service.private_trading import desk_of
 from market.town.folder import Town
 from market.town.readings.inbox import HOMES
 from market.town.records import Records
@@ -75,6 +76,8 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
     elif town.settings.is_official:  # nothing is billed without a run
         yield "its last invoices are not written; run `wattloom market invoices`"
+    if not desk_of(town, home).is_settled():
+        yield "money of its private trades is still in purses; the service moves it once it is free"
     waiting = waiting_numbers(town.invoices)
     for item in open_items(town.invoices, home):
         if item.open_cents and item.number in waiting:
@@ -86,7 +89,7 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
 def _erase(town: Town, records: Records, home: str) -> None:
     """Erase a home; its record goes last, so that the service repeats the erasure after a crash."""
     _remove_customer(town.path / CUSTOMERS, home)
-    for folder in (town.inbox / HOMES / home, town.keys / home):
+    for folder in (town.inbox / HOMES / home, desk_of(town, home).path, town.keys / home):
         if folder.exists():
             shutil.rmtree(folder)
     files.make_folder(town.keys / home)  # the pseudonym stays taken

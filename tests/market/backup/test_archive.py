@@ -13,6 +13,8 @@ from market.backup import databases, taking
 from market.backup.archive import BackupDamaged, BackupError
 from market.backup.taking import back_up
 from market.backup.verifying import verify
+from market.holds.wallet import Wallet
+from market.service.private_trading import desk_of
 from tests.market.backup.towns import june_town, restored
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.releases.shell import ask, attempt
@@ -34,6 +36,19 @@ def repacked(file, out, change):
 
 def with_manifest(members, **fields):
     members["manifest.json"] = json.dumps(json.loads(members["manifest.json"]) | fields).encode()
+
+
+def test_a_backup_has_the_code_of_a_home_and_its_wallet_while_that_is_open(tmp_path):
+    town = june_town(tmp_path / "town")
+    desk = desk_of(town, "ann")
+    code = desk.new_code()
+    Wallet.create(desk.path / "wallet")
+    with Wallet(desk.path / "wallet", chain_id="town", organisation="town") as wallet:
+        purse = wallet.open_for_payments(1)
+        file = back_up(town, tmp_path / "town.tar.gz").file
+    desk = desk_of(restored(file, tmp_path / "new", on=FIRST)[0], "ann")
+    with Wallet(desk.path / "wallet", chain_id="town", organisation="town") as wallet:
+        assert (desk.code(), [each.name for each in wallet.purses()]) == (code, [purse])
 
 
 def test_a_backup_is_verified_with_its_blocks_and_says_what_it_holds(lost):

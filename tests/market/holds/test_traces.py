@@ -110,7 +110,7 @@ async def test_what_a_home_does_with_a_purse_much_later_goes_through_hold_nodes_
         await renew_purse(ann, purse, UNIT // 10, 2)
         assert len(await fill_purses(ann)) == 1
         clock = SimpleNamespace(time=lambda: town.term.starts_at_s + SIGN_S + 3_600)
-        monkeypatch.setattr("market.holds.ordering.time", clock)
+        monkeypatch.setattr(ann, "now_s", lambda: clock.time())
         with pytest.raises(NodeRefused) as early:
             await fill_purses(ann)
         assert early.value.code == "ORDER_CLOSED"

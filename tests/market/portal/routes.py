@@ -32,6 +32,9 @@ TABLE = {
         POST /agent/bills
         POST /agent/baseline
         POST /agent/balance
+        POST /agent/private
+        POST /agent/purse-order
+        POST /agent/countersign
         POST /agent/leave
     """,
     ACCOUNTS: """
@@ -59,6 +62,8 @@ TABLE = {
         GET /market[.json]
         GET /market/orders[.json]
         GET /market/private[.json]
+        GET /market/private/new[.json]
+        GET /market/private/trades/<trade_id>[.json]
         GET /money[.json]
         GET /money/account[.json]
         GET /money/day/<day>[.json]
@@ -104,6 +109,11 @@ TABLE = {
         POST /home/skip-event
         POST /market/orders
         POST /market/orders/withdraw
+        POST /market/private/code
+        POST /market/private/new
+        POST /market/private/purse
+        POST /market/private/take-out
+        POST /market/private/trades/<trade_id>
         POST /today/car
     """,
     (AUDITOR, STAFF): """

@@ -24,7 +24,7 @@ def test_figures_are_as_described(sign_in, portal):
     home, staff = sign_in("home0001"), sign_in("", Role.STAFF)
     description = home.get("/openapi.json").json
     for path, operations in description["paths"].items():
-        if "{height}" in path:  # needs a ledger: see test_console.py
+        if "{height}" in path or "{trade_id}" in path:  # see test_console.py and test_private_trading.py
             continue
         asked = staff if path.startswith(("/homes", "/console", "/office")) else home
         answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}", name="home0001"))

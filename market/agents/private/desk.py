@@ -1,0 +1,281 @@
+"""A home's folder of private trades, which its page and its agent share; nothing here needs a network.
+
+The page writes what the family decides, and the agent what follows from it. Each change replaces one file
+under a short lock, so the two may be different processes, and either may be killed.
+"""
+
+import secrets
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.escrow.records import Order
+from identity import files
+from market.agents.private.codes import code_of, key_of
+from market.agents.private.trade import SETTLE_WITHIN_S, DeskTrade, TradeStage, is_usual
+from market.negotiation.errors import BadAddress, Ended, OutOfTurn, TermsRefused, Unreadable
+from market.negotiation.negotiation import Negotiation
+from market.negotiation.sealing import NegotiationKey
+from market.negotiation.terms import Message, MessageKind, Side, Terms
+from wattloom.formats import FORMAT_FILE, FolderFormat
+
+DESK_FOLDER: Final = FolderFormat("private trades")
+
+PRIVATE: Final = "private"
+"""Name of the folder in a home's own folder, and of the one in a market that has a folder for each home."""
+
+CODE, PURSES, ORDER, TAKE_OUT = "code.json", "purses.json", "order.json", "take-out.json"
+
+T = TypeVar("T")
+
+
+class PurseSums(Record, frozen=True, kw_only=True):
+    """The money in a home's purses, as its agent has seen it last.
+
+    Fields
+    ------
+    held_nano : the part that is promised to sellers
+    searched_ns : time of change of the wallet's key file when the ledger was searched for its purses
+    """
+
+    total_nano: int = 0
+    held_nano: int = 0
+    searched_ns: int = 0
+
+
+class AskedOrder(Record, frozen=True, kw_only=True):
+    """An order of purses that the family must confirm, because its agent may not take the home's money."""
+
+    order: Order
+    until_s: int
+
+
+class TradeDesk:
+    """The folder; it is made with the first code or offer. Readers raise `Unreadable` for a damaged file."""
+
+    def __init__(self, path: Path) -> None:
+        self.path: Final = path
+        if self.is_used:
+            DESK_FOLDER.require(path)
+
+    @property
+    def is_used(self) -> bool:
+        """Whether the home has ever begun to trade in private."""
+        return (self.path / FORMAT_FILE).exists()
+
+    def code_key(self) -> str | None:
+        """Return the name of the key that takes new offers."""
+        return self._read(CODE, str)
+
+    def code(self) -> str | None:
+        """Return the code by which neighbours reach the home."""
+        name = self.code_key()
+        return None if name is None else code_of(self.key(name).public_key)
+
+    def new_code(self) -> str:
+        """Make a code, and end the last one; trades that have begun go on."""
+        with self.locked():
+            name = self._new_key()
+            self._write(CODE, name)
+        return code_of(self.key(name).public_key)
+
+    def end_code(self) -> None:
+        """Take no more new offers."""
+        self._set(CODE, None)
+
+    def key(self, name: str) -> NegotiationKey:
+        """Return a key by its name; raise `KeyFileError`."""
+        return NegotiationKey.load(self.path / "keys" / name)
+
+    def trades(self) -> list[DeskTrade]:
+        """Return all trades, the latest delivery first."""
+        found = filter(None, (self.trade(file.stem) for file in self.path.glob("trades/*.json")))
+        return sorted(found, key=lambda each: (-each.delivery.start, each.trade_id))
+
+    def trade(self, trade_id: str) -> DeskTrade | None:
+        """Return a trade; None if there is no such trade."""
+        is_name = trade_id.isascii() and trade_id.isalnum() and len(trade_id) <= 64
+        return self._read(f"trades/{trade_id}.json", DeskTrade) if is_name else None
+
+    def offer(
+        self,
+        code: str,
+        side: Side,
+        *,
+        energy_wh: int,
+        price_nano_per_wh: int,
+        delivery: range,
+        at_s: int,
+        name: str = "",
+        trade_id: str = "",
+    ) -> DeskTrade:
+        """Begin a trade under a new key; a `trade_id` that was used before returns that trade.
+
+        Raises
+        ------
+        BadAddress : the code is none, or the home's own
+        MessageRefused : the terms are beyond the limits, or delivery has begun
+        """
+        theirs, trade_id = key_of(code), trade_id or secrets.token_hex(8)
+        if code_of(theirs) == self.code():
+            raise BadAddress("this is the home's own code")
+        terms = Terms(
+            energy_wh=energy_wh,
+            price_nano_per_wh=price_nano_per_wh,
+            starts_at_s=delivery.start,
+            expires_at_s=delivery.stop + SETTLE_WITHIN_S,
+        )
+        with self.locked():
+            if (known := self.trade(trade_id)) is not None:
+                return known
+            key = NegotiationKey.generate()
+            seller, buyer = (key.public_key, theirs)[:: 1 if side is Side.SELLER else -1]
+            first = Message(
+                kind=MessageKind.OFFER, sender=side, seller=seller, buyer=buyer, answers=None, terms=terms
+            )
+            said = _said(Negotiation(side), first, key, at_s)
+            trade = DeskTrade(
+                trade_id=trade_id,
+                key=self._new_key(key),
+                side=side,
+                messages=list(said.messages),
+                salt=secrets.token_hex(32),
+                own_name=name,
+            )
+            self.put(trade)
+        return trade
+
+    def accept(self, trade_id: str, *, answers: str, at_s: int) -> DeskTrade:
+        """Accept the terms of the message that `answers` names; raise `MessageRefused`."""
+        return self._answer(trade_id, answers, MessageKind.ACCEPT, at_s)
+
+    def counter(
+        self, trade_id: str, *, answers: str, energy_wh: int, price_nano_per_wh: int, at_s: int
+    ) -> DeskTrade:
+        """Answer with another energy or price for the same time; raise `MessageRefused`."""
+        changes = {"energy_wh": energy_wh, "price_nano_per_wh": price_nano_per_wh}
+        return self._answer(trade_id, answers, MessageKind.COUNTER, at_s, **changes)
+
+    def leave(self, trade_id: str, *, at_s: int) -> DeskTrade:
+        """Decline or withdraw; raise `Ended` once the money is held."""
+
+        def leave(trade: DeskTrade) -> DeskTrade:
+            if trade.left is None and not trade.may_leave(at_s):
+                raise Ended("the money is held, or delivery has begun")
+            return replace(trade, left=trade.left or trade.side)
+
+        return self.change(trade_id, leave)
+
+    def change(self, trade_id: str, how: Callable[[DeskTrade], DeskTrade]) -> DeskTrade:
+        """Change a trade as it is now, and return it; raise `BadAddress` if there is none."""
+        with self.locked():
+            before = self.trade(trade_id)
+            if before is None:
+                raise BadAddress(f"there is no trade {trade_id[:64]!a}")
+            if (after := how(before)) != before:
+                self.put(after)
+        return after
+
+    def put(self, trade: DeskTrade) -> None:
+        """Store a trade, under the lock."""
+        self._write(f"trades/{trade.trade_id}.json", trade)
+
+    def forget(self, before_s: int) -> None:
+        """Delete the closed trades that were to begin before a time, and the keys that nothing needs."""
+        with self.locked():
+            needed = {self.code_key()}
+            for each in self.trades():
+                if each.is_closed and each.delivery.start < before_s:
+                    (self.path / "trades" / f"{each.trade_id}.json").unlink()
+                else:
+                    needed.add(each.key)
+            for folder in self.path.glob("keys/*"):
+                if folder.name not in needed:
+                    shutil.rmtree(folder)
+
+    def purses(self) -> PurseSums:
+        """Return the money in the home's purses."""
+        return self._read(PURSES, PurseSums) or PurseSums()
+
+    def note_purses(self, sums: PurseSums) -> None:
+        """Store the money in the home's purses."""
+        self._set(PURSES, None if sums == PurseSums() else sums)
+
+    def asked_order(self, at_s: int) -> AskedOrder | None:
+        """Return the order that waits for the family."""
+        found = self._read(ORDER, AskedOrder)
+        return found if found is not None and at_s < found.until_s else None
+
+    def ask_to_order(self, asked: AskedOrder | None) -> None:
+        """Store the order that waits for the family; None: it is placed."""
+        self._set(ORDER, asked)
+
+    def takes_out(self) -> bool:
+        """Tell whether the family waits for the money of its purses."""
+        return bool(self._read(TAKE_OUT, bool))
+
+    def take_out(self, *, is_wanted: bool = True) -> None:
+        """Have the agent move all free money from the purses into the home's account."""
+        self._set(TAKE_OUT, is_wanted or None)
+
+    def is_settled(self) -> bool:
+        """Tell whether no money is in purses or on its way, so that the folder may go."""
+        return not self.purses().total_nano and all(each.is_closed for each in self.trades())
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        """Make the folder if it is missing, and hold its lock; never wait for anything meanwhile."""
+        files.make_folder(self.path / "trades")
+        with files.lock(self.path / "desk.lock", wait=True):
+            if not self.is_used:
+                DESK_FOLDER.write(self.path)
+            yield
+
+    def _answer(self, trade_id: str, answers: str, kind: MessageKind, at_s: int, **changes: int) -> DeskTrade:
+        def answer(trade: DeskTrade) -> DeskTrade:
+            last, terms = trade.negotiation.last, replace(trade.terms, **changes)
+            if (last.answers, last.sender, last.kind, last.terms) == (answers, trade.side, kind, terms):
+                return trade  # the form was sent twice
+            if trade.answers != answers or trade.stage(at_s) is not TradeStage.YOUR_TURN:
+                raise OutOfTurn("the trade has changed meanwhile")
+            said = _said(trade.negotiation, trade.negotiation.draft(kind, terms), self.key(trade.key), at_s)
+            return replace(trade, messages=list(said.messages))
+
+        return self.change(trade_id, answer)
+
+    def _new_key(self, key: NegotiationKey | None = None) -> str:
+        """Store a key under a new name; a half of one is named by nothing, and goes with `forget`."""
+        name = secrets.token_hex(8)
+        (key or NegotiationKey.generate()).save(self.path / "keys" / name)
+        return name
+
+    def _read(self, name: str, kind: type[T]) -> T | None:
+        try:
+            return decode((self.path / name).read_bytes(), kind)
+        except FileNotFoundError:
+            return None
+        except MalformedRecord as error:
+            raise Unreadable(f"{self.path / name}: is damaged ({error}); restore it from a backup") from error
+
+    def _set(self, name: str, value: Record | bool | None) -> None:
+        with self.locked():
+            file = self.path / name
+            if value is None:
+                file.unlink(missing_ok=True)
+            elif not file.exists() or file.read_bytes() != encode(value):
+                self._write(name, value)
+
+    def _write(self, name: str, value: Record | str | bool) -> None:
+        files.replace(self.path / name, encode(value), mode=files.PRIVATE)
+
+
+def _said(negotiation: Negotiation, message: Message, key: NegotiationKey, at_s: int) -> Negotiation:
+    if not is_usual(message.terms) or message.terms.energy_wh < 1:
+        raise TermsRefused("energy, price or time are beyond the limits of a private trade")
+    return negotiation.add(message.sign(key.signing), at_s=at_s)

@@ -1,0 +1,271 @@
+"""A home's purses as its agent handles them: it orders one when a purchase needs it, and takes money out."""
+
+import hmac
+import shutil
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from types import NoneType
+from typing import Final, Protocol
+
+from msgspec.structs import replace
+
+from chaincode.accounts.errors import InsufficientFunds
+from chaincode.api import NotFound
+from chaincode.api.records import organisation_of
+from chaincode.escrow.records import Exit, Order, OrderRef, Paid, PaidRef, PurseRef, PurseView, Series, Term
+from chaincode.escrow.statements import commitment_id, purpose_of
+from chaincode.existence.records import Spend
+from identity import files
+from identity.credentials import AgentIdentity
+from market.agents.private.desk import AskedOrder, PurseSums
+from market.agents.private.trade import DeskTrade, Obstacle, PayeePurse
+from market.holds.declarations import Countersignature, TradeSide
+from market.holds.errors import NodeRefused, NoPurse
+from market.holds.home import Payment, PurseOwner
+from market.holds.ordering import fill_purses, find_order
+from market.holds.wallet import SECRET_FILE, KeptPurse, Wallet
+from network.client import AsyncClient, Refused
+
+LOOK_AHEAD: Final = 20
+"""A restored wallet looks for earnings until so many purses in a row have none."""
+
+SEARCHED_TERMS: Final = 6
+"""Terms in which a restored wallet looks for its purses: three months."""
+
+
+class HomeServices(Protocol):
+    """What an agent cannot do with its own key: the home's key and the meter do it."""
+
+    async def own_nano(self) -> int:
+        """Return the money in the home's account that is no credit."""
+        ...
+
+    async def order(self, asked: AskedOrder) -> bool:
+        """Pay for an order out of the home's account; False if the family has to confirm it first."""
+        ...
+
+    async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
+        """Return the home's signature for its declaration of a trade."""
+        ...
+
+    async def has_meter(self) -> bool:
+        """Tell whether a certified meter can sign a receipt for the home."""
+        ...
+
+    async def receipt(self, subject: str, most_wh: int, delivery: range) -> Spend | None:
+        """Return the meter's receipt for what it drew, always the same; None while it has not signed."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class TradingHome:
+    """A home as its trader needs it; `amounts_nano` are those of the purses that its utility signs."""
+
+    agent: AgentIdentity
+    client: AsyncClient
+    chain_id: str
+    amounts_nano: Sequence[int]
+    now_s: Callable[[], float]
+    services: HomeServices
+
+
+class Waits(Exception):
+    """A trade cannot go on yet."""
+
+    def __init__(self, obstacle: Obstacle) -> None:
+        super().__init__(obstacle.value)
+        self.obstacle = obstacle
+
+
+def open_wallet(folder: Path, home: TradingHome) -> Wallet:
+    """Open a home's wallet, or make it.
+
+    Its secret follows from the agent's key, so a backup from before the first trade finds the purses too.
+    """
+    if not folder.exists():
+        draft = folder.with_suffix(".new")
+        shutil.rmtree(draft, ignore_errors=True)
+        Wallet.create(draft, secret=hmac.digest(home.agent.key.to_pem(), b"wattloom/wallet/v1", "sha256"))
+        draft.rename(folder)
+        files.sync_folder(folder.parent)
+    return Wallet(folder, chain_id=home.chain_id, organisation=organisation_of(home.agent.party_id))
+
+
+class AgentPurses(PurseOwner):
+    """A home's purses in its agent's hands; each method may be cut off, and called again."""
+
+    def __init__(self, wallet: Wallet, home: TradingHome) -> None:
+        super().__init__(wallet, home.client, chain_id=home.chain_id, identity=home.agent, now_s=home.now_s)
+        self._home = home
+        self._wanted: dict[str, int] = {}  # until when a trade needs each order
+        self._is_asked = False
+
+    async def submit_order(self, order: Order) -> None:
+        """Pay for an order while a trade needs it. The others stay known, as the family may confirm late."""
+        if (until_s := self._wanted.get(purpose_of(order))) is not None:
+            self._is_asked = not await self._home.services.order(AskedOrder(order=order, until_s=until_s))
+        elif self.now_s() > (await self._term(order.term)).ends_at_s:
+            self.wallet.forget(purpose_of(order))
+
+    async def cancel_order(self, order: OrderRef) -> None:
+        """Have a hold node cancel an order, as an agent's key may only trade."""
+        await (await self.nodes()).relay("cancel_order", order, NoneType)
+
+    async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
+        """Get the home's signature for a declaration."""
+        return await self._home.services.countersign(side, payment)
+
+    async def open_payees(self, trade: DeskTrade) -> list[PayeePurse]:
+        """Return a new purse for each term from which the buyer may pay."""
+        newest = (await self.nodes()).term.number
+        terms = [await self._term(number) for number in range(max(newest - 1, 1), newest + 1)]
+        return [
+            PayeePurse(term=each.number, purse=self.wallet.open_for_payments(each.number))
+            for each in terms
+            if trade.terms.expires_at_s <= each.ends_at_s
+        ]
+
+    async def hold(self, trade: DeskTrade) -> Payment:
+        """Have a purchase's price held, once; raise `Waits` while no purse covers it."""
+        deals = {each.term: trade.deal(each.purse) for each in trade.payees}
+        for purse in self.wallet.purses(from_term=min(deals)):
+            for at, (_, purpose) in enumerate(self.wallet.promises(purse.name)):
+                if (deal := deals.get(purse.place.term)) is not None and purpose == deal:
+                    await self.complete(purse.name)
+                    return Payment(held=self.wallet.promises(purse.name)[at].held, deal=deal)
+        await fill_purses(self)
+        try:
+            purse = await self.choose(trade.terms.amount_nano, trade.terms.expires_at_s, deals)
+        except NoPurse:
+            raise Waits(await self._fund(trade)) from None
+        deal = deals[purse.place.term]
+        return await self.pay(deal, expires_at_s=trade.terms.expires_at_s, purse=purse.name)
+
+    async def _fund(self, trade: DeskTrade) -> Obstacle:
+        """Order the smallest purse that covers a purchase; return what the trade waits for then."""
+        amount_nano = purse_for(trade.terms.amount_nano, self._home.amounts_nano)
+        if amount_nano is None:
+            return Obstacle.LARGER_PURSE
+        term = (await self.nodes()).term.number
+        term = min(term, max(each.term for each in trade.payees))
+        if trade.terms.expires_at_s > (await self._term(term)).ends_at_s:
+            return Obstacle.NEIGHBOUR  # its purses are of no use
+        orders = self.wallet.unsigned().items()
+        order_id = next((name for name, (it, *_) in orders if it.place[:2] == (term, amount_nano)), None)
+        if order_id is not None and await find_order(self, term, order_id) is not None:
+            return Obstacle.PURSE
+        if await self._home.services.own_nano() < amount_nano:
+            return Obstacle.MONEY
+        order_id = order_id or purpose_of(self.wallet.order(await self.series(term, amount_nano), 1))
+        self._wanted, self._is_asked = {order_id: trade.delivery.start}, False
+        try:
+            await fill_purses(self)
+        except Refused as refusal:
+            if refusal.code != InsufficientFunds.code:
+                raise
+            return Obstacle.MONEY
+        finally:
+            self._wanted = {}
+        return Obstacle.CONFIRMATION if self._is_asked else Obstacle.PURSE
+
+    async def find_paid(self, payment: Payment) -> Paid | None:
+        """Return what the ledger has paid for a commitment, if it has."""
+        commitment = payment.held.commitment
+        asked = PaidRef(term=commitment.term, commitment_id=commitment_id(self.chain_id, commitment))
+        try:
+            return await (await self.nodes(commitment.term)).relay("read_paid", asked, Paid)
+        except NodeRefused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+        return None
+
+    async def take_out(self, *, all_of_it: bool) -> None:
+        """Move all free money into the home's account; or only that of unused purses whose term is over.
+
+        Those have made no trade that the home's name could be linked to.
+        """
+        for known in self.wallet.purses():
+            if not known.view.balance_nano:
+                continue
+            is_over = self.now_s() > (await self._term(known.place.term)).ends_at_s
+            is_unused = known.opening is not None and not self.wallet.promises(known.name)
+            if all_of_it or (is_over and is_unused):
+                await self._empty(await self.look(known.name), is_over=is_over)
+                await self.look(known.name)
+
+    async def _empty(self, purse: KeptPurse, *, is_over: bool) -> None:
+        if is_over:
+            if purse.view.balance_nano:
+                await self.reclaim(purse.name)
+            return
+        if purse.view.purse.frozen:  # it can be reclaimed after its term
+            return
+        await self.complete(purse.name)
+        for held, way in self.wallet.promises(purse.name):
+            is_open = held.commitment.number not in purse.view.purse.used
+            if isinstance(way, Exit) and is_open and self.now_s() < held.commitment.expires_at_s:
+                await self.exit(held, way)
+        await self._compare(purse)
+        if (free_nano := self.wallet.free_nano(await self.look(purse.name))) > 0:
+            await self.withdraw(purse.name, free_nano)
+
+    async def search(self) -> None:
+        """Add the purses that this wallet has ordered or was paid into after the backup that it is from."""
+        newest = (await self.nodes()).term.number
+        for term in range(max(newest - SEARCHED_TERMS, 0) + 1, newest + 1):
+            for amount_nano in self._home.amounts_nano:
+                if (series := await self._series_of(term, amount_nano)) is not None:
+                    await self._search_orders(series)
+            await self._search_earnings(term)
+        await fill_purses(self)
+        for purse in self.wallet.purses(from_term=newest - SEARCHED_TERMS + 1):
+            await self.look(purse.name)
+
+    async def _series_of(self, term: int, amount_nano: int) -> Series | None:
+        try:
+            return await self.series(term, amount_nano)
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+        return None
+
+    async def _search_orders(self, series: Series) -> None:
+        while await find_order(self, series.term, order_id := purpose_of(self.wallet.order(series, 1))):
+            pass
+        self.wallet.forget(order_id)
+
+    async def _search_earnings(self, term: int) -> None:
+        nodes, is_found = await self.nodes(), True
+        while is_found:
+            is_found = False
+            for name in self.wallet.next_for_payments(term, LOOK_AHEAD):
+                view = await nodes.relay("read_purse", PurseRef(purse=name, term=term), PurseView)
+                while (view.balance_nano or view.purse.used) and not self.wallet.owns(name):
+                    is_found = bool(self.wallet.open_for_payments(term))
+
+    def sums(self, searched_ns: int) -> PurseSums:
+        """Return the money in the purses, as the wallet knows it."""
+        now_s, total_nano, free_nano = int(self.now_s()), 0, 0
+        for purse in self.wallet.purses():
+            total_nano += purse.view.balance_nano
+            free_nano += max(
+                self.wallet.free_nano(purse._replace(view=replace(purse.view, block_time_s=now_s))), 0
+            )
+        return PurseSums(total_nano=total_nano, held_nano=total_nano - free_nano, searched_ns=searched_ns)
+
+    async def _term(self, number: int) -> Term:
+        return (await self.nodes(number)).term
+
+
+def purse_for(price_nano: int, amounts_nano: Sequence[int]) -> int | None:
+    """Return the smallest standard amount that covers a price; a trade is paid out of one purse."""
+    return min((each for each in amounts_nano if each >= price_nano), default=None)
+
+
+def made_at_ns(wallet: Path) -> int:
+    """Return when a wallet's key file was made on this disk: it changes with a restore, and else never."""
+    with suppress(FileNotFoundError):
+        return (wallet / SECRET_FILE).stat().st_ctime_ns
+    return 0

@@ -1,0 +1,178 @@
+"""One private trade as a home keeps it, from the first offer to the declaration."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from msgspec import Meta, field
+
+from chaincode.api import Record
+from chaincode.api.records import HexDigest
+from chaincode.escrow.records import Deal, Paid, PurseId, TermNumber
+from chaincode.existence.records import Spend
+from market.holds.home import Payment
+from market.negotiation.negotiation import Negotiation
+from market.negotiation.terms import MessageKind, Side, SignedMessage, Terms
+from wattloom import DAY_S
+
+SETTLE_WITHIN_S: Final = 2 * DAY_S
+"""Time from the end of delivery until the hold expires, s. A negotiation's terms name only the expiry."""
+
+QUARTER_S, LONGEST_S = 900, 4 * 3_600
+"""Delivery takes whole quarter hours, and at most this long, s."""
+
+MOST_WH, MOST_NANO_PER_WH = 1_000_000, 5_000_000
+NAME_LETTERS: Final = 40
+
+ShownName = Annotated[str, Meta(max_length=NAME_LETTERS)]
+
+
+class TradeStage(StrEnum):
+    """How far a trade has come; the last three are ends without a payment."""
+
+    YOUR_TURN = "your-turn"
+    THEIR_TURN = "their-turn"
+    AGREED = "agreed"
+    HELD = "held"
+    DELIVERED = "delivered"
+    PAID = "paid"
+    DECLINED = "declined"
+    WITHDRAWN = "withdrawn"
+    EXPIRED = "expired"
+
+
+class Obstacle(StrEnum):
+    """What a trade waits for, or was waiting for when it expired."""
+
+    CONTACT = "contact"
+    NEIGHBOUR = "neighbour"
+    METER = "meter"
+    MONEY = "money"
+    LARGER_PURSE = "larger-purse"
+    CONFIRMATION = "confirmation"
+    PURSE = "purse"
+    SERVERS = "servers"
+    VALID_PAYMENT = "valid-payment"
+    RECEIPT = "receipt"
+    DECLARATION = "declaration"
+
+
+class PayeePurse(Record, frozen=True, kw_only=True):
+    """A purse that the seller is paid into. It can declare only a payment out of a purse of the same term."""
+
+    term: TermNumber
+    purse: PurseId
+
+
+class DeskTrade(Record, frozen=True, kw_only=True):
+    """A trade's file. Each step adds a field, and none is taken back, so a step can be done again.
+
+    Fields
+    ------
+    key : name of the key under which this home negotiates
+    salt : of the deal, fixed at once: a buyer that is restarted finds its commitment by the deal
+    left : the side that has declined or withdrawn
+    payment : the buyer's commitment with the hold nodes' votes
+    is_checked : the seller has verified it. Only then does the buyer settle, as only then can both declare
+    confirmed : hash of this side's last word that the other one has confirmed
+    is_closed : the agent has nothing more to do
+    """
+
+    trade_id: str
+    key: str
+    side: Side
+    messages: list[SignedMessage]
+    salt: HexDigest
+    own_name: ShownName = ""
+    their_name: ShownName = ""
+    left: Side | None = None
+    payees: list[PayeePurse] = field(default_factory=list)
+    payment: Payment | None = None
+    is_checked: bool = False
+    receipt: Spend | None = None
+    received_wh: int | None = None
+    paid: Paid | None = None
+    is_declared: bool = False
+    confirmed: str = ""
+    obstacle: Obstacle | None = None
+    is_closed: bool = False
+
+    @property
+    def negotiation(self) -> Negotiation:
+        """The messages so far, which were verified when they were added."""
+        return Negotiation(self.side, tuple(self.messages))
+
+    @property
+    def terms(self) -> Terms:
+        """The newest terms."""
+        return self.negotiation.terms
+
+    @property
+    def answers(self) -> str:
+        """The ID of the newest message: an answer names it, so that nobody accepts terms unseen."""
+        return self.negotiation.last.message_id
+
+    @property
+    def delivery(self) -> range:
+        """The seconds of delivery."""
+        return delivery_of(self.terms)
+
+    @property
+    def other_side(self) -> Side:
+        """The neighbour's side."""
+        return Side.BUYER if self.side is Side.SELLER else Side.SELLER
+
+    @property
+    def their_key(self) -> bytes:
+        """The neighbour's public key."""
+        return self.negotiation.last.key_of(self.other_side)
+
+    @property
+    def is_agreed(self) -> bool:
+        """Whether one side has accepted the other's terms."""
+        return self.negotiation.last.kind is MessageKind.ACCEPT
+
+    def deal(self, payee: str) -> Deal:
+        """Return the agreed terms as the buyer commits money to them."""
+        return Deal(
+            payee=payee,
+            energy_wh=self.terms.energy_wh,
+            price_nano_per_wh=self.terms.price_nano_per_wh,
+            starts_at_s=self.delivery.start,
+            ends_at_s=self.delivery.stop,
+            salt=self.salt,
+        )
+
+    def stage(self, at_s: int) -> TradeStage:
+        """Return how far the trade has come."""
+        if self.paid is not None:
+            return TradeStage.PAID
+        if self.left is not None:
+            is_answer = not self.is_agreed and self.left is not self.negotiation.last.sender
+            return TradeStage.DECLINED if is_answer else TradeStage.WITHDRAWN
+        if self.is_closed or (self.payment is None and at_s >= self.delivery.start):
+            return TradeStage.EXPIRED
+        if self.is_checked:
+            return TradeStage.HELD if self.received_wh is None else TradeStage.DELIVERED
+        if self.is_agreed:
+            return TradeStage.AGREED
+        return TradeStage.YOUR_TURN if self.negotiation.my_turn else TradeStage.THEIR_TURN
+
+    def may_leave(self, at_s: int) -> bool:
+        """Tell whether the home may still decline or withdraw: until the money is held."""
+        return self.payment is None and self.left is None and at_s < self.delivery.start
+
+
+def delivery_of(terms: Terms) -> range:
+    """Return the seconds of delivery under some terms."""
+    return range(terms.starts_at_s, terms.expires_at_s - SETTLE_WITHIN_S)
+
+
+def is_usual(terms: Terms) -> bool:
+    """Tell whether terms are within the limits of the page, which also bind a neighbour's offer."""
+    delivery = delivery_of(terms)
+    return (
+        delivery.start % QUARTER_S == delivery.stop % QUARTER_S == 0
+        and 0 < delivery.stop - delivery.start <= LONGEST_S
+        and terms.energy_wh <= MOST_WH
+        and 0 < terms.price_nano_per_wh <= MOST_NANO_PER_WH
+    )

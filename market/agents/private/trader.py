@@ -1,0 +1,276 @@
+"""The agent's part of private trades: it carries letters, holds money, settles, and declares.
+
+    buyer                                   seller
+    offer, counter, accept      <->         offer, counter, accept
+                                <-          purses to be paid into
+    orders a purse, has it held ->          verifies the payment
+    meter's receipt, settles    ->          finds the payment on the ledger
+    declares                                declares
+
+Each step is safe to repeat, and its result is stored before the next one begins.
+"""
+
+import time
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from chaincode.api import ChaincodeError
+from chaincode.escrow.errors import NotDelivered
+from chaincode.escrow.statements import commitment_id, purpose_of
+from market.agents.private.desk import TradeDesk
+from market.agents.private.letters import Post, is_unconfirmed, word_of
+from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallet
+from market.agents.private.trade import DeskTrade, Obstacle
+from market.holds.errors import NodeRefused, PaymentRefused
+from market.holds.home import Payment
+from market.holds.ordering import fill_purses
+from market.holds.payee import SETTLE_S, check_payment
+from market.negotiation.routing import Backbone
+from market.negotiation.terms import Side
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+
+STEP_S: Final = 1.0
+"""Interval at which a trader looks at its folder, s."""
+
+LONGEST_PAUSE_S, TIDY_S = 60, 3_600
+"""Longest pause before a step is tried again, and the interval at which purses are looked after, s."""
+
+KEPT_S: Final = 100 * DAY_S
+"""How long a trade is kept, and its declaration tried: as long as its bill can be corrected."""
+
+
+class _Tried(NamedTuple):
+    state: object
+    pause_s: float
+    machine_s: float
+    market_s: float
+
+
+class Retries:
+    """Tells when to try something again: at once if its state is new, else after pauses that double."""
+
+    def __init__(self, now_s: Callable[[], float]) -> None:
+        self._now_s = now_s
+        self._tried: dict[str, _Tried] = {}
+
+    def is_due(self, name: str, state: object) -> bool:
+        """Tell whether to try now, and count that as a try."""
+        last, pause_s = self._tried.get(name), STEP_S / 2
+        if last is not None and last.state == state:
+            is_early = time.monotonic() < last.machine_s + last.pause_s
+            if is_early and self._now_s() < last.market_s + LONGEST_PAUSE_S:  # a simulation runs faster
+                return False
+            pause_s = min(2 * last.pause_s, LONGEST_PAUSE_S)
+        self._tried[name] = _Tried(state, pause_s, time.monotonic(), self._now_s())
+        return True
+
+
+class PrivateTrader:
+    """Does the work of one home's folder of private trades; call `step` again and again, then `close`."""
+
+    def __init__(self, desk: TradeDesk, backbone: Backbone, home: TradingHome) -> None:
+        self.desk: Final = desk
+        self.home = home
+        self._post, self._retries = Post(desk, backbone, home.now_s), Retries(home.now_s)
+        self._stack = AsyncExitStack()
+        self._opened: AgentPurses | None = None
+        self._trades: tuple[int, list[DeskTrade]] = 0, []
+        self._tidied_s = 0.0
+        self._faults: dict[str, WattloomError] = {}
+
+    async def close(self) -> None:
+        """Leave the backbone."""
+        await self._post.close()
+
+    async def step(self) -> None:
+        """Do all that can be done now; then raise the first `WattloomError` that is not overcome yet."""
+        now_s, trades = int(self.home.now_s()), self._open_trades()
+        talking = [each for each in trades if _talks(each, now_s)]
+        keys = set(filter(None, (self.desk.code_key(), *(each.key for each in talking))))
+        try:
+            await self._attempt("post", keys, self._post.listen, keys, always=True)
+            for each in trades:
+                if not each.is_closed:
+                    state = replace(each, obstacle=None, confirmed=""), now_s > each.delivery.stop
+                    await self._attempt(each.trade_id, state, self._advance, each)
+            if (takes_out := self.desk.takes_out()) or now_s > self._tidied_s + TIDY_S:
+                await self._attempt("tidy", (takes_out, self._tidied_s), self._tidy, takes_out)
+        finally:
+            await self._close_wallet()
+        for each in self._open_trades():
+            is_due = _talks(each, now_s) and is_unconfirmed(each)
+            if is_due and self._retries.is_due(f"{each.trade_id} word", word_of(each)):
+                await self._post.send(each)
+        running = {"post", "tidy", *(each.trade_id for each in trades if not each.is_closed)}
+        for name in self._faults.keys() & running:
+            raise self._faults[name]
+
+    async def _attempt(
+        self, name: str, state: object, work: Callable[[Any], Any], argument: object, *, always: bool = False
+    ) -> None:
+        if (always and name not in self._faults) or self._retries.is_due(name, state):
+            try:
+                await work(argument)
+            except WattloomError as error:
+                self._faults[name] = error
+            else:
+                self._faults.pop(name, None)
+
+    def _open_trades(self) -> list[DeskTrade]:
+        """Return the trades that need the agent, the earliest first; read them only after a change."""
+        changed_ns = (self.desk.path / "trades").stat().st_mtime_ns
+        if changed_ns != self._trades[0]:
+            is_settled = time.time_ns() - changed_ns > 2 * 10**9  # else a next change may get the same time
+            found = [each for each in self.desk.trades() if not each.is_closed or is_unconfirmed(each)]
+            self._trades = changed_ns if is_settled else 0, found[::-1]
+        return self._trades[1]
+
+    async def _advance(self, trade: DeskTrade) -> None:
+        """Take a trade as far as it goes, and store what it waits for."""
+        try:
+            while changes := await self._next(trade):
+                trade = self._store(trade, **changes)
+            if trade.obstacle is not None and not trade.is_closed:
+                self._store(trade)
+        except Waits as waits:
+            self._store(trade, obstacle=waits.obstacle)
+        except WattloomError:
+            self._store(trade, obstacle=Obstacle.DECLARATION if trade.paid else Obstacle.SERVERS)
+            raise
+
+    def _store(self, trade: DeskTrade, **changes: object) -> DeskTrade:
+        def change(now: DeskTrade) -> DeskTrade:
+            if now.left is not None:  # the family was quicker; a hold that is never sent expires
+                return replace(now, is_closed=True)
+            kept = now.obstacle if "is_closed" in changes else None
+            return replace(now, **{"obstacle": kept} | changes)
+
+        return self.desk.change(trade.trade_id, change)
+
+    async def _next(self, trade: DeskTrade) -> dict[str, object]:
+        """Do a trade's next step, and return the fields that it adds; none if it is not the agent's turn."""
+        now_s, payment = self.home.now_s(), trade.payment
+        if trade.is_closed:
+            return {}
+        if trade.is_declared or not _may_go_on(trade, now_s):
+            return {"is_closed": True}
+        if not trade.is_agreed:
+            return {}
+        if payment is None:
+            return await (self._offer_purses(trade) if trade.side is Side.SELLER else self._hold(trade))
+        if not trade.is_checked:
+            if trade.side is Side.BUYER:
+                raise Waits(Obstacle.NEIGHBOUR)
+            return await self._check(trade, payment)
+        if trade.paid is None:
+            return await self._settle(trade, payment) if now_s > trade.delivery.stop else {}
+        purses = await self._purses()
+        await purses.look(payment.held.commitment.purse if trade.side is Side.BUYER else payment.deal.payee)
+        await purses.declare(payment)
+        return {"is_declared": True}
+
+    async def _offer_purses(self, trade: DeskTrade) -> dict[str, object]:
+        if trade.payees:
+            raise Waits(Obstacle.NEIGHBOUR)
+        if not (payees := await (await self._purses()).open_payees(trade)):
+            raise Waits(Obstacle.SERVERS)  # the hold nodes have opened no new term
+        return {"payees": payees}
+
+    async def _hold(self, trade: DeskTrade) -> dict[str, object]:
+        if not await self.home.services.has_meter():
+            raise Waits(Obstacle.METER)
+        if not trade.payees:
+            raise Waits(Obstacle.NEIGHBOUR)
+        return {"payment": await (await self._purses()).hold(trade)}
+
+    async def _check(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
+        """Verify that the agreed price is held for the agreed time, and that the payment can be declared."""
+        purses, commitment = await self._purses(), payment.held.commitment
+        payee = next((each.purse for each in trade.payees if each.term == commitment.term), "")
+        try:
+            if replace(trade.deal(payee), salt=payment.deal.salt) != payment.deal:
+                raise PaymentRefused("the deal is not the agreed one")
+            if (commitment.purpose, commitment.expires_at_s) != (
+                purpose_of(payment.deal),
+                trade.terms.expires_at_s,
+            ):
+                raise PaymentRefused("the hold is for another deal or time")
+            # A seller that was restored from a backup may hear of a payment when it is long made.
+            if self.home.now_s() <= trade.delivery.stop or await purses.find_paid(payment) is None:
+                await check_payment(purses, payment)
+        except (PaymentRefused, ChaincodeError):
+            return {"left": trade.side, "obstacle": Obstacle.VALID_PAYMENT}
+        return {"is_checked": True}
+
+    async def _settle(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
+        now_s, commitment = self.home.now_s(), payment.held.commitment
+        is_in_time = now_s <= commitment.expires_at_s
+        if trade.side is Side.BUYER and trade.receipt is None and is_in_time:
+            subject = commitment_id(self.home.chain_id, commitment)
+            receipt = await self.home.services.receipt(subject, trade.terms.energy_wh, trade.delivery)
+            if receipt is None:
+                raise Waits(Obstacle.RECEIPT)
+            return {"receipt": receipt, "received_wh": receipt.energy_wh}
+        purses = await self._purses()
+        paid = await purses.find_paid(payment)
+        if paid is None and trade.receipt is not None and is_in_time:
+            try:
+                paid = await purses.settle(payment, trade.receipt)
+            except NodeRefused as refusal:
+                if refusal.code != NotDelivered.code:
+                    raise
+                return {}  # the ledger's time lags by a block
+        if paid is not None:
+            return {"paid": paid, "received_wh": paid.energy_wh}
+        if now_s > commitment.expires_at_s + SETTLE_S:  # by then the ledger's time has passed it too
+            return {"is_closed": True}
+        raise Waits(Obstacle.RECEIPT)
+
+    async def _tidy(self, takes_out: bool) -> None:
+        """Search for purses after a restore, fill late ones, take money out, and forget old trades."""
+        purses, made_ns = await self._purses(), made_at_ns(self.desk.path / "wallet")
+        if self.desk.purses().searched_ns != made_ns:
+            await purses.search()
+            self.desk.note_purses(purses.sums(made_ns))
+        await fill_purses(purses)
+        await purses.take_out(all_of_it=takes_out)
+        self.desk.note_purses(purses.sums(made_ns))
+        if takes_out:
+            self.desk.take_out(is_wanted=False)
+        self._tidied_s = self.home.now_s()
+        self.desk.forget(int(self._tidied_s) - KEPT_S)
+
+    async def _purses(self) -> AgentPurses:
+        """Open the wallet for this step: a thousand idle homes would hold too many files and connections."""
+        if self._opened is None:
+            wallet = self._stack.enter_context(open_wallet(self.desk.path / "wallet", self.home))
+            self._opened = AgentPurses(wallet, self.home)
+            await self._stack.enter_async_context(self._opened)
+        return self._opened
+
+    async def _close_wallet(self) -> None:
+        opened, self._opened = self._opened, None
+        async with self._stack:
+            if opened is not None:
+                self.desk.note_purses(opened.sums(self.desk.purses().searched_ns))
+
+
+def _may_go_on(trade: DeskTrade, now_s: float) -> bool:
+    """Tell whether a trade can still come to a payment, or to its declaration."""
+    if trade.left is not None:
+        return False
+    if trade.is_checked:
+        return now_s < trade.delivery.start + KEPT_S or trade.paid is None
+    if trade.payment is not None or (trade.side is Side.SELLER and trade.payees):
+        return now_s < trade.terms.expires_at_s  # money that was held in time may reach the seller late
+    return now_s < trade.delivery.start
+
+
+def _talks(trade: DeskTrade, now_s: int) -> bool:
+    """Tell whether the neighbour may still have something to say, or to learn."""
+    until_s = trade.terms.expires_at_s if trade.is_agreed else trade.delivery.start
+    return now_s < until_s and (not trade.is_closed or is_unconfirmed(trade))

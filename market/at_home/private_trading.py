@@ -1,0 +1,141 @@
+"""Private trades of an agent at home: keys, wallet and letters stay here.
+
+The agent's key may only trade. So the family confirms each purse in the portal, and the portal countersigns
+declarations, which the utility is to learn anyway.
+"""
+
+import asyncio
+import time
+from pathlib import Path
+from typing import Final
+
+from chaincode.accounts.records import Account, Party
+from chaincode.existence.records import Spend
+from identity.credentials import AgentIdentity
+from market.agents.pairing import Nothing
+from market.agents.private import facts
+from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
+from market.agents.private.facts import AskCountersignature, TradingFacts
+from market.agents.private.purses import TradingHome
+from market.agents.private.receipts import MeterReceipts
+from market.agents.private.trader import PrivateTrader
+from market.at_home.link import MarketLink
+from market.at_home.utility import PortalAway
+from market.holds.declarations import Countersignature, TradeSide
+from market.holds.home import Payment
+from market.portal.trading.desk_figures import DeskSite
+from network.client import AsyncClient, ClientError
+
+FACTS_NOTE: Final = "private_trades"
+
+BALANCE_S: Final = 10
+"""Interval at which the agent asks for its balance while the page is open, s."""
+
+
+class OwnTrading:
+    """A home's trader, with what it needs of portal, ledger and meter. Create it in the event loop."""
+
+    def __init__(self, link: MarketLink) -> None:
+        self._link, self._desk = link, TradeDesk(link.folder.path / PRIVATE)
+        self._facts = link.store.note(FACTS_NOTE, TradingFacts) or TradingFacts()
+        self._trader: PrivateTrader | None = None
+        self._made_for: tuple[TradingFacts, AsyncClient] | None = None
+        self._balance_nano: int | None = None
+        self._is_looked_at, self._balance_at = True, float("-inf")
+
+    async def close(self) -> None:
+        """Leave the backbone."""
+        trader, self._trader = self._trader, None
+        if trader is not None:
+            await trader.close()
+
+    def site(self) -> DeskSite:
+        """Return the home for its page, in any thread."""
+        link = self._link
+        return DeskSite(
+            desk=self._desk,
+            household=link.store.known,
+            calendar=link.facts.calendar,
+            tariff=lambda: link.tariff,
+            now_s=link.clock.now_s() or int(time.time()),
+            amounts_nano=self._facts.amounts_nano,
+            balance_nano=self._last_balance,
+            has_meter=self._meter is not None,
+            may_trade=bool(self._facts.servers),
+            may_change=True,
+            portal_url=link.settings.portal.rstrip("/"),
+        )
+
+    async def ask_portal(self) -> None:
+        """Fetch the utility's backbone and purses; the last ones hold while the portal does not tell."""
+        try:
+            found = await asyncio.to_thread(self._link.utility.call, facts.FACTS, Nothing(), TradingFacts)
+        except PortalAway:  # or of a release without private trades; the job "portal" reports the former
+            return
+        if found != self._facts:
+            self._link.store.put_note(FACTS_NOTE, found)
+            self._facts = found
+
+    async def step(self) -> None:
+        """Do what can be done now; raise `WattloomError`."""
+        link = self._link
+        if not self._facts.servers or not link.clock.is_known or link.clock.problem():
+            return
+        if self._is_looked_at and time.monotonic() > self._balance_at + BALANCE_S:
+            self._is_looked_at, self._balance_at = False, time.monotonic()
+            try:
+                await self.own_nano()
+            except ClientError:
+                self._balance_nano = None
+        if not (self._desk.path / "keys").exists():
+            return
+        if self._trader is None or self._made_for != (self._facts, link.client):
+            await self.close()
+            home = TradingHome(
+                agent=AgentIdentity(link.folder.key, link.facts.party_id),
+                client=link.client,
+                chain_id=link.facts.chain_id,
+                amounts_nano=self._facts.amounts_nano,
+                now_s=link.clock.now_s,
+                services=self,
+            )
+            self._trader = PrivateTrader(self._desk, self._facts.backbone, home)
+            self._made_for = self._facts, link.client
+        await self._trader.step()
+
+    async def own_nano(self) -> int:
+        """Return the money in the home's account that is no credit."""
+        party = Party(party_id=self._link.facts.party_id)
+        account = await self._link.client.evaluate("accounts:statement", party, Account)
+        self._balance_nano = account.free_nano - account.credit_limit_nano
+        return account.own_nano
+
+    async def order(self, asked: AskedOrder) -> bool:
+        """Hand the blinded order to the portal, where the family confirms it."""
+        await asyncio.to_thread(self._link.utility.call, facts.PURSE_ORDER, asked, Nothing)
+        return False
+
+    async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
+        """Get the home's signature for a declaration from the portal."""
+        asked = AskCountersignature(side=side, commitment=payment.held.commitment, deal=payment.deal)
+        return await asyncio.to_thread(self._link.utility.call, facts.COUNTERSIGN, asked, Countersignature)
+
+    async def has_meter(self) -> bool:
+        """Tell whether the meter that the settings name has a key for a receipt."""
+        return await self._receipts().can_sign()
+
+    async def receipt(self, subject: str, most_wh: int, delivery: range) -> Spend | None:
+        """Return the meter's receipt, once it has signed."""
+        return await self._receipts().sign(subject, most_wh, delivery)
+
+    @property
+    def _meter(self) -> Path | None:
+        named = self._link.settings.meter_folder
+        return self._link.folder.path / named if named else None
+
+    def _receipts(self) -> MeterReceipts:
+        return MeterReceipts(self._meter, self._link.client, self._link.clock.now_s())
+
+    def _last_balance(self) -> int | None:
+        self._is_looked_at = True
+        return self._balance_nano

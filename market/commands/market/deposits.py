@@ -1,0 +1,49 @@
+"""Deposits: a family's own money in its account on the ledger, which no invoice uses or pays out."""
+
+import re
+from contextlib import closing
+
+from chaincode.accounts.records import Account, Amount, Party, PaymentRef
+from market.billing.bank.collection import find_payments
+from market.endpoint import LedgerClient
+from market.office.bank_files import as_bank
+from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
+from market.units import money
+from wattloom.errors import WattloomError
+
+
+class DepositRefused(WattloomError):
+    """A deposit cannot be booked; nothing has changed."""
+
+
+def book_deposit(town: Town, home: str, cents: int, reference: str, *, save: bool) -> int:
+    """Put a transfer into a home's account, once for each reference; return the balance then, in cents.
+
+    Raises
+    ------
+    DepositRefused, ClientError
+    """
+    with closing(town.records()) as records:
+        if records.household(home) is None:
+            raise DepositRefused(f"{home[:64]}: is no home of this market; check its name")
+    if cents <= 0:
+        raise DepositRefused("amount: must be above zero")
+    if not re.fullmatch("[0-9a-z-]{1,56}", reference):
+        raise DepositRefused("--reference: write 1 to 56 lower-case letters, digits and hyphens")
+    # The prefix keeps it apart from the references of invoices.
+    payment = PaymentRef(party_id=town.party(home), reference=f"deposit-{reference}")
+
+    async def book(client: LedgerClient) -> int:
+        for known in await find_payments(client, [payment]):
+            amount = money(to_cents(known.amount_nano))
+            raise DepositRefused(f"--reference {reference}: is booked for {home} already, with {amount}")
+        party_id, amount_nano = payment.party_id, cents * NANO_PER_CENT
+        before = await client.evaluate("accounts:statement", Party(party_id=party_id), Account)
+        if save:
+            paid = Amount(party_id=party_id, amount_nano=amount_nano, reference=payment.reference)
+            await client.submit("accounts:mint", paid, Account)
+        return to_cents(before.balance_nano + amount_nano)
+
+    return as_bank(town, endpoint_of(town), book)

@@ -1,0 +1,213 @@
+"""The figures of a family's private trades, for the portal and for the page of an agent at home."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Final, cast
+
+import msgspec
+from flask import current_app
+
+from market.agents.household import Household
+from market.agents.private.desk import TradeDesk
+from market.agents.private.letters import is_unconfirmed
+from market.agents.private.purses import purse_for
+from market.agents.private.trade import DeskTrade, Obstacle, TradeStage
+from market.local_time import SlotCalendar
+from market.negotiation.terms import Side
+from market.tariffs.errors import NoPrice
+from market.tariffs.tariff import Tariff
+
+SITE: Final = "private trades"
+SHOWN: Final = 50
+AHEAD_S: Final = 36 * 3_600
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeskSite:
+    """A home as the pages of private trades see it. An application stores a function for it under `SITE`.
+
+    Attributes
+    ----------
+    may_trade : whether trades begin here: the utility offers them, and the home's agent runs here
+    may_change : whether the visitor may act for the home
+    balance_nano : the account's free money less its credit; None: the ledger does not answer
+    portal_url : where links lead, and where the family confirms orders of purses
+    """
+
+    desk: TradeDesk
+    household: Household
+    calendar: SlotCalendar
+    tariff: Callable[[], Tariff]
+    now_s: int
+    amounts_nano: Sequence[int]
+    balance_nano: Callable[[], int | None]
+    has_meter: bool
+    may_trade: bool
+    may_change: bool
+    portal_url: str
+
+    def starts(self) -> list[int]:
+        """Return the times at which a delivery may begin."""
+        slot_s = self.calendar.slot_s
+        first_s = self.calendar.start_of(self.now_s) + slot_s
+        starts = range(first_s, first_s + AHEAD_S, slot_s)
+        return [at_s for at_s in starts if self.household.takes_part(self.calendar.day(at_s))]
+
+
+def the_site() -> DeskSite:
+    """Return the home of the request."""
+    return cast("DeskSite", current_app.extensions[SITE]())
+
+
+class TradeFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """A private trade under its newest terms.
+
+    Fields
+    ------
+    neighbour : the name that the other side has given itself; nobody has checked it
+    answers : an answer sends it back, so that it is refused if the terms have changed
+    waits_for : why the trade does not go on, or has ended
+    expires_at_s : when money that was held and not paid is free again
+    received_wh, paid_nano : what the buyer's meter has signed for, and its price
+    """
+
+    trade_id: str
+    side: Side
+    neighbour: str
+    stage: TradeStage
+    waits_for: Obstacle | None
+    answers: str
+    energy_wh: int
+    price_nano_per_wh: int
+    from_s: int
+    until_s: int
+    expires_at_s: int
+    received_wh: int | None
+    paid_nano: int | None
+    is_held: bool
+    is_declared: bool
+    may_leave: bool
+
+
+class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's money for private trades.
+
+    Fields
+    ------
+    balance_nano : the account's free money less its credit; purses are bought with what is above zero
+    purses_nano, held_nano : in all purses, and the part of it that is held for sellers
+    amounts_nano : the sizes of new purses
+    is_taking_out : the agent has still to move the purses' money into the account
+    """
+
+    balance_nano: int | None
+    purses_nano: int
+    held_nano: int
+    amounts_nano: list[int]
+    is_taking_out: bool
+
+    def missing_nano(self, price_nano: int) -> int:
+        """Return what the account lacks for a purse that pays a price."""
+        amount_nano = purse_for(price_nano, self.amounts_nano)
+        return (
+            0 if amount_nano is None or self.balance_nano is None else max(amount_nano - self.balance_nano, 0)
+        )
+
+
+class DeskFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's code, money and latest private trades; `is_hosted`: its utility keeps keys and wallet."""
+
+    may_trade: bool
+    is_hosted: bool
+    code: str | None
+    has_meter: bool
+    money: MoneyFigures
+    trades: list[TradeFigures]
+
+
+class TradePage(msgspec.Struct, frozen=True, kw_only=True):
+    """One trade, and the tariff's mean prices of its time without VAT, if it has any.
+
+    Fields
+    ------
+    tariff_nano_per_wh : what the utility asks of a buyer, or pays a seller
+    fee_nano_per_wh : what a buyer pays its utility on top of the agreed price
+    """
+
+    trade: TradeFigures
+    has_meter: bool
+    money: MoneyFigures
+    tariff_nano_per_wh: int | None = None
+    fee_nano_per_wh: int | None = None
+
+
+class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
+    """What a new offer may name: the starts of delivery, and its lengths; none where no trades begin."""
+
+    starts_s: list[int]
+    minutes: list[int]
+    has_meter: bool
+    money: MoneyFigures
+
+
+def desk_figures(site: DeskSite) -> DeskFigures:
+    """Return a home's private trades; raise `Unreadable` if one of their files is damaged."""
+    return DeskFigures(
+        may_trade=site.may_trade,
+        is_hosted=site.household.is_hosted,
+        code=site.desk.code() if site.may_trade else None,
+        has_meter=site.has_meter,
+        money=money_figures(site),
+        trades=[trade_figures(each, site.now_s) for each in site.desk.trades()[:SHOWN]],
+    )
+
+
+def money_figures(site: DeskSite) -> MoneyFigures:
+    """Return the money in a home's account and purses."""
+    purses = site.desk.purses()
+    return MoneyFigures(
+        balance_nano=site.balance_nano() if site.may_trade else None,
+        purses_nano=purses.total_nano,
+        held_nano=purses.held_nano,
+        amounts_nano=sorted(site.amounts_nano),
+        is_taking_out=site.desk.takes_out(),
+    )
+
+
+def trade_figures(trade: DeskTrade, now_s: int) -> TradeFigures:
+    """Return what a page shows of a trade: neither keys nor purses."""
+    stage = trade.stage(now_s)
+    is_unheard = not trade.is_agreed and trade.left is None and is_unconfirmed(trade)
+    return TradeFigures(
+        trade_id=trade.trade_id,
+        side=trade.side,
+        neighbour=trade.their_name,
+        stage=stage,
+        waits_for=Obstacle.CONTACT if is_unheard and not trade.negotiation.my_turn else trade.obstacle,
+        answers=trade.answers,
+        energy_wh=trade.terms.energy_wh,
+        price_nano_per_wh=trade.terms.price_nano_per_wh,
+        from_s=trade.delivery.start,
+        until_s=trade.delivery.stop,
+        expires_at_s=trade.terms.expires_at_s,
+        received_wh=trade.received_wh,
+        paid_nano=None if trade.paid is None else trade.paid.amount_nano,
+        is_held=trade.is_checked or (trade.side is Side.BUYER and trade.payment is not None),
+        is_declared=trade.is_declared,
+        may_leave=trade.may_leave(now_s),
+    )
+
+
+def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
+    """Return one trade beside the tariff."""
+    page = TradePage(
+        trade=trade_figures(trade, site.now_s), has_meter=site.has_meter, money=money_figures(site)
+    )
+    try:
+        prices = site.tariff().prices(trade.delivery[:: site.calendar.slot_s])
+    except NoPrice:
+        return page
+    usual = prices.utility if trade.side is Side.BUYER else prices.feed_in
+    return msgspec.structs.replace(
+        page, tariff_nano_per_wh=round(usual.mean()), fee_nano_per_wh=round(prices.neighbours.mean())
+    )

@@ -1,0 +1,184 @@
+"""The forms of private trades, which the portal and the page of an agent at home share.
+
+They only write into the home's folder; its agent does the rest.
+"""
+
+import re
+import secrets
+from typing import Final
+
+from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.agents.private.facts import CENT_NANO_PER_WH
+from market.agents.private.trade import MOST_NANO_PER_WH, MOST_WH, NAME_LETTERS, DeskTrade
+from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages
+from market.negotiation.terms import Side
+from market.portal.answers import PageResponse, show
+from market.portal.form_fields import KWH, FormError, Units, read_number
+from market.portal.formats import money
+from market.portal.language import gettext
+from market.portal.trading import desk_wording
+from market.portal.trading.desk_figures import (
+    DeskSite,
+    OfferPage,
+    TradePage,
+    money_figures,
+    the_site,
+    trade_page,
+)
+from market.units import WH_PER_KWH
+
+bp = Blueprint("desk", __name__, url_prefix="/market/private")
+
+MINUTES: Final = (15, 30, 60, 120, 240)
+SIDES: Final = {"buy": Side.BUYER, "sell": Side.SELLER}
+CENTS: Final[Units] = {
+    unit + per: 1 for unit in ("c", "ct", "cent", "cents", "¢", "p", "rp") for per in ("", "/kwh")
+}
+
+for word in desk_wording.WORDS:
+    bp.add_app_template_global(word)
+
+
+@bp.post("/code")
+def new_code() -> ResponseReturnValue:
+    """Make the code by which neighbours reach the home; the last one takes no more offers."""
+    if (site := the_site()).may_trade:
+        site.desk.new_code()
+    return redirect(url_for("private_trades.show", _anchor="code"), code=303)
+
+
+@bp.post("/take-out")
+def take_out() -> ResponseReturnValue:
+    """Have the agent move the free money of all purses into the home's account."""
+    if (desk := the_site().desk).purses().total_nano:
+        desk.take_out()
+    return redirect(url_for("private_trades.show", _anchor="money"), code=303)
+
+
+@bp.get("/new", endpoint="new")
+@bp.get("/new.json", endpoint="new_as_json")
+def new() -> PageResponse[OfferPage]:
+    """Show the form for an offer to a neighbour."""
+    site = the_site()
+    return show("private_offer.html", _offer_page(site), site=site, nonce=secrets.token_hex(8))
+
+
+@bp.post("/new")
+def offer() -> ResponseReturnValue:
+    """Send an offer to the home that a code names; a form that is sent twice makes one."""
+    site, nonce = the_site(), request.form.get("nonce", "")
+    nonce = nonce if re.fullmatch("[0-9a-f]{16}", nonce) else secrets.token_hex(8)
+    try:
+        trade = site.desk.trade(nonce) or _offer(site, nonce)
+    except FormError as error:
+        page = _offer_page(site)
+        return render_template("private_offer.html", figures=page, site=site, nonce=nonce, problem=error), 422
+    return redirect(url_for("desk.trade", trade_id=trade.trade_id), code=303)
+
+
+@bp.get("/trades/<trade_id>", endpoint="trade")
+@bp.get("/trades/<trade_id>.json", endpoint="trade_as_json")
+def one_trade(trade_id: str) -> PageResponse[TradePage]:
+    """Show a private trade: its terms, how far it has come, and what it waits for."""
+    site = the_site()
+    return show("private_trade.html", trade_page(site, site.desk.trade(trade_id) or abort(404)), site=site)
+
+
+@bp.post("/trades/<trade_id>")
+def answer(trade_id: str) -> ResponseReturnValue:
+    """Accept, counter, decline or withdraw."""
+    site = the_site()
+    try:
+        _answer(site, site.desk.trade(trade_id) or abort(404))
+    except FormError as error:
+        page = trade_page(site, site.desk.trade(trade_id) or abort(404))
+        return render_template("private_trade.html", figures=page, site=site, problem=error), 422
+    return redirect(url_for("desk.trade", trade_id=trade_id), code=303)
+
+
+def _offer_page(site: DeskSite) -> OfferPage:
+    return OfferPage(
+        starts_s=site.starts() if site.may_trade else [],
+        minutes=[each for each in MINUTES if 60 * each % site.calendar.slot_s == 0],
+        has_meter=site.has_meter,
+        money=money_figures(site),
+    )
+
+
+def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
+    form = request.form
+    start_s, minutes = form.get("start", 0, type=int), form.get("minutes", 0, type=int)
+    side = SIDES.get(form.get("side", ""))
+    if side is None:
+        raise FormError(gettext("Choose whether you buy or sell."))
+    if minutes not in MINUTES or start_s not in site.starts():
+        raise FormError(gettext("Choose a time that has not begun, and how long it lasts."))
+    delivery, (energy_wh, price) = range(start_s, start_s + 60 * minutes), _read_terms()
+    _require_possible(site, side, energy_wh, price, delivery)
+    try:
+        return site.desk.offer(
+            form.get("code", ""),
+            side,
+            energy_wh=energy_wh,
+            price_nano_per_wh=price,
+            delivery=delivery,
+            at_s=site.now_s,
+            name="".join(filter(str.isprintable, form.get("name", ""))).strip()[:NAME_LETTERS],
+            trade_id=trade_id,
+        )
+    except BadAddress:
+        problem = gettext("This is not a neighbour's code. Copy all of it, or the link, from their page.")
+        raise FormError(problem) from None
+
+
+def _answer(site: DeskSite, trade: DeskTrade) -> None:
+    desk, action, answers = site.desk, request.form.get("action"), request.form.get("answers", "")
+    try:
+        if action == "end":
+            desk.leave(trade.trade_id, at_s=site.now_s)
+        elif action == "accept":
+            terms = trade.terms
+            _require_possible(site, trade.side, terms.energy_wh, terms.price_nano_per_wh, trade.delivery)
+            desk.accept(trade.trade_id, answers=answers, at_s=site.now_s)
+        elif action == "counter":
+            energy_wh, price = _read_terms()
+            _require_possible(site, trade.side, energy_wh, price, trade.delivery)
+            desk.counter(
+                trade.trade_id, answers=answers, energy_wh=energy_wh, price_nano_per_wh=price, at_s=site.now_s
+            )
+        else:
+            raise FormError(gettext("Choose one of the buttons."))
+    except TooManyMessages:
+        raise FormError(gettext("There have been too many counter-offers. Accept or decline.")) from None
+    except MessageRefused:
+        raise FormError(gettext("The trade has changed meanwhile. This is how it stands now.")) from None
+
+
+def _read_terms() -> tuple[int, int]:
+    """Return the form's energy, Wh, and its price, nano per Wh."""
+    energy_kwh, cents = read_number("energy_kwh", KWH), read_number("price_ct", CENTS)
+    most = MOST_NANO_PER_WH // CENT_NANO_PER_WH
+    if energy_kwh is None or not 1 / WH_PER_KWH <= energy_kwh <= MOST_WH / WH_PER_KWH:
+        raise FormError(gettext("Give the energy in kWh, such as 0.5."))
+    if cents is None or not 1 <= cents <= most:
+        raise FormError(
+            gettext("Give the price of a kWh in cents, from 1 to %(most)s, such as 20.", most=most)
+        )
+    return round(energy_kwh * WH_PER_KWH), round(cents * CENT_NANO_PER_WH)
+
+
+def _require_possible(site: DeskSite, side: Side, energy_wh: int, price: int, delivery: range) -> None:
+    """Refuse terms that neither money nor a meter could make possible; those may come until delivery."""
+    calendar, household = site.calendar, site.household
+    if not site.may_trade or not all(household.takes_part(calendar.day(at_s)) for at_s in delivery[::900]):
+        raise FormError(gettext("Your home makes no private trades here at this time."))
+    if any(calendar.start_of(at_s) != at_s for at_s in (delivery.start, delivery.stop)):
+        raise FormError(gettext("Your meter counts in longer steps than this time. Choose whole hours."))
+    if energy_wh > household.connection_kw * WH_PER_KWH * len(delivery) / 3_600:
+        raise FormError(gettext("This is more than your connection carries in that time."))
+    if side is Side.BUYER and energy_wh * price > (most_nano := max(site.amounts_nano, default=0)):
+        raise FormError(
+            gettext("One trade may cost at most %(amount)s. Buy in several parts.", amount=money(most_nano))
+        )

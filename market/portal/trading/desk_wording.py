@@ -1,0 +1,128 @@
+"""Sentences about private trades: how far each has come, and why it does not go on."""
+
+from typing import Final
+
+from babel.numbers import format_decimal
+
+from market.agents.private.trade import Obstacle, TradeStage
+from market.negotiation.terms import Side
+from market.portal.formats import clock, date_of, exact_price, money, weekday
+from market.portal.language import gettext, locale
+from market.portal.trading.desk_figures import MoneyFigures, TradeFigures
+from market.tariffs.invoice_lines import NANO_PER_CENT
+from market.units import WH_PER_KWH
+
+
+def decimals(value: float) -> str:
+    """Format kWh or cents with all the digits that a trade can have."""
+    return str(format_decimal(value, "0.####", locale=locale()))
+
+
+def trade_terms(trade: TradeFigures) -> str:
+    """Return a trade's label, such as "You buy 1.5 kWh at €0.18 per kWh"."""
+    values = {"energy": _kwh(trade.energy_wh), "price": exact_price(trade.price_nano_per_wh)}
+    if trade.side is Side.BUYER:
+        return gettext("You buy %(energy)s at %(price)s per kWh", **values)
+    return gettext("You sell %(energy)s at %(price)s per kWh", **values)
+
+
+def trade_time(trade: TradeFigures) -> str:
+    """Return the day and the times of delivery."""
+    return f"{_moment(trade.from_s)} \N{EN DASH} {clock(trade.until_s)}"
+
+
+def stage_name(stage: str) -> str:
+    """Return the word for a stage."""
+    return {
+        TradeStage.YOUR_TURN: gettext("Your turn"),
+        TradeStage.THEIR_TURN: gettext("Awaits an answer"),
+        TradeStage.AGREED: gettext("Agreed"),
+        TradeStage.HELD: gettext("Held"),
+        TradeStage.DELIVERED: gettext("Delivered"),
+        TradeStage.PAID: gettext("Paid"),
+        TradeStage.DECLINED: gettext("Declined"),
+        TradeStage.WITHDRAWN: gettext("Withdrawn"),
+        TradeStage.EXPIRED: gettext("Expired"),
+    }[TradeStage(stage)]
+
+
+def stage_sentence(trade: TradeFigures) -> str:
+    """Say what a trade's stage means for the family."""
+    energy, amount = _kwh(trade.received_wh or 0), money(trade.paid_nano or 0)
+    if trade.stage in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
+        return gettext("The offer holds until delivery begins.")
+    if trade.stage is TradeStage.AGREED:
+        return gettext("The buyer's money must be held before delivery begins.")
+    if trade.stage is TradeStage.HELD:
+        return gettext("The money is held. After delivery it pays for what the buyer's meter has counted.")
+    if trade.stage is TradeStage.DELIVERED:
+        return gettext("The buyer's meter has signed for %(energy)s. The payment follows.", energy=energy)
+    if trade.stage is not TradeStage.PAID:
+        ended = gettext("Nothing is paid, and your bill counts the energy as usual.")
+        free = gettext("Held money is free again from %(time)s.", time=_moment(trade.expires_at_s))
+        return f"{ended} {free}" if trade.is_held and trade.side is Side.BUYER else ended
+    if not trade.received_wh:
+        return gettext("The buyer's meter has counted no energy in that time, so nothing was paid.")
+    if trade.side is Side.BUYER:
+        return gettext("You have paid %(amount)s for %(energy)s.", amount=amount, energy=energy)
+    return gettext("You have got %(amount)s for %(energy)s, into a purse.", amount=amount, energy=energy)
+
+
+def obstacle_sentence(trade: TradeFigures, funds: MoneyFigures) -> str:
+    """Say what a trade waits for, or why it has ended; "" if there is nothing to say."""
+    if trade.waits_for is None:
+        return ""
+    price_nano = trade.energy_wh * trade.price_nano_per_wh
+    if (
+        trade.waits_for is Obstacle.MONEY
+        and trade.stage is TradeStage.AGREED
+        and funds.missing_nano(price_nano)
+    ):
+        return money_sentence(funds, price_nano)
+    return {
+        Obstacle.CONTACT: gettext("Your neighbour has not been reached. Is the code still theirs?"),
+        Obstacle.NEIGHBOUR: gettext("The answer of the other side's agent is missing."),
+        Obstacle.METER: gettext("A certified meter that can sign for the energy is missing."),
+        Obstacle.MONEY: gettext("Money is missing, and credit buys no purse."),
+        Obstacle.LARGER_PURSE: gettext("Your utility has no purse that is large enough for this price."),
+        Obstacle.CONFIRMATION: gettext("Your confirmation of a new purse is missing. Give it in the portal."),
+        Obstacle.PURSE: gettext("Your utility's signature for a new purse is missing."),
+        Obstacle.SERVERS: gettext("The servers for private trades have not done their part."),
+        Obstacle.VALID_PAYMENT: gettext("The buyer's money was not held as agreed."),
+        Obstacle.RECEIPT: gettext("The receipt of the buyer's meter is missing."),
+        Obstacle.DECLARATION: gettext(
+            "Your utility has not taken the trade for your bill. If this stays, tell your utility."
+        ),
+    }[trade.waits_for]
+
+
+def money_sentence(funds: MoneyFigures, price_nano: int = 1) -> str:
+    """Say how much the account lacks for the purse of a price, or for the smallest; "" if nothing."""
+    missing_nano = -(-funds.missing_nano(price_nano) // NANO_PER_CENT) * NANO_PER_CENT
+    if not missing_nano:
+        return ""
+    return gettext(
+        "Money is missing: your account needs %(amount)s more for a purse. Credit buys none. "
+        "Earnings count, and so does a transfer that your utility has booked.",
+        amount=money(missing_nano),
+    )
+
+
+def _kwh(energy_wh: int) -> str:
+    return f"{decimals(energy_wh / WH_PER_KWH)} kWh"
+
+
+def _moment(at_s: int) -> str:
+    return f"{weekday(date_of(at_s))}, {clock(at_s)}"
+
+
+WORDS: Final = (
+    decimals,
+    trade_terms,
+    trade_time,
+    stage_name,
+    stage_sentence,
+    obstacle_sentence,
+    money_sentence,
+)
+"""The functions available to templates."""

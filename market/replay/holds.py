@@ -1,0 +1,149 @@
+"""Private trades in simulated towns: hold nodes and a backbone in this process, and a neighbour."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from typing import Final
+
+import yaml
+
+from chaincode.accounts.records import Amount
+from chaincode.escrow.errors import TermTooEarly
+from chaincode.escrow.records import Series, SeriesRef, Term, TermRef
+from identity import files
+from identity.certificates import BACKDATE_S, Authority
+from identity.parsing import parse
+from identity.tls import TlsAuthority, TlsIdentity
+from market.agents.private.trade import TradeStage
+from market.agents.private.trader import STEP_S
+from market.endpoint import Endpoint
+from market.holds.folder import HoldFolder, HoldSettings
+from market.holds.ledger import LedgerTime
+from market.holds.server import HoldServer
+from market.negotiation.errors import MessageRefused
+from market.negotiation.routing import Backbone
+from market.negotiation.server import BackboneServer
+from market.negotiation.terms import Side
+from market.service.market import Market, submit_once
+from market.service.private_trading import desk_of, offers_private_trades
+from market.town.folder import KEY_DAYS, SETTINGS, Town
+from market.units import NANO
+from network.client import AsyncClient, Refused
+from wattloom.ports import free_address
+
+NODE, BACKBONE, RELAY = "node", "backbone", "relay"
+ADMIN: Final = "hold-admin"
+
+AMOUNTS_NANO: Final = (NANO, 5 * NANO, 20 * NANO)
+LOOK_AGAIN_S: Final = 0.05
+
+
+def prepare_private_trades(towns: Sequence[Town], *, amounts_nano: Sequence[int] = AMOUNTS_NANO) -> None:
+    """Give the towns of one ledger a hold node each, one backbone, and their settings; open them again then.
+
+    Towns that have them stay as they are.
+    """
+    if all(map(offers_private_trades, towns)):
+        return
+    since_s = int(time.time()) - BACKDATE_S
+    authority, servers = TlsAuthority.create("backbone TLS", not_before_s=since_s), {RELAY: free_address()}
+    authority.issue_server(not_before_s=since_s).save(towns[0].path / BACKBONE / RELAY)
+    for town in towns:
+        listed = yaml.safe_dump({"servers": servers}).encode()
+        files.replace(town.path / BACKBONE / "backbone.yaml", listed, mode=files.PUBLIC)
+        files.replace(town.path / BACKBONE / "tls-ca.pem", authority.ca_pem, mode=files.PUBLIC)
+        ledger = town.settings.ledger
+        settings = HoldSettings(
+            chain_id=town.settings.chain_id,
+            gateways=list(ledger.gateways or [ledger.address]),
+            gateway_ca=f"../{ledger.gateway_ca if ledger.gateways else 'ledger/tls/tls-ca.pem'}",
+            member="../keys/bank",
+            address=free_address(),
+            amounts_nano=tuple(amounts_nano),
+            record_s=1,
+        )
+        HoldFolder.create(town.path / NODE, settings)
+        file, section = town.path / SETTINGS, "[trading]\n"
+        before, _, after = f"{file.read_text()}\n".partition(f"\n{section}")
+        named = f'hold_node = "{NODE}"\nbackbone = "{BACKBONE}/backbone.yaml"\n'
+        files.replace(file, f"{before}\n{section}{named}{after}".encode(), mode=files.PUBLIC)
+
+
+@asynccontextmanager
+async def serving_private_trades(markets: Sequence[Market], endpoint: Endpoint) -> AsyncIterator[None]:
+    """Run the backbone and the hold nodes of prepared towns on this loop, once purses can be ordered."""
+    async with AsyncExitStack() as stack:
+        folder = markets[0].town.path / BACKBONE
+        relay = BackboneServer(
+            Backbone.load(folder / "backbone.yaml"), RELAY, tls=TlsIdentity.load(folder / RELAY)
+        )
+        await relay.start()
+        stack.push_async_callback(relay.stop)
+        nodes = [HoldFolder(each.town.path / NODE) for each in markets]
+        for market, node in zip(markets, nodes, strict=True):
+            await submit_once(administrator(market), "escrow:register_hold_node", node.registration())
+        try:
+            await markets[0].utility.submit("escrow:open_term", None)
+        except Refused as refusal:
+            if refusal.code != TermTooEarly.code:
+                raise
+        for market, node in zip(markets, nodes, strict=True):
+            clock = LedgerTime(market.clock.seconds, endpoint.clock)
+            client = endpoint.client(node.member())
+            server = HoldServer(node, address=node.settings.address, client=client, clock=clock)
+            await server.start()
+            stack.push_async_callback(server.stop)
+        for market, node in zip(markets, nodes, strict=True):
+            await _await_series(market, node.settings.amounts_nano[-1])
+        yield
+
+
+def administrator(market: Market) -> AsyncClient:
+    """Return a client in the role that registers a hold node; the ledger knows a party by its first key."""
+    town = market.town
+    if not (town.keys / ADMIN).exists():
+        since_s = parse(town.member("utility").certificate).not_before_s
+        authority = Authority.load(town.keys / "ca")
+        admin = authority.issue_client(ADMIN, role="consortium-admin", not_before_s=since_s, days=KEY_DAYS)
+        admin.save(town.keys / ADMIN)
+    return market.member(ADMIN)
+
+
+async def _await_series(market: Market, amount_nano: int) -> None:
+    term = await market.utility.evaluate("escrow:read_term", TermRef(), Term)
+    last = SeriesRef(organisation=market.settings.organisation, term=term.number, amount_nano=amount_nano)
+    while True:
+        with suppress(Refused):
+            await market.utility.evaluate("escrow:read_series", last, Series)
+            return
+        await asyncio.sleep(LOOK_AGAIN_S)
+
+
+async def give_money(market: Market, home: str, amount_nano: int, *, reference: str = "deposit") -> None:
+    """Book a home's transfer into its account, once for each reference."""
+    paid = Amount(party_id=market.town.party(home), amount_nano=amount_nano, reference=reference)
+    await submit_once(market.member("bank"), "accounts:mint", paid)
+
+
+async def play_neighbour(market: Market, home: str, *, price_nano_per_wh: int = 180_000) -> None:
+    """Answer a home's offers until cancelled: accept what is as good as a price, and else ask for that."""
+    desk = desk_of(market.town, home)
+    if desk.code() is None:
+        desk.new_code()
+    while True:
+        now_s = int(market.clock.seconds())
+        for trade in (each for each in desk.trades() if each.stage(now_s) is TradeStage.YOUR_TURN):
+            more_nano = trade.terms.price_nano_per_wh - price_nano_per_wh
+            with suppress(MessageRefused):  # the other side was quicker
+                if (more_nano if trade.side is Side.SELLER else -more_nano) >= 0:
+                    desk.accept(trade.trade_id, answers=trade.answers, at_s=now_s)
+                else:
+                    desk.counter(
+                        trade.trade_id,
+                        answers=trade.answers,
+                        energy_wh=trade.terms.energy_wh,
+                        price_nano_per_wh=price_nano_per_wh,
+                        at_s=now_s,
+                    )
+        await asyncio.sleep(STEP_S)

@@ -1,0 +1,178 @@
+"""Private trades of hosted homes: the service runs a trader for each home that has begun one on its page."""
+
+import asyncio
+from contextlib import AsyncExitStack, aclosing
+from dataclasses import dataclass
+from typing import Final
+
+from chaincode.accounts.records import Account, Party
+from chaincode.existence.records import Spend
+from chaincode.registry.errors import PartyBound
+from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
+from market.agents.private.facts import TradingFacts
+from market.agents.private.purses import TradingHome
+from market.agents.private.receipts import MeterReceipts
+from market.agents.private.trader import STEP_S, PrivateTrader
+from market.holds.declarations import Countersignature, TradeSide, countersign
+from market.holds.folder import HoldFolder
+from market.holds.home import Payment
+from market.negotiation.routing import Backbone
+from market.service.market import Market
+from market.town.folder import Town
+from network.client import Refused
+from wattloom.errors import WattloomError
+from wattloom.health import Part, State, reason_of
+from wattloom.supervision import Task
+from wattloom.yaml_form import FieldError
+
+PRIVATE_TRADES: Final = Task(
+    Part.MARKET,
+    "private-trades",
+    "Homes that trade privately on their pages: offers, holds and payments wait.",
+    "See that the backbone and the hold nodes run. The trades then go on by themselves.",
+    does="makes the private trades of hosted homes",
+    fails_as=State.WARNING,
+)
+
+LOOK_S: Final = 3_600
+"""Interval at which the service looks whether a home has left, or moved its agent, s."""
+
+
+class TradingFailed(WattloomError):
+    """The settings of private trades cannot be used, or a home's trader has failed."""
+
+
+def offers_private_trades(town: Town) -> bool:
+    """Tell whether the market's settings let families make private trades on their pages."""
+    trading = town.settings.trading
+    return bool(trading.backbone and trading.hold_node) and not town.settings.is_official
+
+
+def trading_facts(town: Town) -> TradingFacts:
+    """Read the market's backbone, and the amounts of its hold node's purses; raise `WattloomError`."""
+    if not offers_private_trades(town):
+        return TradingFacts()
+    file = town.path / town.settings.trading.backbone
+    try:
+        backbone = Backbone.load(file)
+    except FieldError as error:
+        raise TradingFailed(f"trading.backbone: {error.in_file(file)}") from error
+    return TradingFacts(
+        servers=backbone.addresses,
+        servers_ca=backbone.ca_certificate.decode(),
+        amounts_nano=HoldFolder(town.path / town.settings.trading.hold_node).settings.amounts_nano,
+    )
+
+
+def desk_of(town: Town, home: str) -> TradeDesk:
+    """Return a home's folder of private trades in the market's folder."""
+    return TradeDesk(town.path / PRIVATE / home)
+
+
+@dataclass(frozen=True, slots=True)
+class HostedHome:
+    """A hosted home's own key, account and meter, as its trader reaches them."""
+
+    market: Market
+    home: str
+
+    async def own_nano(self) -> int:
+        """Return the money in the home's account that is no credit."""
+        party = Party(party_id=self.market.town.party(self.home))
+        return (await self.market.member("bank").evaluate("accounts:statement", party, Account)).own_nano
+
+    async def order(self, asked: AskedOrder) -> bool:
+        """Pay for an order with the home's key; if a browser keeps that, ask the family."""
+        try:
+            await self.market.member(self.home).submit("escrow:order_purses", asked.order)
+        except Refused as refusal:
+            if refusal.code != PartyBound.code:
+                raise
+            desk_of(self.market.town, self.home).ask_to_order(asked)
+            return False
+        return True
+
+    async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
+        """Sign a declaration with the home's key."""
+        town = self.market.town
+        return countersign(
+            town.member(self.home), side, payment.held.commitment, chain_id=town.settings.chain_id
+        )
+
+    async def has_meter(self) -> bool:
+        """Tell whether the home's meter is certified, within reach, and has a key for a receipt."""
+        return await (await self._meter()).can_sign()
+
+    async def receipt(self, subject: str, most_wh: int, delivery: range) -> Spend | None:
+        """Return the meter's receipt, once it has signed."""
+        return await (await self._meter()).sign(subject, most_wh, delivery)
+
+    async def _meter(self) -> MeterReceipts:
+        market, household = self.market, self.market.records.household(self.home)
+        folder = None if household is None else await market.meters.reach(household)
+        return MeterReceipts(folder, market.utility, market.clock.seconds())
+
+
+class HostedTraders:
+    """The traders of a market's homes; call `step` again and again, then `aclose`."""
+
+    def __init__(self, market: Market) -> None:
+        self._market = market
+        self._facts: TradingFacts | None = None
+        self._traders: dict[str, PrivateTrader] = {}
+        self._looked_s = 0.0
+
+    async def aclose(self) -> None:
+        """Leave the backbone."""
+        async with AsyncExitStack() as stack:
+            while self._traders:
+                stack.push_async_callback(self._traders.popitem()[1].close)
+
+    async def step(self) -> None:
+        """Let each trader do what it can; no home holds up another's step. Then raise the first failure."""
+        market = self._market
+        self._facts = facts = self._facts or trading_facts(market.town)
+        homes = sorted(each.parent.name for each in (market.town.path / PRIVATE).glob("*/keys"))
+        for erased in self._traders.keys() - set(homes):
+            await self._traders.pop(erased).close()
+        if looks := market.clock.seconds() > self._looked_s + LOOK_S:
+            self._looked_s = market.clock.seconds()
+        steps = (self._step(home, facts, looks=looks) for home in homes)
+        for home, error in zip(homes, await asyncio.gather(*steps, return_exceptions=True), strict=True):
+            if isinstance(error, WattloomError):
+                raise TradingFailed(f"{home}: {reason_of(error)}") from error
+            if error is not None:
+                raise error
+
+    async def _step(self, home: str, facts: TradingFacts, *, looks: bool) -> None:
+        market = self._market
+        if home not in self._traders:
+            acting = TradingHome(
+                agent=market.town.agent(home),
+                client=market.utility,
+                chain_id=market.settings.chain_id,
+                amounts_nano=facts.amounts_nano,
+                now_s=market.clock.seconds,
+                services=HostedHome(market, home),
+            )
+            self._traders[home] = PrivateTrader(desk_of(market.town, home), facts.backbone, acting)
+        if looks:
+            self._wind_up(home)
+        await self._traders[home].step()
+
+    def _wind_up(self, home: str) -> None:
+        """End the code of a home that has left or runs its own agent; one that has left gets its money."""
+        market, desk = self._market, self._traders[home].desk
+        household, today = market.records.household(home), market.day(int(market.clock.seconds()))
+        has_left = household is None or (household.until or today) < today
+        if has_left or not (household and household.is_hosted):
+            desk.end_code()
+        if has_left and desk.purses().total_nano:
+            desk.take_out()
+
+
+async def keep_trading(market: Market) -> None:
+    """Run the hosted homes' traders until cancelled, if the market offers private trades."""
+    if offers_private_trades(market.town):
+        async with aclosing(HostedTraders(market)) as traders:
+            await market.tasks.repeat(PRIVATE_TRADES, traders.step, every_s=STEP_S)

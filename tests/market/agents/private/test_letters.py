@@ -1,0 +1,134 @@
+"""Two homes' folders, between which the tests carry the letters."""
+
+import pytest
+from msgspec.structs import replace
+
+from identity.errors import IdentityRejected
+from market.agents.private import letters
+from market.agents.private.codes import code_of, key_of
+from market.agents.private.desk import TradeDesk
+from market.agents.private.letters import is_unconfirmed, letter_of, take_letter
+from market.agents.private.trade import TradeStage
+from market.negotiation.errors import BadAddress, MessageRefused, Unreadable
+from market.negotiation.sealing import NegotiationKey
+from market.negotiation.terms import Side
+
+NOW_S = 1_800_000_000
+HOUR = range(NOW_S + 3_600, NOW_S + 7_200)
+TERMS = {"energy_wh": 1_000, "price_nano_per_wh": 150_000, "delivery": HOUR, "at_s": NOW_S}
+
+
+@pytest.fixture
+def ann(tmp_path):
+    return TradeDesk(tmp_path / "ann")
+
+
+@pytest.fixture
+def bob(tmp_path):
+    desk = TradeDesk(tmp_path / "bob")
+    desk.new_code()
+    return desk
+
+
+def written(desk, trade=None, confirms=None):
+    trade = trade or desk.trades()[0]
+    return letter_of(trade, desk.key(trade.key), confirms)
+
+
+def deliver(letter, desk, name=None):
+    name = name or next((each.key for each in desk.trades()), desk.code_key())
+    return take_letter(desk, name, desk.key(name), letter, NOW_S)
+
+
+def stages(*desks):
+    return [each.trades()[0].stage(NOW_S) for each in desks]
+
+
+def test_a_code_is_read_as_typed_or_from_a_link_and_each_typing_mistake_is_noticed():
+    key = NegotiationKey.generate().public_key
+    code = code_of(key)
+    sloppy = code.lower().replace("-", " ").replace("0", "o")
+    assert key_of(sloppy) == key_of(f"https://east.example/market/private/new?code={code}") == key
+    swapped = [f"{code[:at]}{'B' if code[at] == 'A' else 'A'}{code[at + 1 :]}" for at in (0, 20, 62)]
+    for wrong in ("", "ü", code[:-1], f"{code}0", *swapped):
+        with pytest.raises(BadAddress):
+            key_of(wrong)
+
+
+def test_homes_agree_although_letters_come_twice_and_late(ann, bob):
+    ann.offer(bob.code(), Side.BUYER, name="Ann", **TERMS)
+    offer = written(ann)
+    got = deliver(offer, bob)
+    assert (got.side, got.their_name, got.delivery) == (Side.SELLER, "Ann", HOUR)
+    assert is_unconfirmed(ann.trades()[0])
+    assert not is_unconfirmed(deliver(written(bob, confirms=offer.word.digest), ann))
+    bob.counter(got.trade_id, answers=got.answers, energy_wh=800, price_nano_per_wh=200_000, at_s=NOW_S)
+    asked = deliver(counter := written(bob), ann)
+    for _ in range(2):
+        ann.accept(asked.trade_id, answers=asked.answers, at_s=NOW_S)
+    for letter, desk in ((written(ann), bob), (offer, bob), (counter, ann)):
+        deliver(letter, desk)
+    assert stages(ann, bob) == [TradeStage.AGREED] * 2
+    assert [each.terms.amount_nano for each in ann.trades() + bob.trades()] == [160_000_000] * 2
+    assert ann.trades()[0].stage(HOUR.start) is TradeStage.EXPIRED
+
+
+def test_nobody_accepts_terms_unseen_or_in_the_others_place(ann, bob):
+    offered = ann.offer(bob.code(), Side.BUYER, **TERMS)
+    got = deliver(written(ann), bob)
+    bob.counter(got.trade_id, answers=got.answers, energy_wh=1_000, price_nano_per_wh=900_000, at_s=NOW_S)
+    for _ in ("before the counter-offer has come", "and after"):
+        with pytest.raises(MessageRefused):
+            ann.accept(offered.trade_id, answers=offered.answers, at_s=NOW_S)
+        deliver(written(bob), ann)
+    assert stages(ann, bob) == [TradeStage.YOUR_TURN, TradeStage.THEIR_TURN]
+
+
+@pytest.mark.parametrize(("leaver", "stage"), [(0, TradeStage.WITHDRAWN), (1, TradeStage.DECLINED)])
+def test_both_see_that_one_has_left(ann, bob, leaver, stage):
+    ann.offer(bob.code(), Side.SELLER, **TERMS)
+    deliver(written(ann), bob)
+    one, other = (ann, bob) if leaver == 0 else (bob, ann)
+    one.leave(one.trades()[0].trade_id, at_s=NOW_S)
+    deliver(written(one), other)
+    assert stages(ann, bob) == [stage] * 2
+
+
+def test_an_altered_letter_an_old_code_and_a_flood_begin_no_trade(ann, bob, monkeypatch):
+    monkeypatch.setattr(letters, "MOST_UNANSWERED", 2)
+    offers = [written(ann, ann.offer(bob.code(), Side.BUYER, **TERMS)) for _ in range(4)]
+    with pytest.raises(IdentityRejected):
+        deliver(replace(offers[0], word=replace(offers[0].word, name="Eve")), bob)
+    assert [deliver(each, bob) is not None for each in offers[:3]] == [True, True, False]
+    bob.leave(bob.trades()[0].trade_id, at_s=NOW_S)
+    bob.new_code()
+    assert deliver(offers[3], bob) is None
+    assert len(bob.trades()) == 2
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"energy_wh": 0},
+        {"price_nano_per_wh": 0},
+        {"delivery": range(NOW_S, NOW_S + 900)},
+        {"delivery": range(NOW_S + 901, NOW_S + 1_800)},
+        {"delivery": range(NOW_S + 900, NOW_S + 90_000)},
+    ],
+)
+def test_an_offer_beyond_the_limits_stores_nothing(ann, bob, wrong):
+    with pytest.raises(MessageRefused):
+        ann.offer(bob.code(), Side.BUYER, **TERMS | wrong)
+    assert not ann.trades()
+    assert not (ann.path / "keys").exists()
+
+
+def test_a_damaged_file_is_named_and_old_trades_go_with_their_keys(ann, bob):
+    old, running = (ann.offer(bob.code(), Side.BUYER, **TERMS) for _ in range(2))
+    ann.change(old.trade_id, lambda trade: replace(trade, is_closed=True))
+    ann.forget(HOUR.stop)
+    assert ann.trades() == [running]
+    assert [each.name for each in ann.path.glob("keys/*")] == [running.key]
+    (ann.path / "trades" / f"{running.trade_id}.json").write_text("{")
+    with pytest.raises(Unreadable, match=f"{running.trade_id}.json: is damaged"):
+        ann.trades()

@@ -1,0 +1,180 @@
+"""Two utilities on one ledger, each with its portal and hold node, whose time the tests move.
+
+North has three simulated homes with certified meters and no sun. East has an Ann, who is read by files.
+"""
+
+import asyncio
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from datetime import timedelta
+from unittest.mock import patch
+
+from chaincode.accounts.records import Account, Party
+from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
+from market.agents.household import Household
+from market.communities.measurements import read_homes
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.replay.holds import administrator, prepare_private_trades, serving_private_trades
+from market.replay.houses import MeasuredHouses
+from market.replay.meters import certify_homes, example_manufacturer
+from market.service.duties.opening import prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.service.private_trading import HostedTraders
+from market.service.run import run
+from market.service.views import open_views
+from market.store.views import Views
+from market.town.clock import ReplayClock
+from market.town.folder import Town
+from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
+from tests.market.replay.days import JUNE, TARIFF, write_days
+from tests.market.service.town import FIRST, OPENS, start_s
+from tests.market.service.two_markets import endpoint_at, towns
+from wattloom.ports import free_address
+
+FEE = "  - {name: Grid, part: grid, energy_from: neighbours, cents_per_kwh: 4}\nfeed_in:"
+
+
+def hour(number, day=FIRST):
+    return start_s(day) + 3_600 * number
+
+
+class Killed(Exception):
+    """Stands for the end of the service's process."""
+
+
+class Street:
+    def __init__(self, north, east, apps):
+        self.north, self.east, self.apps, self.clock = north, east, apps, north.clock
+        self.traders, self.restarts = [HostedTraders(each) for each in (north, east)], 0
+        self.beside = []
+
+    async def stop(self):
+        for each in self.traders:
+            await each.aclose()
+        self.traders = [HostedTraders(each) for each in (self.north, self.east)]
+
+    async def step(self):
+        try:
+            for step in (*(each.step for each in self.traders), *self.beside):
+                await step()
+        except Killed:
+            self.restarts += 1
+            await self.stop()
+
+    async def until(self, find):
+        """Let the traders work until `find` returns something."""
+        async with asyncio.timeout(180):
+            while not (found := find()):
+                await self.step()
+                await asyncio.sleep(0.1)
+        return found
+
+    async def live_until(self, at_s):
+        await run(self.north, until_s=at_s)
+        await self.clock.wait_until(at_s)
+
+    def family(self, home):
+        portal, app = self.apps[home == "ann"]
+        if portal.accounts.account(home) is None:
+            portal.accounts.accept(portal.accounts.invite(Role.HOME, home, now_s=0), home, PASSWORD, now_s=0)
+        browser = app.test_client()
+        assert browser.post("/sign-in", data={"name": home, "password": PASSWORD}).status_code == 303
+        return Family(browser)
+
+    async def balance_nano(self, home):
+        market = self.east if home == "ann" else self.north
+        party = Party(party_id=market.town.party(home))
+        return (await market.member("bank").evaluate("accounts:statement", party, Account)).balance_nano
+
+
+class Family:
+    """A browser on the pages of private trades, of a portal or of an agent at home."""
+
+    def __init__(self, browser):
+        self.browser = browser
+
+    def text(self, path="", language="en"):
+        answer = self.browser.get(f"/market/private{path}", headers={"Accept-Language": language})
+        assert answer.status_code == 200
+        return answer.text.replace("&#39;", "'")
+
+    def post(self, path, status=303, **form):
+        answer = self.browser.post(f"/market/private{path}", data=form)
+        assert answer.status_code == status, answer.text
+        return answer
+
+    def desk(self):
+        found = self.browser.get("/market/private.json").json
+        return found.get("desk", found)
+
+    def code(self):
+        self.post("/code")
+        return self.desk()["code"]
+
+    def trade(self, from_s, **wanted):
+        """Return the trade that begins at a time, if it has the wanted fields."""
+        found = (each for each in self.desk()["trades"] if each["from_s"] == from_s)
+        return next((each for each in found if wanted.items() <= each.items()), None)
+
+    def page(self, from_s, language="en"):
+        return self.text(f"/trades/{self.trade(from_s)['trade_id']}", language)
+
+    def offer(self, code, start, status=303, **form):
+        usual = {"side": "buy", "energy_kwh": "1", "price_ct": "12", "minutes": 60}
+        return self.post("/new", status, code=code, start=start, **usual | form)
+
+    def answer(self, from_s, action="accept", status=303, **form):
+        trade = self.trade(from_s)
+        form = {"answers": trade["answers"], "action": action} | form
+        return self.post(f"/trades/{trade['trade_id']}", status, **form)
+
+
+@asynccontextmanager
+async def street(path):
+    """Yield the street at 08:00 on its first day, when the meters have their keys."""
+    clock, now_s = ReplayClock(hour(12, OPENS)), start_s(OPENS)
+    data = write_days(path / "data", days=14, homes=4, start=JUNE - timedelta(days=8))
+    (data / "homes.csv").write_text((data / "homes.csv").read_text().replace(",h3,", ",AT1,"))
+    measured = read_homes(data / "homes.csv", days=14)
+    async with AsyncExitStack() as stack:
+        stack.enter_context(patient_portal())
+        stack.enter_context(patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH))
+        tariff, days = TARIFF.replace("feed_in:", FEE), {"since": FIRST, "until": FIRST}
+        made, engine = stack.enter_context(towns(path, clock, (tariff, tariff), days))
+        more = [Household(home="bea", meter="h1", **days), Household(home="carl", meter="h2", **days)]
+        made[0].add_homes(more, now_s=now_s)
+        await clock.drive(engine)
+        for each in made:
+            settings = each.path / "market.toml"
+            text = settings.read_text().replace('\nmarket = "north"', "\n#")
+            text += f'\n[meters]\naddress = "{free_address()}"\n'
+            settings.write_text(text.replace('coordination = "second-order"', 'coordination = "none"'))
+        maker = example_manufacturer(now_s=now_s)
+        certify_homes(made[0], now_s=now_s, manufacturer=maker)
+        prepare_private_trades(made, amounts_nano=(10**9,))
+        endpoint = endpoint_at(made[0], clock)
+        markets, apps = [], []
+        for each, houses in zip(made, (MeasuredHouses(measured, None), SilentHouses()), strict=True):
+            town = Town(each.path)
+            databases = town.records(), open_views(town), Accounts(town.accounts_url)
+            records, views, accounts = (stack.enter_context(closing(one)) for one in databases)
+            markets.append(Market(town, records, endpoint, clock, houses))
+            stack.push_async_callback(markets[-1].close)
+            portal = Portal(town, records, Views(views), accounts, clock.seconds, lambda: endpoint)
+            apps.append((portal, create_app(portal)))
+        action = AddManufacturer(manufacturer=maker.organisation, root_certificate=maker.chain[-1])
+        proposed = await administrator(markets[0]).submit(
+            "governance:propose", Propose(action=action), Proposal
+        )
+        for each in markets:
+            await administrator(each).submit(
+                "governance:vote", CastVote(number=proposed.result.number, approve=True)
+            )
+            await prepare(each)
+        await stack.enter_async_context(serving_private_trades(markets, endpoint))
+        found = Street(*markets, apps)
+        stack.push_async_callback(found.stop)
+        await found.live_until(hour(8))
+        yield found

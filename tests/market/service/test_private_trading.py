@@ -1,0 +1,281 @@
+"""Private trades from families' pages, over real hold nodes, a backbone and certified meters."""
+
+import asyncio
+import csv
+import shutil
+import threading
+from contextlib import contextmanager
+from datetime import date
+from fractions import Fraction
+from functools import wraps
+from inspect import iscoroutinefunction
+from unittest.mock import patch
+
+import pytest
+from typer.testing import CliRunner
+from werkzeug.serving import make_server
+
+from market.agents.private.desk import TradeDesk
+from market.at_home import joining
+from market.at_home.folder import HomeFolder
+from market.at_home.link import MarketLink
+from market.at_home.page.app import unguarded_page
+from market.at_home.run import HomeProcess
+from market.at_home.settings import HomeSettings
+from market.commands.market.main import app as market_commands
+from market.holds.nodes import HoldNodes
+from market.holds.wallet import Wallet
+from market.replay.holds import give_money, play_neighbour
+from market.service.duties.private_trades import declared_trades
+from market.service.private_trading import HostedHome, desk_of
+from tests.market.portal.conftest import PASSWORD, hidden_fields
+from tests.market.portal.test_pairing import code_of
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
+from tests.market.service.private_street import Family, Killed, hour, street
+from tests.market.service.town import FIRST, bill_of, morning_after
+from wattloom.supervision import running
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+
+EURO, CENT = 10**9, 10**7
+
+
+def drawn_wh(path, meter):
+    """Return what a simulated home uses in each hour of the first day, from the file that it replays."""
+    rows = csv.DictReader((path / "data" / "homes.csv").read_text().splitlines())
+    own = (row for row in rows if row["home_id"] == meter and row["slot_start"].startswith(str(FIRST)))
+    return [round(1_000 * float(row["load_kwh"])) for row in own]
+
+
+def is_complete(market):
+    with declared_trades(market.town) as declared:
+        return bool(declared.list_complete())
+
+
+def kill_at_each_step(monkeypatch):
+    """End the service once before and once after each different write and call; return those seen."""
+    seen = set()
+
+    def die(*moment):
+        if moment not in seen:
+            seen.add(moment)
+            raise Killed
+
+    def watch(owner, name, about=lambda *_: None):
+        real = getattr(owner, name)
+
+        @wraps(real)
+        def plain(*given, **named):
+            die("before", name, about(*given))
+            result = real(*given, **named)
+            die("after", name, about(*given))
+            return result
+
+        @wraps(real)
+        async def awaited(*given, **named):
+            die("before", name, about(*given))
+            result = await real(*given, **named)
+            die("after", name, about(*given))
+            return result
+
+        monkeypatch.setattr(owner, name, awaited if iscoroutinefunction(real) else plain)
+
+    def progress(_, trade):
+        fields = ("payees", "payment", "is_checked", "receipt", "paid", "is_declared", "is_closed")
+        return trade.side, *(bool(getattr(trade, each)) for each in fields)
+
+    watch(TradeDesk, "put", progress)
+    for name in ("order", "fill", "commit", "keep", "open_for_payments"):
+        watch(Wallet, name)
+    watch(HostedHome, "order")
+    watch(HostedHome, "receipt")
+    watch(HoldNodes, "hold")
+    watch(HoldNodes, "declare", lambda _, organisation, __: organisation)
+    watch(HoldNodes, "relay", lambda _, function, *__: function)
+    return seen
+
+
+async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once(tmp_path, monkeypatch):
+    noon = hour(12)
+    async with street(tmp_path) as town:
+        north, east, bea, ann = town.north, town.east, town.family("bea"), town.family("ann")
+        link = f"https://east.example/market/private/new?code={ann.code()}"
+        bea.offer(link, noon, price_ct="10 ct", name="<Bea>")
+        await town.until(lambda: ann.trade(noon, stage="your-turn", side="seller"))
+        assert "calls itself &lt;Bea&gt;" in ann.page(noon)
+        ann.answer(noon, "counter", energy_kwh="0,8", price_ct="12,5")
+        await town.until(lambda: bea.trade(noon, stage="your-turn", price_nano_per_wh=125_000))
+        assert "Sie kaufen 0,8 kWh zu 0,125\xa0€ je kWh" in bea.page(noon, "de")
+        bea.answer(noon)
+        await town.until(lambda: bea.trade(noon, stage="agreed", waits_for="money"))
+        assert "your account needs €1.00 more for a purse" in bea.page(noon)
+
+        seen = kill_at_each_step(monkeypatch)
+        with patch("market.commands.market.deposits.endpoint_of", lambda _: town.apps[0][0].ledger()):
+            words = ["deposit", str(north.town.path), "bea", "3,00", "--reference", "march"]
+            tried = [
+                await asyncio.to_thread(CliRunner().invoke, market_commands, words + more)
+                for more in ([], ["--book"], ["--book"])
+            ]
+        assert [each.exit_code != 0 for each in tried] == [False, False, True], "it is booked once"
+        await town.stop()
+        await town.until(lambda: bea.trade(noon, stage="held") and ann.trade(noon, stage="held"))
+        bea.answer(noon, "end", status=422)
+        money = bea.desk()["money"]
+        assert (money["balance_nano"], money["purses_nano"], money["held_nano"]) == (
+            2 * EURO,
+            EURO,
+            10 * CENT,
+        )
+        await town.live_until(hour(13) + 60)
+        await town.until(lambda: bea.trade(noon, is_declared=True) and ann.trade(noon, is_declared=True))
+        used_wh = drawn_wh(tmp_path, "h1")
+        assert used_wh[12] == 440
+        for each in (bea, ann):
+            assert each.trade(noon, stage="paid", received_wh=440, paid_nano=55_000_000)
+            each.post("/take-out")
+        await town.until(lambda: not any(each.desk()["money"]["is_taking_out"] for each in (bea, ann)))
+        assert [each.desk()["money"]["purses_nano"] for each in (bea, ann)] == [0, 0]
+        assert [await town.balance_nano(each) for each in ("bea", "ann")] == [2_945_000_000, 55_000_000]
+        steps = {"order", "fill", "commit", "hold", "receipt", "settle", "withdraw", "north", "east"}
+        assert steps <= {word for when, *words in seen if when == "after" for word in words}
+        assert town.restarts > 30
+        monkeypatch.undo()
+
+        await town.until(lambda: is_complete(north) and is_complete(east))
+        rows = [f"{FIRST}T{at:02d}:00+01:00,AT1,0,{1 if at == 12 else 0}" for at in range(24)]
+        (east.town.inbox / "day.csv").write_text("\n".join(["slot_start,home_id,load_kwh,pv_kwh", *rows]))
+        await town.live_until(hour(24) + 60)
+        for market in (north, east):
+            await morning_after(market, FIRST)
+        # Bea pays 20 ct, 35 ct in the evening, and for the private energy the fee of 4 ct alone.
+        cents = [4 if at == 12 else 35 if 16 <= at < 21 else 20 for at in range(24)]
+        bea_nano = sum(wh * each * 10_000 for wh, each in zip(used_wh, cents, strict=True))
+        ann_nano = -(1_000 - 440) * 6 * 10_000
+        assert [(await bill_of(north, "bea")).amount_nano, (await bill_of(east, "ann")).amount_nano] == [
+            bea_nano,
+            ann_nano,
+        ]
+
+        (north.town.path / "customers.yaml").write_text(
+            CUSTOMERS.replace(" ann:", " bea:").replace(" bob:", " carl:") + "  ann: {name: Ann North}\n"
+        )
+        (east.town.path / "customers.yaml").write_text(CUSTOMERS)
+        [to_bea], [to_ann] = [
+            [each for each in (await invoices_of(market, date(2024, 7, 5)))[1] if each.home == home]
+            for market, home in ((north, "bea"), (east, "ann"))
+        ]
+        net, vat = (round(Fraction(bea_nano * percent, 100 * CENT)) for percent in (100, 20))
+        assert (to_bea.payment.due_cents, to_bea.payment.ledger_nano) == (net + vat, bea_nano)
+        assert (to_ann.payment.due_cents, to_ann.payment.ledger_nano) == (-3, ann_nano)
+        # Once the bank has moved that, the accounts hold the deposit and the private trade, and nothing else.
+        assert await town.balance_nano("bea") + to_bea.payment.ledger_nano == 3 * EURO - 55_000_000
+        assert await town.balance_nano("ann") == 55_000_000
+
+
+async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_money(tmp_path):
+    async with street(tmp_path) as town:
+        north, bea, ann, carl = town.north, town.family("bea"), town.family("ann"), town.family("carl")
+        code = bea.code()
+        for wrong, said in (
+            ({"code": code[:-3]}, "not a neighbour&#39;s code"),
+            ({"price_ct": "0.20"}, "in cents, from 1 to 500"),
+            ({"energy_kwh": "many"}, "Give the energy in kWh"),
+            ({"energy_kwh": "15"}, "more than your connection carries"),
+            ({"energy_kwh": "9"}, "at most €1.00"),
+            ({"start": hour(7)}, "a time that has not begun"),
+            ({"start": hour(23), "minutes": 120}, "no private trades here at this time"),
+            ({"minutes": 15}, "Choose whole hours"),
+        ):
+            assert said in ann.offer(**{"code": code, "start": hour(9), "status": 422} | wrong).text
+        assert "A certified meter is missing" in ann.text("/new")
+        assert "A certified meter is missing" not in bea.text()
+        assert "Your utility keeps the keys and the wallet" in bea.text()
+
+        for _ in range(2):
+            ann.offer(code, hour(9), nonce="ab" * 8)
+        assert [each["waits_for"] for each in ann.desk()["trades"]] == ["contact"]
+        async with running(play_neighbour(north, "bea", price_nano_per_wh=120_000)):
+            await town.until(lambda: ann.trade(hour(9), stage="agreed", waits_for="meter"))
+            assert carl.browser.get(f"/market/private/trades/{'ab' * 8}").status_code == 404
+            await give_money(north, "carl", EURO)
+            for at in (10, 11):
+                carl.offer(code, hour(at))
+            await town.until(lambda: all(carl.trade(hour(at), stage="held") for at in (10, 11)))
+        assert await town.balance_nano("carl") == 0, "one purse pays for both"
+
+        await town.live_until(hour(11) + 60)
+        await town.until(
+            lambda: carl.trade(hour(10), is_declared=True) and bea.trade(hour(10), is_declared=True)
+        )
+        assert ann.trade(hour(9), stage="expired", waits_for="meter")
+        assert "A certified meter that can sign" in ann.page(hour(9))
+        paid_nano = drawn_wh(tmp_path, "h2")[10] * 120_000
+
+        await town.stop()  # for three days, and Bea's folder is as before her first trade
+        shutil.rmtree(desk_of(north.town, "bea").path)
+        bea.code()
+        before_nano = await town.balance_nano("bea")
+        await town.clock.wait_until(hour(80))
+        await town.until(lambda: carl.trade(hour(11), stage="expired"))
+        assert "Nothing is paid" in carl.page(hour(11))
+        await town.clock.wait_until(hour(82))  # they have left, so the agents empty the purses
+        await town.until(
+            lambda: not any(desk_of(north.town, each).purses().total_nano for each in ("bea", "carl"))
+        )
+        assert await town.balance_nano("carl") == EURO - paid_nano
+        assert await town.balance_nano("bea") == before_nano + paid_nano
+
+
+@contextmanager
+def served(app):
+    server = make_server("127.0.0.1", 0, app, threaded=True)
+    thread = threading.Thread(target=server.serve_forever)
+    thread.start()
+    try:
+        yield f"http://127.0.0.1:{server.port}"
+    finally:
+        server.shutdown()
+        thread.join()
+
+
+async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirms_the_purse(tmp_path):
+    async with street(tmp_path) as town:
+        north, portal, ann, noon = town.north, town.family("carl"), town.family("ann"), hour(12)
+        folder, household = HomeFolder.create(tmp_path / "home"), north.records.household("carl")
+        with served(town.apps[0][1]) as url:
+            settings = HomeSettings(portal=url, meter_folder=str(await north.meters.reach(household)))
+            folder.put_settings(joining.pair(folder, settings, code_of(portal.browser)))
+            assert joining.ask_for_mandate(folder, settings) == ""
+            link = MarketLink(folder, folder.settings())
+            process = HomeProcess(link, dry_run=False)
+            trading, carl = process._trading, Family(unguarded_page(process._source()).test_client())
+            town.beside = [link.ask_ledger, trading.step]
+            try:
+                await link.ask_ledger()
+                await process._ask_portal()
+                await give_money(north, "carl", EURO)
+                assert "Make private trades on its page" in portal.text("/new")
+                portal.offer(ann.code(), noon, status=422)
+                assert "Your keys and your wallet stay on this computer" in carl.text()
+                ann.offer(carl.code(), noon, side="sell")
+                await town.until(lambda: carl.trade(noon, stage="your-turn", side="buyer"))
+                carl.answer(noon)
+                await town.until(lambda: carl.trade(noon, waits_for="confirmation"))
+                assert await town.balance_nano("carl") == EURO
+                assert "needs a purse of €1.00" in portal.text()
+                asked = hidden_fields(portal.post("/purse", 200))
+                portal.post("/purse", 422, **asked | {"order": "00", "password": PASSWORD})
+                portal.post("/purse", **asked, password=PASSWORD)
+                await trading.close()
+                await town.until(lambda: carl.trade(noon, stage="held"))
+                await town.live_until(hour(13) + 60)
+                await north.meters.reach(household)  # the simulated meter reads the slots that are over
+                await town.until(lambda: carl.trade(noon, is_declared=True) and is_complete(north))
+                assert carl.trade(noon, paid_nano=drawn_wh(tmp_path, "h2")[12] * 120_000)
+            finally:
+                await trading.close()
+                await link.close()
+        assert "Your bill leaves this energy out" in portal.text()
+        assert (folder.path / "private" / "wallet" / "wallet.key").exists()
+        assert {each.name for each in desk_of(north.town, "carl").path.rglob("*.*")} == {"desk.lock"}
