@@ -2,8 +2,10 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from datetime import date
 from typing import Final, NoReturn, Protocol, runtime_checkable
 
+from chaincode.transactive.grid_records import DayLimits
 from market.agents import batch
 from market.agents.agent import Agent
 from market.agents.consent import Purpose
@@ -20,8 +22,13 @@ from market.service.live_balance import LiveBalance
 from market.service.pace import TICK_S, TICKS_JUDGED, Stopwatch, judge_ticks
 from market.town.clock import Clock
 from market.town.records import Records
+from wattloom.errors import WattloomError
 from wattloom.health import Concern, Part
+from wattloom.logs import log
 from wattloom.supervision import Supervisor, Task
+
+LIMITS_WITHIN_S: Final = 5
+"""Timeout of the query for the grid's limits, s; the tick waits for it."""
 
 TICKING: Final = Task(
     Part.MARKET,
@@ -61,6 +68,19 @@ class SimulatedHouses(Houses, Protocol):
         ...
 
 
+class GridLimits(Protocol):
+    """The grid's limits on the homes of an organisation, as its utility reads them."""
+
+    @property
+    def organisation(self) -> str:
+        """The organisation's name."""
+        ...
+
+    async def limits(self, day: date, /, *, ask: bool = True) -> DayLimits:
+        """Return a day's limits; `ask=False` uses the cached ones. Raise `WattloomError`."""
+        ...
+
+
 class SilentHouses:
     """Homes without a link to devices: their agents plan from meter readings, and control nothing."""
 
@@ -72,9 +92,17 @@ class Hosting:
     """Runs the agents of hosted homes: links them to their devices, steers those, and replans each slot."""
 
     def __init__(
-        self, ledger: Ledger, store: Records, houses: Houses, clock: Clock, tasks: Supervisor | None = None
+        self,
+        ledger: Ledger,
+        store: Records,
+        houses: Houses,
+        clock: Clock,
+        tasks: Supervisor | None = None,
+        *,
+        limits: GridLimits | None = None,
     ) -> None:
         self.houses = houses
+        self._limits, self._limits_asked_s = limits, 0
         self._tasks = tasks or Supervisor()
         self.balance = LiveBalance(store, self._tasks)
         self._ledger, self._store, self._clock = ledger, store, clock
@@ -146,11 +174,31 @@ class Hosting:
         now_s = int(self._clock.seconds())
         if changed := [each for each in agents if self._has_changed(each)]:
             await asyncio.to_thread(self._link, changed, now_s)
+        if self._limits is not None and self.balance.needs_limits:
+            await self._pass_limits(self._limits, now_s)
         if linked := [each for each in agents if each.devices is not None]:
             with self._ticks.timing():
                 await batch.step(linked, now_s, signal_of=self.balance.signal)
         else:  # agents at home still need it
             await asyncio.to_thread(self.balance.signal, [], now_s)
+
+    async def _pass_limits(self, source: GridLimits, at_s: int) -> None:
+        """Tell the live balance the present limits. They are read once a slot, as agents read them."""
+        calendar = self._ledger.calendar
+        day, start_s = calendar.day(at_s), calendar.start_of(at_s)
+        if start_s != self._limits_asked_s:
+            self._limits_asked_s = start_s
+            try:
+                async with asyncio.timeout(LIMITS_WITHIN_S):
+                    await source.limits(day)
+            except (WattloomError, TimeoutError) as error:
+                log.warning(
+                    "the live balance keeps the limits that it knows", reason=str(error) or "no answer"
+                )
+        known = await source.limits(day, ask=False)
+        self.balance.set_limits(
+            known, source.organisation, calendar.slots_of(day), calendar.place(start_s)[1]
+        )
 
     async def _simulate(
         self, houses: SimulatedHouses, agents: Sequence[Agent], homes: Sequence[Household], start_s: int

@@ -8,9 +8,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
+from chaincode.transactive.grid_records import ALL, DayLimits
 from market.agents.agent import Agent
 from market.agents.batch import signal_in
-from market.agents.control.balance import FRESH_S, BalanceAggregator, Signal
+from market.agents.control.balance import FRESH_S, BalanceAggregator, MeteredLimit, Signal
+from market.agents.grid.envelopes import envelopes_of
 from market.agents.household import Household
 from market.agents.ports import Devices
 from market.town.records import Records
@@ -20,6 +24,9 @@ from wattloom.supervision import Supervisor, Task
 
 TRANSFORMER: Final = Household(home="grid.transformer", meter="transformer", connection_kw=1_000)
 """The meter is read as a home without devices, under a name that no home can have."""
+
+UNLIMITED_W: Final = 1e12
+"""Stands for no limit; infinity would make NaN of a meter's weight of zero."""
 
 METERING: Final = Task(
     Part.MARKET,
@@ -52,11 +59,24 @@ class LiveBalance:
         self.meter: Devices | None = None
         self._records, self._balance = records, BalanceAggregator()
         self._at_home: dict[str, Household] = {}
+        self._groups: dict[str, int] = {}
         self._may_have_rows, self._tasks = True, tasks or Supervisor()
 
     def expect(self, homes: Sequence[Household]) -> None:
         """Set the homes whose reports are accepted: those of `homes` that run their own agent."""
         self._at_home = {each.home: each for each in homes if not each.is_hosted}
+
+    @property
+    def needs_limits(self) -> bool:
+        """Whether the grid's limits matter here. Hosted agents get their groups from the market anyway."""
+        return bool(self._at_home) or self.meter is not None
+
+    def set_limits(self, day: DayLimits, organisation: str, slots: range, place: int) -> None:
+        """Take the grid's limits for one slot of a day: each home's groups, and the limit on all homes."""
+        names = list(self._at_home)
+        groups = envelopes_of(day, [f"{organisation}.{each}" for each in names], {}, len(slots)).groups
+        self._groups = dict(zip(names, groups[:, place].tolist(), strict=True))
+        self._balance.limit = _limit_of_all(day, place, slots.step)
 
     def signal(self, agents: Sequence[Agent], at_s: int) -> Signal | None:
         """Compute the signal, and store it for agents at home; this is a `SignalOf`."""
@@ -66,7 +86,9 @@ class LiveBalance:
             self._may_have_rows = bool(reports)
             for home, (reported_s, report) in reports.items():
                 if known := self._at_home.get(home):
-                    self._balance.tell(home, report, at_s=reported_s, connection_kw=known.connection_kw)
+                    is_member = report.room is not None and report.room.groups == self._groups.get(home)
+                    checked = report if is_member else replace(report, room=None)
+                    self._balance.tell(home, checked, at_s=reported_s, connection_kw=known.connection_kw)
         signal = signal_in(self._balance, agents, at_s)
         if self.meter is not None:
             with self._tasks.attempt(METERING):
@@ -80,3 +102,18 @@ class LiveBalance:
         """Close the link to the meter."""
         if self.meter is not None:
             self.meter.close()
+
+
+def _limit_of_all(day: DayLimits, place: int, slot_s: int) -> MeteredLimit | None:
+    """Return what bounds all homes together in a slot: the grid's limit, or a peak planned for them all."""
+    for number, group in enumerate(day.groups):
+        limits, plan = group.limits, group.plan
+        if limits.group != ALL:
+            continue
+        both_wh = limits.export_wh[place], limits.import_wh[place]
+        if both_wh != (None, None):
+            export_w, import_w = (UNLIMITED_W if each is None else each * 3600 / slot_s for each in both_wh)
+            return MeteredLimit(1 << number, -export_w, import_w)
+        if plan is not None and plan.peak_wh is not None and plan.size == limits.size:
+            return MeteredLimit(0, -UNLIMITED_W, plan.peak_wh * 3600 / slot_s)
+    return None

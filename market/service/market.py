@@ -76,7 +76,8 @@ class Market:
         self.records: Final = records
         self.clock: Final = clock
         self.tasks: Final = tasks or Supervisor()
-        self.hosting: Final = Hosting(HostedLedger(self), records, houses, clock, self.tasks)
+        ledger = HostedLedger(self)
+        self.hosting: Final = Hosting(ledger, records, houses, clock, self.tasks, limits=ledger)
         self.slot_work: Final = Stopwatch(
             self.tasks, partial(judge_slots, slot_s=town.settings.slot_s), rounds=SLOTS_JUDGED
         )
@@ -195,7 +196,7 @@ class HostedLedger:
 
     def __init__(self, market: Market) -> None:
         self._market = market
-        self.calendar = market.settings.calendar
+        self.calendar, self.organisation = market.settings.calendar, market.settings.organisation
         self._prices: tuple[date | None, FloatArray | None] = None, None
         self._limits = KnownLimits()
         self._envelopes: dict[date, _KnownEnvelopes] = {}
@@ -226,12 +227,15 @@ class HostedLedger:
             self._prices = None if prices is None else day, prices
         return self._prices[1]
 
+    async def limits(self, day: date, /, *, ask: bool = True) -> DayLimits:
+        """Return the grid's limits on a day; `ask=False` uses the cached ones."""
+        client = self._market.reader if ask else None
+        return await self._limits.of(day, client, self.organisation, self.calendar.slots_of(day))
+
     async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
         """Return each home's share of the grid's limits on a day, (N, T)."""
         market, slots = self._market, self.calendar.slots_of(day)
-        limits = await self._limits.of(
-            day, market.reader if ask else None, market.settings.organisation, slots
-        )
+        limits = await self.limits(day, ask=ask)
         basis, known = (limits, market.records.sessions_kept), self._envelopes.get(day)
         if known is None or known.basis != basis or any(each.home not in known.rows for each in homes):
             names = list(dict.fromkeys(each.home for each in (*market.homes, *homes)))

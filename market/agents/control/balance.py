@@ -7,7 +7,9 @@ Nothing of this reaches the ledger. Power is in W, and positive where it is draw
 
 import math
 import threading
+from bisect import bisect_left
 from collections.abc import Sequence
+from functools import partial
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
@@ -22,6 +24,9 @@ FEWEST_HOMES: Final = 3
 
 METER_LAG_S: Final = 480
 """Time constant with which a meter corrects the reports. A shorter one overshoots when messages are late."""
+
+STEPS: Final = 1_000
+"""Resolution of a signal: its figures are whole thousandths."""
 
 MOST_W: Final = 2e6
 """Upper bound of any power in a report, W: twice the largest grid connection."""
@@ -90,32 +95,50 @@ class BalanceAnswer(msgspec.Struct, frozen=True, kw_only=True):
     has_consent: bool = True
 
 
-class _Sums(NamedTuple):
-    homes: int
-    draw_w: float
-    less_w: float
-    more_w: float
+class MeteredLimit(NamedTuple):
+    """A limit on all homes together, which the transformer's meter can check, and the pool that keeps it."""
+
+    groups: int
+    lower_w: float
+    upper_w: float
+
+
+class _Told(NamedTuple):
+    at_s: int
+    report: BalanceReport
+    connection_w: float
 
 
 class BalanceAggregator:
-    """Adds up the newest report of each home; safe to use from several threads."""
+    """Adds up the newest report of each home; safe to use from several threads.
+
+    Attributes
+    ----------
+    limit : the present limit on all homes; with a meter it takes the place of their reported envelopes
+    """
 
     def __init__(self) -> None:
+        self.limit: MeteredLimit | None = None
         self._lock = threading.Lock()
-        self._reports: dict[str, tuple[int, BalanceReport]] = {}
+        self._reports: dict[str, _Told] = {}
         self._metered_s: int | None = None
-        self._unreported_w = 0.0
+        self._correction = _Correction()
 
     def tell(self, home: str, report: BalanceReport, *, at_s: int, connection_kw: float) -> None:
-        """Store a home's report, clamped to its grid connection limit; that bounds a false report."""
+        """Store a home's report, clamped to its grid connection limit; that bounds a false report.
+
+        The caller vouches for the groups of its room.
+        """
         limit_w = 1_000 * connection_kw
-        draw_w = min(max(report.draw_w, -limit_w), limit_w)
+        draw_w = _within(report.draw_w, limit_w)
         less_w, more_w = min(report.less_w, limit_w + draw_w), min(report.more_w, limit_w - draw_w)
         if (room := report.room) is not None:
             names = "lower_w", "upper_w", "lowest_w", "highest_w"
-            room = replace(room, **{name: min(max(getattr(room, name), -limit_w), limit_w) for name in names})
+            room = replace(room, **{name: _within(getattr(room, name), limit_w) for name in names})
+            room = replace(room, lower_w=min(room.lower_w, room.upper_w))
+        clamped = BalanceReport(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room)
         with self._lock:
-            self._reports[home] = at_s, BalanceReport(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room)
+            self._reports[home] = _Told(at_s, clamped, limit_w)
 
     def forget(self, home: str) -> None:
         """Drop the report of a home that no longer takes part."""
@@ -125,53 +148,110 @@ class BalanceAggregator:
     def meter(self, grid_w: float, *, at_s: int) -> None:
         """Take a reading at the transformer, which corrects for missing or false reports."""
         with self._lock:
-            sums, last_s = self._sums(at_s), self._metered_s
+            last_s = self._metered_s
             if last_s is None or not 0 <= at_s - last_s <= FRESH_S:
-                self._unreported_w, last_s = 0.0, at_s
-            draw_w = sums.draw_w + self._unreported_w
-            expected_w = draw_w + min(max(-draw_w, -sums.less_w), sums.more_w)
-            self._unreported_w -= (grid_w - expected_w) * math.expm1((last_s - at_s) / METER_LAG_S)
+                self._correction, last_s = _Correction(), at_s
+            expected_w = _respond(self._fresh(at_s), self._correction, self.limit).flow_w
+            unreported_w, weight = self._correction
+            step = -math.expm1((last_s - at_s) / METER_LAG_S)
+            self._correction = _Correction(
+                unreported_w + step * (grid_w - expected_w), weight + step * (1 - weight)
+            )
             self._metered_s = at_s
 
     def signal(self, at_s: int) -> Signal | None:
         """Return the signal: the share of all offers that balances the community; None if too few report."""
         with self._lock:
-            sums = self._sums(at_s)
             is_metered = self._metered_s is not None and abs(at_s - self._metered_s) <= FRESH_S
-            draw_w = sums.draw_w + (self._unreported_w if is_metered else 0.0)
-            reports = [report for _, report in self._reports.values()]
-        if sums.homes < FEWEST_HOMES:
+            told, correction = self._fresh(at_s), self._correction if is_metered else _Correction()
+        if len(told) < FEWEST_HOMES:
             return None
-        offered_w = max(sums.less_w if draw_w > 0 else sums.more_w, abs(draw_w), 1.0)
-        share = round(-draw_w / offered_w, 3)
-        return Signal(at_s=at_s, share=share, relief=_relief(reports, share))
-
-    def _sums(self, at_s: int) -> _Sums:
-        self._reports = {
-            home: entry for home, entry in self._reports.items() if abs(at_s - entry[0]) <= FRESH_S
+        share, relief, _ = _respond(told, correction, self.limit)
+        rounded = {  # to the safe side
+            groups: math.copysign(math.ceil(STEPS * abs(each)) / STEPS, each)
+            for groups, each in relief.items()
         }
-        reports = [report for _, report in self._reports.values()]
-        return _Sums(
-            homes=len(reports),
-            draw_w=sum(each.draw_w for each in reports),
-            less_w=sum(each.less_w for each in reports),
-            more_w=sum(each.more_w for each in reports),
-        )
+        return Signal(at_s=at_s, share=share, relief=rounded)
+
+    def _fresh(self, at_s: int) -> list[_Told]:
+        self._reports = {
+            home: each for home, each in self._reports.items() if abs(at_s - each.at_s) <= FRESH_S
+        }
+        return list(self._reports.values())
 
 
-def _relief(reports: Sequence[BalanceReport], share: float) -> dict[int, float]:
-    """Return `Signal.relief`: how far each pool of homes must shift power to keep its summed envelopes."""
-    pools: dict[int, list[tuple[float, Room]]] = {}
-    for report in reports:
+class _Correction(NamedTuple):
+    """What the meter adds to the reports, and its weight, which rises from 0 to 1 with the same lag."""
+
+    unreported_w: float = 0.0
+    weight: float = 0.0
+
+
+class _Response(NamedTuple):
+    """A signal's figures, and the community's flow if all homes follow it as they have reported."""
+
+    share: float
+    relief: dict[int, float]
+    flow_w: float
+
+
+def _respond(told: Sequence[_Told], correction: _Correction, limit: MeteredLimit | None) -> _Response:
+    """Find the share that balances the community, with the power that pools shift for their limits.
+
+    Else a pool and the homes outside it would both answer the same report.
+    """
+    draw_w = sum(each.report.draw_w for each in told) + correction.unreported_w
+    offered_w = sum(each.report.less_w if draw_w > 0 else each.report.more_w for each in told)
+    at = partial(_response_at, told, correction, limit)
+    found = at(round(-draw_w / max(offered_w, abs(draw_w), 1.0), 3))
+    if not any(found.relief.values()) or abs(found.flow_w) < 1:
+        return found
+    sign = -1 if found.flow_w > 0 else 1
+    steps = range(round(STEPS * found.share), sign * STEPS, sign)
+    place = bisect_left(steps, True, key=lambda step: sign * at(step / STEPS).flow_w > -1)
+    return at((steps.start + sign * place) / STEPS)
+
+
+def _response_at(
+    told: Sequence[_Told], correction: _Correction, limit: MeteredLimit | None, share: float
+) -> _Response:
+    """Return how far each pool must shift power at a share, to keep its summed envelopes or the limit."""
+    flow_w, relief = sum(each.report.at(share) for each in told), {}
+    pools: dict[int, list[_Excess]] = {}
+    for _, report, connection_w in told:
         if report.room is not None:
-            pools.setdefault(report.room.groups, []).append((report.at(share), report.room))
-    found = {}
-    for groups, pool in pools.items():
-        if len(pool) >= FEWEST_HOMES:
-            over_w = max(sum(draw_w - room.upper_w for draw_w, room in pool), 0.0)
-            under_w = max(sum(room.lower_w - draw_w for draw_w, room in pool), 0.0)
-            less_w = sum(max(draw_w - room.lowest_w, 0.0) for draw_w, room in pool)
-            more_w = sum(max(room.highest_w - draw_w, 0.0) for draw_w, room in pool)
-            relief = under_w / max(more_w, under_w, 1.0) - over_w / max(less_w, over_w, 1.0)
-            found[groups] = math.copysign(math.ceil(1_000 * abs(relief)) / 1_000, relief)  # to the safe side
-    return found
+            pools.setdefault(report.room.groups, []).append(
+                _excess(report.at(share), report.room, connection_w)
+            )
+    for groups in sorted(pools, key=lambda each: limit is not None and each == limit.groups):
+        if len(pools[groups]) < FEWEST_HOMES:
+            continue
+        over_w, under_w, less_w, more_w = map(math.fsum, zip(*pools[groups], strict=True))
+        if limit is not None and groups == limit.groups:  # it comes last, so it knows what other pools shift
+            unreported_w, weight = correction
+            over_w += unreported_w + weight * (flow_w - limit.upper_w - over_w)
+            under_w += weight * (limit.lower_w - flow_w - under_w) - unreported_w
+        over_w, under_w = max(over_w, 0.0), max(under_w, 0.0)
+        relief[groups] = under_w / max(more_w, under_w, 1.0) - over_w / max(less_w, over_w, 1.0)
+        flow_w += relief[groups] * (more_w if relief[groups] > 0 else less_w)
+    return _Response(share, relief, flow_w + correction.unreported_w)
+
+
+class _Excess(NamedTuple):
+    """How far a home is above and below its envelope, and how much of either its devices can take back."""
+
+    over_w: float
+    under_w: float
+    less_w: float
+    more_w: float
+
+
+def _excess(draw_w: float, room: Room, connection_w: float) -> _Excess:
+    """Return a home's part in its pool. No place in its range counts for more than its connection."""
+    over_w, least_over_w = (_within(each - room.upper_w, connection_w) for each in (draw_w, room.lowest_w))
+    under_w, least_under_w = (_within(room.lower_w - each, connection_w) for each in (draw_w, room.highest_w))
+    return _Excess(over_w, under_w, max(over_w - least_over_w, 0.0), max(under_w - least_under_w, 0.0))
+
+
+def _within(power_w: float, limit_w: float) -> float:
+    return min(max(power_w, -limit_w), limit_w)
