@@ -16,6 +16,7 @@ from zoneinfo import ZoneInfo
 
 import typer
 
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.services import delivery
 from chaincode.services.records import HOUR_S, Baselines, GridEvent, Promise, Service, Terms
 from market.communities.measurements import read_homes
@@ -54,8 +55,8 @@ class Evening(NamedTuple):
     metered_wh: Mapping[str, list[int]]
 
 
-def events_of(days: Sequence[date], service: Service, slot_s: int) -> Iterator[GridEvent]:
-    """Yield an event from 18 to 20 h on every seventh day, once there are five weeks of history."""
+def events_of(days: Sequence[date], service: Service, slot_s: int, hour: int) -> Iterator[GridEvent]:
+    """Yield an event of two hours on every seventh day, once there are five weeks of history."""
     ready = 20_000 if service is Service.RESERVE else 0
     terms = Terms(
         service=service, price_nano_per_wh=500_000, penalty_nano_per_wh=500_000, ready_nano_per_wh=ready
@@ -67,8 +68,8 @@ def events_of(days: Sequence[date], service: Service, slot_s: int) -> Iterator[G
             programme_id="evening",
             buyer="town.grid",
             terms=terms,
-            start_s=midnight_s + 18 * HOUR_S,
-            end_s=midnight_s + 20 * HOUR_S,
+            start_s=midnight_s + hour * HOUR_S,
+            end_s=midnight_s + (hour + 2) * HOUR_S,
             period_start_s=midnight_s,
             slot_s=slot_s,
             announced_s=0,
@@ -94,7 +95,7 @@ def evenings_of(
         yield Evening(event, baselines, {home: days[day] for home, days in homes.items()})
 
 
-def earnings(evenings: Sequence[Evening], home: str, partner: str, case: Case) -> list[float]:
+def earnings(evenings: Sequence[Evening], home: str, partner: str, case: Case, rules: int) -> list[float]:
     """Return what a home has earned in all after each event; no penalty exceeds its earnings."""
     earned_nano, found = 0, []
     for event, baselines, metered_wh in evenings:
@@ -108,7 +109,14 @@ def earnings(evenings: Sequence[Evening], home: str, partner: str, case: Case) -
             own_wh[place] -= moved_wh + delivery.energy_wh(case.source_w, event.slot_s)
             other_wh[place] += moved_wh
         promise = Promise(party_id=f"town.{home}", event=event.ref, power_w=case.power_w, most_w=case.power_w)
-        proof = make_proof(event, [promise], baselines, {**metered_wh, home: own_wh, partner: other_wh}, ZONE)
+        proof = make_proof(
+            event,
+            [promise],
+            baselines,
+            {**metered_wh, home: own_wh, partner: other_wh},
+            ZONE,
+            rules_version=rules,
+        )
         delivered_wh = proof.deliveries[0].delivered_wh
         due = delivery.due(event, case.power_w, delivered_wh)
         netted_nano = due.earned_nano * proof.relief_wh // max(sum(delivered_wh), 1)
@@ -117,7 +125,7 @@ def earnings(evenings: Sequence[Evening], home: str, partner: str, case: Case) -
     return found
 
 
-def main(file: Path, days: int = 360) -> None:
+def main(file: Path, days: int = 360, hour: int = 18, rules: int = NEWEST_RULES) -> None:
     """Print the homes' mean earnings in each case, and the most that one could have left with."""
     measured = read_homes(file, days=days)
     dates, slots = [measured.day + timedelta(days=number) for number in range(days)], DAY_S // measured.slot_s
@@ -129,9 +137,9 @@ def main(file: Path, days: int = 360) -> None:
     }
     pairs = list(pairwise([*homes, "home0"]))
     for service in Service:
-        evenings = list(evenings_of(homes, list(events_of(dates, service, measured.slot_s))))
+        evenings = list(evenings_of(homes, list(events_of(dates, service, measured.slot_s, hour))))
         for case in CASES:
-            earned = [earnings(evenings, home, partner, case) for home, partner in pairs]
+            earned = [earnings(evenings, home, partner, case, rules) for home, partner in pairs]
             typer.echo(
                 f"{service}, {len(evenings)} events, {len(homes)} homes, {case.name}, "
                 f"{case.power_w} W promised: mean {mean(each[-1] for each in earned):.2f} at the end, "

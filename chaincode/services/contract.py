@@ -17,8 +17,9 @@ from chaincode.services.messages import (
     PageOfEvents,
     PageOfMembers,
     PageOfPromises,
+    ProgrammeRef,
 )
-from chaincode.services.records import Board, EventRef, GridEvent, Member, Programme, Promise
+from chaincode.services.records import Board, EventRef, GridEvent, Member, Programme, ProgrammeRules, Promise
 
 GRID_OPERATOR, HOME, UTILITY, AUDITOR = "grid-operator", "home", "utility", "auditor"
 OVERSEERS = [GRID_OPERATOR, UTILITY, AUDITOR]
@@ -34,6 +35,17 @@ def read_board(ctx: Context, request: OrganisationRef) -> Board:
         events=sorted(found, key=lambda each: (each.start_s, each.programme_id)),
         baselines=book.baselines,
     )
+
+
+def read_rules(ctx: Context, request: ProgrammeRef) -> ProgrammeRules:
+    """Show the rules under which a programme was opened; they say how its events are shared and netted.
+
+    Raises
+    ------
+    NotFound : the organisation has never had such a programme
+    """
+    ctx.state.get(keys.programme(request.organisation, request.programme_id), Programme)
+    return programmes.load_rules(ctx, request.organisation, request.programme_id)
 
 
 def read_event(ctx: Context, request: EventRef) -> GridEvent:
@@ -134,6 +146,7 @@ services.transaction(roles=[UTILITY], since=2)(settlement.prove)
 services.timer(events.close_gate, since=2)
 services.timer(settlement.expire, since=2)
 services.query(since=2)(read_board)
+services.query(since=3)(read_rules)
 services.query(since=2)(read_event)
 services.query(since=2)(list_events)
 services.query(roles=[HOME, *OVERSEERS], since=2)(read_home)

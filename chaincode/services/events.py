@@ -13,7 +13,7 @@ from chaincode.services import keys
 from chaincode.services.delivery import most_nano
 from chaincode.services.errors import EventOverlaps, EventTooLate, NoBaselines, OutsideTerms, ServicesFull
 from chaincode.services.messages import Announce, CallReserve, SetPromise
-from chaincode.services.programmes import load_book, load_programme, remove_member, require_buyer
+from chaincode.services.programmes import load_book, load_programme, load_rules, remove_member, require_buyer
 from chaincode.services.records import (
     BASELINE_AGE_S,
     CALL_LEAD_S,
@@ -29,6 +29,7 @@ from chaincode.services.records import (
     Programme,
     Promise,
     Service,
+    Wanted,
 )
 
 LONGEST_PERIOD_S = DAY_S + HOUR_S
@@ -37,6 +38,9 @@ LONGEST_PERIOD_S = DAY_S + HOUR_S
 PERIODS_SEARCHED = 26
 
 TIMER_WORK = 8
+
+CUT_WORK = 2
+"""Work of the gate for each invited home, if promises are cut."""
 
 
 def load_event(ctx: Context, ref: EventRef) -> GridEvent:
@@ -58,6 +62,10 @@ def promises_of(ctx: Context, ref: EventRef) -> list[Promise]:
 def promise_key(party_id: str, ref: EventRef) -> str:
     """Return the key of a home's promise; that of another organisation's home has no record."""
     return keys.promise(party_id, ref.start_s, ref.programme_id)
+
+
+def _wanted_key(ref: EventRef) -> str:
+    return keys.wanted(ref.organisation, ref.start_s, ref.programme_id)
 
 
 def close_event(ctx: Context, event: GridEvent) -> None:
@@ -121,10 +129,8 @@ def announce(ctx: Context, request: Announce) -> GridEvent:
         announced_s=ctx.block_time_s,
         baselines=book.baselines,
     )
-    powers = _invite(ctx, event, overlapping, wanted_w=request.wanted_w)
-    event = replace(
-        event, invited=len(powers), offered_w=sum(powers), locked_nano=most_nano(event, sum(powers))
-    )
+    event = _invite(ctx, event, overlapping, wanted_w=request.wanted_w)
+    event = replace(event, locked_nano=most_nano(event, event.offered_w))
     transfers.lock_own(ctx, event.buyer, event.locked_nano)
     save_event(ctx, event)
     ctx.state.put(keys.book(organisation), replace(book, events=[*book.events, event.ref]))
@@ -157,8 +163,11 @@ def _check_time(ctx: Context, programme: Programme, request: Announce) -> Period
     return period
 
 
-def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wanted_w: int) -> list[int]:
-    """Invite each member that is free at the event's time; return the most that each may promise."""
+def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wanted_w: int) -> GridEvent:
+    """Invite each member that is free at the event's time; return the event with their number and offer.
+
+    A programme of rules 2 shares the wanted power by opt-ins. Later ones share it at the gate, by promises.
+    """
     registry, free = ctx.within("registry").state, []
     for _, member in list(ctx.state.range(Member, "member", event.organisation, event.programme_id)):
         if not registry.exists(registry_keys.home(member.party_id)):
@@ -166,13 +175,18 @@ def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wan
         elif not any(_is_bound(ctx, member.party_id, other) for other in overlapping):
             free.append(member)
     offered_w = sum(member.power_w for member in free)
-    taken_w, powers = min(wanted_w or offered_w, offered_w), []
-    for member in free:
-        power_w = max(member.power_w * taken_w // offered_w, event.terms.least_w)
-        made = Promise(party_id=member.party_id, event=event.ref, power_w=0, most_w=power_w)
+    taken_w, least_w = min(wanted_w or offered_w, offered_w), event.terms.least_w
+    if taken_w < offered_w and load_rules(ctx, event.organisation, event.programme_id).rules_version >= 3:
+        ctx.state.put(_wanted_key(event.ref), Wanted(power_w=taken_w))
+        powers = [max(min(member.power_w, taken_w), least_w) for member in free]
+        offered_w = max(taken_w, len(free) * least_w)
+    else:
+        powers = [max(member.power_w * taken_w // offered_w, least_w) for member in free]
+        offered_w = sum(powers)
+    for member, most_w in zip(free, powers, strict=True):
+        made = Promise(party_id=member.party_id, event=event.ref, power_w=0, most_w=most_w)
         ctx.state.put(promise_key(member.party_id, event.ref), made)
-        powers.append(power_w)
-    return powers
+    return replace(event, invited=len(free), offered_w=offered_w)
 
 
 def _is_bound(ctx: Context, party_id: str, event: GridEvent) -> bool:
@@ -198,6 +212,8 @@ def cancel(ctx: Context, request: EventRef) -> None:
     # WRITE
     for each in promises_of(ctx, request):
         ctx.state.delete(promise_key(each.party_id, request))
+    if ctx.state.exists(_wanted_key(request)):
+        ctx.state.delete(_wanted_key(request))
     close_event(ctx, event)
     ctx.state.delete(keys.event(event.organisation, event.start_s, event.programme_id))
     ctx.emit("cancelled", request)
@@ -249,24 +265,52 @@ def _require_before_gate(ctx: Context, event: GridEvent) -> None:
 
 def _change(ctx: Context, event: GridEvent, before: Promise, after: Promise) -> Promise:
     homes = event.homes + bool(after.power_w) - bool(before.power_w)
-    save_event(ctx, replace(event, homes=homes, promised_w=event.promised_w + after.power_w - before.power_w))
+    wanted = ctx.state.find(_wanted_key(event.ref), Wanted)
+    promised_w = (wanted or event).promised_w + after.power_w - before.power_w
+    if wanted is not None:
+        ctx.state.put(_wanted_key(event.ref), replace(wanted, promised_w=promised_w))
+        promised_w = min(promised_w, max(wanted.power_w, homes * event.terms.least_w))
+    save_event(ctx, replace(event, homes=homes, promised_w=promised_w))
     ctx.state.put(promise_key(after.party_id, event.ref), after)
     ctx.emit("promised", after)
     return after
 
 
 def close_gate(ctx: Context, ref: EventRef) -> None:
-    """Make an event's promises firm, and unlock the money that they cannot earn."""
-    ctx.take_work(TIMER_WORK)
+    """Cut an event's promises to the wanted power, make them firm, and unlock what they cannot earn."""
     event = ctx.state.find(keys.event(ref.organisation, ref.start_s, ref.programme_id), GridEvent)
+    wanted = ctx.state.find(_wanted_key(ref), Wanted)
+    ctx.take_work(TIMER_WORK + (CUT_WORK * event.invited if event and wanted else 0))
     if event is None or event.phase is not Phase.ANNOUNCED:
         return  # it was cancelled, or announced twice
+    if wanted is not None:
+        event = replace(event, promised_w=_cut(ctx, event, wanted.power_w))
+        ctx.state.delete(_wanted_key(ref))
     needed_nano = most_nano(event, event.promised_w)
     transfers.unlock(ctx, event.buyer, event.locked_nano - needed_nano)
     event = replace(event, phase=Phase.FIRM, locked_nano=needed_nano)
     save_event(ctx, event)
     ctx.schedule(event.end_s + PROOF_S, "expire", ref)
     ctx.emit("firm", event)
+
+
+def _cut(ctx: Context, event: GridEvent, wanted_w: int) -> int:
+    """Cut the largest promises to one level, at which all add up to the wanted power; return their sum.
+
+    In proportion, a home would gain by promising more than it has, and a false promise would take most.
+    """
+    promises = sorted(promises_of(ctx, event.ref), key=lambda each: each.power_w)
+    left_w, level_w = wanted_w, None
+    for place, each in enumerate(promises):
+        even_w = max(left_w // (len(promises) - place), event.terms.least_w)
+        if level_w is None and each.power_w > even_w:
+            level_w = even_w
+        if level_w is not None:
+            cut: Promise = replace(each, power_w=level_w)
+            ctx.state.put(promise_key(cut.party_id, event.ref), cut)
+            ctx.emit("promised", cut)
+        left_w -= level_w or each.power_w
+    return wanted_w - left_w
 
 
 def call(ctx: Context, request: CallReserve) -> GridEvent:

@@ -14,6 +14,11 @@ def programme(organisation: str, programme_id: str) -> str:
     return keys.join("programme", organisation, programme_id)
 
 
+def rules(organisation: str, programme_id: str) -> str:
+    """`rules/<organisation>/<programme>`; a programme of rules 2 has none."""
+    return keys.join("rules", organisation, programme_id)
+
+
 def member(party_id: str, programme_id: str) -> str:
     """`member/<organisation>/<programme>/<name>`, so that a programme's homes are one range."""
     organisation, name = split_party(party_id)
@@ -28,6 +33,11 @@ def earned(party_id: str, programme_id: str) -> str:
 def event(organisation: str, start_s: int, programme_id: str) -> str:
     """`event/<organisation>/<start>/<programme>`."""
     return keys.join("event", organisation, keys.number(start_s), programme_id)
+
+
+def wanted(organisation: str, start_s: int, programme_id: str) -> str:
+    """`wanted/<organisation>/<start>/<programme>`; it lasts until the event's gate."""
+    return keys.join("wanted", organisation, keys.number(start_s), programme_id)
 
 
 def promise(party_id: str, start_s: int, programme_id: str) -> str:

@@ -33,6 +33,13 @@ class ProgrammeId(Record, frozen=True, kw_only=True):
     programme_id: Name
 
 
+class ProgrammeRef(Record, frozen=True, kw_only=True):
+    """Reference to a programme of any organisation."""
+
+    organisation: Name
+    programme_id: Name
+
+
 class OptIn(Record, frozen=True, kw_only=True):
     """The most that the calling home may promise for each event that is announced from now on."""
 
@@ -47,7 +54,7 @@ class FixBaselines(Record, frozen=True, kw_only=True):
 
 
 class Announce(Record, frozen=True, kw_only=True):
-    """A new event; `wanted_w` scales offers down to that sum, none below the least; 0 takes all."""
+    """A new event; promises are cut to the sum `wanted_w`, none below the least; 0 takes all."""
 
     programme_id: Name
     start_s: TimeS

@@ -15,6 +15,7 @@ from chaincode.services.records import (
     Book,
     Member,
     Programme,
+    ProgrammeRules,
     Service,
 )
 
@@ -31,6 +32,11 @@ def load_programme(ctx: Context, programme_id: str) -> Programme:
     if not programme.is_open:
         raise NotFound(key=f"services:{key}")
     return programme
+
+
+def load_rules(ctx: Context, organisation: str, programme_id: str) -> ProgrammeRules:
+    """Return the rules under which a programme was opened."""
+    return ctx.state.find(keys.rules(organisation, programme_id), ProgrammeRules) or ProgrammeRules()
 
 
 def require_buyer(ctx: Context, buyer: str) -> None:
@@ -67,6 +73,9 @@ def open_programme(ctx: Context, request: OpenProgramme) -> Programme:
         organisation=organisation, programme_id=request.programme_id, buyer=ctx.caller.party_id, terms=terms
     )
     ctx.state.put(key, programme)
+    if ctx.rules_version >= 3:
+        rules = ProgrammeRules(rules_version=ctx.rules_version)
+        ctx.state.put(keys.rules(organisation, request.programme_id), rules)
     ctx.state.put(keys.book(organisation), replace(book, programmes=[*book.programmes, request.programme_id]))
     ctx.emit("programme_opened", programme)
     return programme

@@ -106,6 +106,12 @@ class Programme(Record, frozen=True, kw_only=True):
     power_w: int = 0
 
 
+class ProgrammeRules(Record, frozen=True, kw_only=True):
+    """The rules under which a programme was opened. It keeps their way to share and net its events."""
+
+    rules_version: int = 2
+
+
 class Member(Record, frozen=True, kw_only=True):
     """A home's opt-in: it is invited to each event, and may promise up to `power_w`."""
 
@@ -159,8 +165,8 @@ class GridEvent(Record, frozen=True, kw_only=True):
     ------
     period_start_s, slot_s : the metering period that it lies in, and its slots
     baselines : those that were fixed last before it was announced
-    invited, offered_w : how many homes may promise, and the most that they may promise together
-    homes, promised_w : how many homes promise anything, and how much together
+    invited, offered_w : how many homes may promise, and the most that their firm promises can come to
+    homes, promised_w : how many homes promise anything, and how much of that the event takes
     calls : those that the buyer has made; `delivery.calls_of` gives all slots in which homes deliver
     locked_nano : the buyer's money that is locked for it
     asked_wh, delivered_wh, relief_wh : once it is settled: what promises came to, what homes delivered of
@@ -199,6 +205,13 @@ class GridEvent(Record, frozen=True, kw_only=True):
     def gate_s(self) -> int:
         """From this time on, promises are firm."""
         return self.start_s - self.terms.gate_s
+
+
+class Wanted(Record, frozen=True, kw_only=True):
+    """The power that the buyer wants of an event whose gate is open, and the sum of the uncut promises."""
+
+    power_w: TotalW
+    promised_w: int = 0
 
 
 class Promise(Record, frozen=True, kw_only=True):

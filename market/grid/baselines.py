@@ -81,6 +81,10 @@ class Baseline(Record, frozen=True, kw_only=True):
         profile = self._profile(event, zone)
         return _by_clock(profile.high_wh or profile.usual_wh, event, zone, slots)
 
+    def usual_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
+        """Return what the home usually draws in each slot of an event's day."""
+        return _by_clock(self._profile(event, zone).usual_wh, event, zone, slots)
+
     def baseline_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
         """Return the usual draw, capped by the home's habit and the programme's share of its mean import."""
         profile = self._profile(event, zone)

@@ -21,8 +21,9 @@ from chaincode.services.messages import (
     PageOfEvents,
     PageOfPromises,
     ProgrammeId,
+    ProgrammeRef,
 )
-from chaincode.services.records import Board, EventRef, GridEvent, Programme, Promise, Terms
+from chaincode.services.records import Board, EventRef, GridEvent, Programme, ProgrammeRules, Promise, Terms
 from market.endpoint import LedgerClient
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
@@ -169,6 +170,17 @@ async def read_board(client: LedgerClient, organisation: str) -> Board:
 async def read_event(client: LedgerClient, ref: EventRef) -> GridEvent:
     """Read a grid event from the ledger."""
     return await client.evaluate("services:read_event", ref, whole(GridEvent))
+
+
+async def read_rules(client: LedgerClient, ref: EventRef) -> int:
+    """Return the version of the rules under which an event's programme was opened."""
+    asked = ProgrammeRef(organisation=ref.organisation, programme_id=ref.programme_id)
+    try:
+        return (await client.evaluate("services:read_rules", asked, ProgrammeRules)).rules_version
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:
+            raise
+        return ProgrammeRules().rules_version
 
 
 async def list_events(

@@ -1,14 +1,25 @@
 """The proof of an event: what each home has delivered, from its baseline and its measured reading."""
 
+import math
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import tzinfo
-from itertools import zip_longest
+from fractions import Fraction
+from statistics import median_low
+from typing import Final, NamedTuple
 
 from chaincode.api.records import split_party
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.services import delivery
 from chaincode.services.messages import Delivery, Prove
 from chaincode.services.records import GridEvent, Netting, Promise
 from market.grid.baselines import Baseline
+
+FEWEST_WITNESSES: Final = 2
+"""Fewest homes of a kind that can show weather; a single one could be a partner that takes load."""
+
+SMALLEST_W: Final = 100
+"""Least typical import of a home, W; a battery can bring the real one to zero."""
 
 
 def make_proof(
@@ -17,16 +28,19 @@ def make_proof(
     baselines: Mapping[str, Baseline],
     metered_wh: Mapping[str, Sequence[int]],
     zone: tzinfo,
+    *,
+    rules_version: int = NEWEST_RULES,
 ) -> Prove:
     """Compute each home's delivered energy in an event, and the total relief, for `services:prove`.
 
     Homes are paid only for the relief that their meters show together, so load that moves from one to
-    another earns nothing, unless it is within what the others ordinarily draw. Homes that skip count too.
+    another earns nothing, unless it is within what the others ordinarily draw in such weather.
 
     Parameters
     ----------
     baselines : by home's name, those that the event names
     metered_wh : by home's name, the measured readings of the event's day
+    rules_version : that under which the programme was opened; rules 2 know no weather
     """
     promised = {split_party(each.party_id)[1]: each for each in promises}
     deliveries = []
@@ -40,28 +54,85 @@ def make_proof(
             delivered_wh = delivery.delivered_wh(event, promise.power_w, baseline_wh, reading)
             deliveries.append(Delivery(party_id=promise.party_id, delivered_wh=delivered_wh))
     gave_wh = {split_party(each.party_id)[1]: each.delivered_wh for each in deliveries}
-    below_wh = {
-        home: _below_wh(event, baselines[home], metered_wh[home], gave_wh.get(home, []), zone)
-        for home in baselines.keys() & metered_wh.keys()
-    }
+    measured = {home: (baselines[home], metered_wh[home]) for home in baselines.keys() & metered_wh.keys()}
+    below_wh = _below_wh(event, measured, gave_wh, zone, allows_weather=rules_version >= 3)
     # Homes of the programme are also netted by themselves, or a town's calm evening would hide any of them.
-    bounds_wh = [sum(map(sum, gave_wh.values())), sum(below_wh.get(home, 0) for home in promised)]
+    own_wh = {home: below_wh.get(home, 0) for home in promised}
+    if rules_version >= 3:  # there a home takes from the others no more than it has promised
+        own_wh = {
+            home: max(wh, -sum(delivery.asked_wh(event, promised[home].power_w)))
+            for home, wh in own_wh.items()
+        }
+    bounds_wh = [sum(map(sum, gave_wh.values())), sum(own_wh.values())]
     if event.terms.netting is Netting.COMMUNITY:
         bounds_wh.append(sum(below_wh.values()))
     return Prove(event=event.ref, deliveries=deliveries, relief_wh=max(min(bounds_wh), 0))
 
 
 def _below_wh(
-    event: GridEvent, baseline: Baseline, metered_wh: Sequence[int], gave_wh: Sequence[int], zone: tzinfo
-) -> int:
-    """Return how far a home has stayed below its baseline where it delivered, and its high draw elsewhere.
+    event: GridEvent,
+    measured: Mapping[str, tuple[Baseline, Sequence[int]]],
+    gave_wh: Mapping[str, Sequence[int]],
+    zone: tzinfo,
+    *,
+    allows_weather: bool,
+) -> Counter[str]:
+    """Return how far each home has stayed below its baseline where it delivered, and its high draw elsewhere.
 
     Half of all evenings lie above the usual one, by more than the others lie below it. To count that as
     taking a neighbour's load would cut honest pay.
     """
-    baseline_wh = baseline.baseline_wh(event, zone, len(metered_wh))
-    high_wh = baseline.high_wh(event, zone, len(metered_wh))
-    return sum(
-        sum((baseline_wh if given_wh else high_wh)[slots]) - sum(metered_wh[slots])
-        for slots, given_wh in zip_longest(delivery.slots_of(event), gave_wh)
+    below_wh = Counter[str]()
+    for number, slots in enumerate(delivery.slots_of(event)):
+        rises = {}
+        for home, (baseline, metered_wh) in measured.items():
+            has_given = any(gave_wh.get(home, ())[number : number + 1])
+            level_wh = (baseline.baseline_wh if has_given else baseline.high_wh)(event, zone, len(metered_wh))
+            below_wh[home] += sum(level_wh[slots]) - sum(metered_wh[slots])
+            if allows_weather and not has_given:
+                usual_wh = baseline.usual_wh(event, zone, len(metered_wh))
+                rises[home] = _rise(usual_wh, level_wh, metered_wh, slots, event.slot_s)
+        for feeds_in in (False, True):
+            below_wh.update(_weather_wh({home: it for home, it in rises.items() if it.feeds_in == feeds_in}))
+    return below_wh
+
+
+class _Rise(NamedTuple):
+    """How far a home has drawn above its usual energy in a call.
+
+    Attributes
+    ----------
+    is_high : whether it has drawn above its high draw too
+    size_wh : the energy that weather acts on: the home's typical import, and its usual feed-in at that time
+    feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others
+    """
+
+    energy_wh: int
+    is_high: bool
+    size_wh: int
+    feeds_in: bool
+
+
+def _rise(
+    usual_wh: Sequence[int], high_wh: Sequence[int], metered_wh: Sequence[int], slots: slice, slot_s: int
+) -> _Rise:
+    typical_wh = median_low([each for each in usual_wh if each > 0] or [0])
+    typical_wh = max(typical_wh, delivery.energy_wh(SMALLEST_W, slot_s))
+    return _Rise(
+        energy_wh=sum(metered_wh[slots]) - sum(usual_wh[slots]),
+        is_high=sum(metered_wh[slots]) > sum(high_wh[slots]),
+        size_wh=sum(typical_wh + max(-each, 0) for each in usual_wh[slots]),
+        feeds_in=min(usual_wh) < 0,
     )
+
+
+def _weather_wh(rises: Mapping[str, _Rise]) -> dict[str, int]:
+    """Return by how much weather raises the level of each home of one kind.
+
+    It is weather if more than half of them draw above their high draw. Each level then rises by the median
+    rise for its size. So one home can neither make weather, nor hide more than the others show.
+    """
+    if len(rises) < FEWEST_WITNESSES or 2 * sum(each.is_high for each in rises.values()) <= len(rises):
+        return {}
+    shared = median_low(Fraction(each.energy_wh, each.size_wh) for each in rises.values())
+    return {home: math.ceil(shared * each.size_wh) for home, each in rises.items()}

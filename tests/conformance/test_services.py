@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Party
 from chaincode.api import Page
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.records import CommitReadings, PeriodRef, Vouched
 from chaincode.services.messages import (
     Announce,
@@ -22,11 +23,12 @@ from chaincode.services.messages import (
     PageOfMembers,
     PageOfPromises,
     ProgrammeId,
+    ProgrammeRef,
     Prove,
     SetPromise,
     Settled,
 )
-from chaincode.services.records import Board, GridEvent, Member, Promise, Service
+from chaincode.services.records import Board, GridEvent, Member, ProgrammeRules, Promise, Service
 from network.client import Refused
 from tests.conformance import metering
 from tests.conformance.ledgers import ON_SOLO
@@ -87,6 +89,8 @@ def test_homes_opt_in_promise_and_skip_and_reserve_is_called(town):
     start_s, named = int(time.time()) + 86_400, ProgrammeId(programme_id="later")
     utility.submit("metering:open_period", metering.request(slot_start_s=start_s, slots=10))
     grid.submit("services:open_programme", OpenProgramme(programme_id="later", terms=BRIEF))
+    later = ProgrammeRef(organisation=grid.party_id.partition(".")[0], programme_id="later")
+    assert home.query("services:read_rules", later, ProgrammeRules).rules_version == NEWEST_RULES
     assert home.refusal("services:opt_in", OptIn(programme_id="later", power_w=1)).code == "OUTSIDE_TERMS"
     member = home.submit("services:opt_in", OptIn(programme_id="later", power_w=900), Member).result
     page = PageOfMembers(organisation="south", programme_id="later")

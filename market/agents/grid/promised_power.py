@@ -67,8 +67,10 @@ def weigh(
         [planner.trial(row, replace(each, power_w=0)) for row, each in enumerate(promises)]
     )
     if starts.start >= planner.event.gate_s:
-        firm = (planner.with_battery_reserve(row, each, without[row])[0] for row, each in enumerate(promises))
-        return [replace(each, verdict=PromiseVerdict.TOO_LATE, weighed_w=each.power_w) for each in firm]
+        return [
+            _firm(planner.with_battery_reserve(row, each, without[row])[0])
+            for row, each in enumerate(promises)
+        ]
 
     # 2. Plan it again for each power that its battery could back.
     trials = [trial for row, plan in enumerate(without) for trial in planner.feasible_trials(row, plan)]
@@ -164,6 +166,20 @@ class _TrialPlanner:
         return _with_battery_reserve(
             promise, home, state, self._starts, need_wh, self._usual_wh[row], may_resell=self._may_resell
         )
+
+
+def _firm(promise: AgentPromise) -> AgentPromise:
+    """Return a promise that is firm at another power than was weighed: the gate has cut it, or came first."""
+    event, power_w = promise.event, promise.power_w
+    if promise.verdict is PromiseVerdict.NOT_WEIGHED or promise.weighed_w < power_w:
+        return replace(promise, verdict=PromiseVerdict.TOO_LATE, weighed_w=power_w)
+    return replace(
+        promise,
+        verdict=PromiseVerdict.ALL,
+        weighed_w=power_w,
+        earns_nano=delivery.due(event, power_w, delivery.asked_wh(event, power_w)).earned_nano,
+        costs_nano=promise.costs_nano * power_w // max(promise.weighed_w, 1),
+    )
 
 
 def _powers_w(least_w: int, most_w: int) -> list[int]:

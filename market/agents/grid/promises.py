@@ -37,7 +37,7 @@ class PromiseVerdict(StrEnum):
 
     NOT_WEIGHED = "not-weighed"
     ALL = "all"
-    """The agent promises the home's whole opt-in."""
+    """The agent promises the home's whole opt-in, or all that the event takes."""
     DEVICES_LIMIT = "devices-limit"
     """Devices cannot safely deliver more, or only at the cost of comfort or of a limit."""
     COST_LIMIT = "cost-limit"

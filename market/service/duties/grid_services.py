@@ -20,7 +20,7 @@ from market.billing.bills.billed import read_billed
 from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
 from market.grid.baselines import OLDEST_DAYS, Baseline, digest_of, make_baseline
-from market.grid.operator import GridError, list_events, list_promises, read_board, read_event
+from market.grid.operator import GridError, list_events, list_promises, read_board, read_event, read_rules
 from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.market import Market
@@ -131,7 +131,8 @@ async def proof_of(
         for each in await read_billed(client, statements)
         if each.bill.quality is not Vouching.STATED and each.bill.digest == each.statement.digest
     }
-    return make_proof(event, await list_promises(client, event.ref), baselines, metered_wh, settings.zone)
+    promises, rules = await list_promises(client, event.ref), await read_rules(client, event.ref)
+    return make_proof(event, promises, baselines, metered_wh, settings.zone, rules_version=rules)
 
 
 async def audit_event(

@@ -113,7 +113,8 @@ def test_a_wanted_power_scales_promises_down_but_not_below_the_least():
     feeder = ready(3)
     feeder.opt_in(feeder.homes[0], 500)
     event = feeder.announce(wanted_w=2_250)
-    assert [feeder.promise_of(home, event).power_w for home in feeder.homes] == [500, 1_000, 1_000]
+    feeder.advance_to(event.gate_s)
+    assert [feeder.promise_of(home, event).power_w for home in feeder.homes] == [500, 875, 875]
 
 
 def test_only_the_buyer_steers_its_programme():

@@ -20,10 +20,11 @@ from chaincode.services.messages import (
     OptIn,
     PageOfEvents,
     PageOfPromises,
+    ProgrammeRef,
     Prove,
     SetPromise,
 )
-from chaincode.services.records import GridEvent, Promise, Service, Terms
+from chaincode.services.records import GridEvent, ProgrammeRules, Promise, Service, Terms
 from chaincode.testing import caller
 from market.grid.baselines import digest_of, make_baseline
 from market.grid.proofs import make_proof
@@ -61,7 +62,7 @@ class Feeder(World):
 
     def __init__(self, homes: int = 2, **options: int) -> None:
         super().__init__(homes, **options)
-        self.contracts.update(CONTRACTS)
+        self.follow(self.rules_version)
         self.homes = [Home(**asdict(each)) for each in self.homes]
         self.submit(GRID, "accounts:open", Party(party_id=GRID.party_id))
         self.submit(BANK, "accounts:mint", Amount(party_id=GRID.party_id, amount_nano=FUNDS_NANO))
@@ -72,6 +73,10 @@ class Feeder(World):
             self._open(start_s)
         self.advance_to(self.today_s)
         self.fix()
+
+    def follow(self, rules_version: int) -> None:
+        self.rules_version = rules_version
+        self.contracts.update({name: each.under(rules_version) for name, each in CONTRACTS.items()})
 
     def _open(self, start_s: int) -> None:
         self.open_period(slot_start_s=start_s, slots=24, correct_s=30 * DAY_S)
@@ -154,7 +159,17 @@ class Feeder(World):
             self.baselines[event.baselines.digest],
             self.measured.get(event.period_start_s, {}),
         )
-        return make_proof(self.event(event), self.promises(event), baselines, metered, ZONE)
+        rules, ref = ProgrammeRules(), ProgrammeRef(organisation="north", programme_id=event.programme_id)
+        if self.rules_version >= 3:
+            rules = self.evaluate(UTILITY, "services:read_rules", ref, ProgrammeRules)
+        return make_proof(
+            self.event(event),
+            self.promises(event),
+            baselines,
+            metered,
+            ZONE,
+            rules_version=rules.rules_version,
+        )
 
     def prove(self, event: GridEvent) -> list[int]:
         """Prove an event, and return what each home's account has gained by that."""

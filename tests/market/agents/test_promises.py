@@ -135,6 +135,19 @@ async def test_nothing_is_promised_that_cannot_be_delivered_or_does_not_pay(
     assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (0, verdict)
 
 
+async def test_a_promise_that_the_gate_cuts_is_delivered_as_it_stands(agent_of):
+    grid = grid_of(RESPONSE, range(18, 20))
+    agent = agent_of(replace(STORES, battery=HomeBattery(capacity_kwh=9, power_kw=3)), grid, hour=9)
+    await live(agent, range(9, 17))
+    assert grid.promise_of.power_w == 1_000
+    grid.promise_of = replace(grid.promise_of, power_w=600)
+    await live(agent, [17])
+    [firm] = agent.plan.pledges
+    assert sum((await live(agent, range(18, 20)))[18:20]) <= -1_200
+    assert (firm.power_w, firm.weighed_w) == (600, 600)
+    assert (firm.verdict, firm.earns_nano) == (PromiseVerdict.ALL, 720_000_000)  # 1.2 kWh at 0.60
+
+
 async def test_a_promise_is_cut_to_what_the_battery_can_do(agent_of):
     grid = grid_of(RESPONSE, range(18, 20), most_w=8_000)
     agent = agent_of(STORES, grid, hour=9)

@@ -8,7 +8,8 @@ import asyncio
 from collections import Counter
 from contextlib import closing
 from datetime import datetime, timedelta
-from math import cos, pi
+from fractions import Fraction
+from math import ceil, cos, pi
 
 import pytest
 from msgspec.structs import replace
@@ -137,7 +138,7 @@ def reckon(meters, promised_w, fixed_s):
         like = [each for each in days if is_weekend[each] == is_weekend[day]]
         days = like if len(like) >= 3 else days
         assert len(days) >= 3
-        delivered, lower = {}, {}
+        delivered, lower, risen = {}, {}, {False: [], True: []}
         for home, meter in meters.items():  # no home has a habit yet: that takes 14 days
             mean_import = lower_median([sum(wh for wh in meter[each] if wh > 0) for each in days]) // 24
             below = below_baseline = below_high = 0
@@ -150,8 +151,21 @@ def reckon(meters, promised_w, fixed_s):
                 below_high += high - meter[day][hour]
             delivered[home] = min(max(below, 0), promises.get(home, 0) * len(hours))
             lower[home] = below_baseline if delivered[home] else below_high
+            if not delivered[home]:
+                free = [[meter[each][h] for each in days if (each, h) not in called] for h in range(24)]
+                usual_day = list(map(lower_median, free))
+                typical = max(lower_median([wh for wh in usual_day if wh > 0] or [0]), 100)
+                size = sum(typical - min(usual_day[hour], 0) for hour in hours)
+                share = Fraction(sum(meter[day][hour] - usual_day[hour] for hour in hours), size)
+                risen[min(usual_day) < 0].append((home, size, share))
+        for kind in risen.values():
+            if sum(lower[home] < 0 for home, _, _ in kind) > max(len(kind) / 2, 1):  # it is weather
+                for home, size, _ in kind:
+                    lower[home] += ceil(size * lower_median([share for _, _, share in kind]))
         total, money = sum(delivered.values()), {}
-        relief = min(sum(lower.values()), sum(lower[home] for home in promises))
+        relief = min(
+            sum(lower.values()), sum(max(lower[home], -w * len(hours)) for home, w in promises.items())
+        )
         for home, power_w in promises.items():
             missing = power_w * len(hours) - delivered[home]
             is_kept = 5 * missing <= power_w * len(hours)

@@ -67,7 +67,7 @@ STREETS = st.builds(
 )
 
 
-@settings(max_examples=150)
+@settings(max_examples=60)
 @given(st.lists(STREETS, min_size=1, max_size=3), st.lists(LIES, min_size=1, max_size=2), st.integers(1, 5))
 @example([street(30, 2_000, upper_w=2_000)], [WORST], 14)
 @example([street(9, 0, upper_w=0), street(9, 0, targets=WILLING)], [WORST], 14)

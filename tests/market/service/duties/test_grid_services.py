@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Account, Party
 from chaincode.api.records import decode
 from chaincode.services.messages import Announce, CallReserve, FixBaselines, OpenProgramme, SetPromise
-from chaincode.services.records import EventRef, Phase
+from chaincode.services.records import EventRef, Netting, Phase
 from market.agents.household import Household
 from market.billing.bank.collection import Collection, record_received
 from market.billing.bills.proof import check_proof
@@ -110,9 +110,9 @@ def small_town(path):
     return town
 
 
-async def announce(market):
+async def announce(market, steps=STEPS):
     """Live three usual days, and let the grid operator announce an event and a reserve."""
-    script = GridScript(100 * 10**9, STEPS)
+    script = GridScript(100 * 10**9, steps)
     script.attach(market, done_s=0)
     for day in DAYS[:3]:
         write_day(market.town, day)
@@ -198,6 +198,26 @@ async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_fil
     proof = replace(proof, invoice=latest_invoice(town, "bob", FIRST))
     verdict = check_proof(proof, proof.state.lineage.genesis_hash)
     assert (verdict.wrong, verdict.invoice_cents) == ([], bob.invoice.total_cents)
+
+
+@pytest.mark.long
+async def test_an_idle_home_takes_neither_power_nor_pay_from_the_other_and_the_audit_agrees(tmp_path):
+    town, terms = small_town(tmp_path / "town"), replace(EVENING, netting=Netting.PROGRAMME)
+    steps = [
+        (9, OpenProgramme(programme_id="evening", terms=terms)),
+        (9, HomeOptIn("ann", "evening", 2_000)),
+        (9, HomeOptIn("bob", "evening", 10_000)),
+        (10, Announce(programme_id="evening", start_s=EVENT.start_s, duration_s=2 * HOUR_S, wanted_w=2_000)),
+        (10, ScriptedPromise("ann", SetPromise(event=EVENT, power_w=2_000))),
+    ]
+    async with opened(town) as market:
+        await announce(market, [ScriptStep(at(EVENT_DAY, hour), action) for hour, action in steps])
+        write_day(town, EVENT_DAY, AT1=KEPT)
+        day = town.inbox / f"{EVENT_DAY}.csv"
+        day.write_text(day.read_text().replace("AT2,0.5,", "AT2,5,"))
+        assert (await morning_after(market, EVENT_DAY)).endswith("4.0 of 4.0 kWh delivered, 2.00 paid")
+        event = await read_event(market.utility, EVENT)
+        assert await audit_event(market.utility, market.records, town.settings, event) == []
 
 
 @pytest.mark.long

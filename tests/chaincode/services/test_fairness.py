@@ -1,0 +1,175 @@
+"""Idle homes and weather cost an honest home nothing, and nobody gains by the rules that see to that."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from chaincode.api import NotFound
+from chaincode.services.messages import ProgrammeRef, SetPromise
+from chaincode.services.records import Netting, ProgrammeRules
+from tests.chaincode.metering.world import HOUR_S
+from tests.chaincode.services.test_settlement import CENT, KEPT
+from tests.chaincode.services.world import EVENING, FLAT, FUNDS_NANO, GRID, PRICE, RESERVE, Feeder, day_with
+
+
+def opened(opt_ins_w, *, usual=None, rules_version=3, terms=EVENING, **changes):
+    """Return a feeder under rules 3 whose programme is of `rules_version`; a home with 0 W stays outside."""
+    feeder = Feeder(len(opt_ins_w), rules_version=rules_version)
+    feeder.usual_days(3, dict(zip(feeder.homes, usual or [], strict=False)))
+    feeder.programme(terms=terms, **changes)
+    feeder.follow(3)
+    for home, power_w in zip(feeder.homes, opt_ins_w, strict=True):
+        if power_w:
+            feeder.opt_in(home, power_w)
+    return feeder
+
+
+def promise(feeder, event, *powers_w):
+    """Let each home promise so much, or the most that it may."""
+    most_w = {each.party_id: each.most_w for each in feeder.promises(event)}
+    for home, power_w in zip(feeder.homes, powers_w, strict=False):
+        request = SetPromise(event=event.ref, power_w=min(power_w, most_w[home.party_id]))
+        feeder.submit(home, "services:promise", request)
+
+
+def firm_w(feeder, event):
+    feeder.advance_to(event.gate_s)
+    return [each.power_w for each in feeder.promises(event)]
+
+
+def paid(feeder, event, *rows):
+    feeder.live(dict(zip(feeder.homes, rows, strict=False)))
+    return feeder.prove(event)
+
+
+@pytest.mark.parametrize(
+    ("rules_version", "idle_w", "wanted_firm_w"),
+    [(3, 0, [2_000, 2_000, 0]), (3, 500, [2_000, 2_000, 500]), (2, 0, [642, 642, 0])],
+)
+def test_an_idle_opt_in_takes_nothing_of_what_others_may_promise(rules_version, idle_w, wanted_firm_w):
+    feeder = opened([2_000, 2_000, 10_000], rules_version=rules_version)
+    event = feeder.invite(wanted_w=4_500)
+    promise(feeder, event, 2_000, 2_000, idle_w)
+    assert firm_w(feeder, event) == wanted_firm_w
+    assert paid(feeder, event, KEPT, KEPT) == [2 * wanted_firm_w[0] * PRICE] * 2 + [0]
+
+
+def test_a_promise_that_is_taken_back_before_the_gate_has_kept_nobody_out():
+    feeder = opened([10_000, 2_000, 2_000])
+    event = feeder.invite(wanted_w=4_000)
+    promise(feeder, event, 10_000, 2_000, 2_000)
+    feeder.submit(feeder.homes[0], "services:skip", event.ref)
+    assert firm_w(feeder, event) == [0, 2_000, 2_000]
+
+
+def test_a_large_false_promise_takes_only_an_even_share():
+    feeder = opened([10_000, 2_000, 2_000])
+    event = feeder.announce(wanted_w=4_500)
+    assert firm_w(feeder, event) == [1_500] * 3
+    assert paid(feeder, event, FLAT, KEPT, KEPT) == [0, 150 * CENT, 150 * CENT]  # 3 kWh at 0.50
+
+
+def test_a_cancelled_event_leaves_no_wanted_power_to_the_next():
+    feeder = opened([2_000, 2_000])
+    feeder.submit(GRID, "services:cancel", feeder.announce(wanted_w=1_000).ref)
+    assert firm_w(feeder, feeder.announce()) == [2_000, 2_000]
+
+
+@settings(max_examples=12)
+@given(
+    st.lists(st.just(0) | st.integers(500, 10_000), min_size=1, max_size=4),
+    st.integers(1, 12_000),
+)
+def test_the_gate_cuts_the_largest_promises_to_one_level_within_the_locked_money(powers_w, wanted_w):
+    feeder = Feeder(len(powers_w))
+    feeder.programme()
+    for home in feeder.homes:
+        feeder.opt_in(home, 10_000)
+    event = feeder.invite(wanted_w=wanted_w)
+    promise(feeder, event, *powers_w)
+    shown_w = feeder.event(event).promised_w
+    fitting = (w for w in range(10_000, 500, -1) if sum(min(each, w) for each in powers_w) <= wanted_w)
+    level_w = next(fitting, 500)
+    cut_w = [min(each, level_w) for each in powers_w]
+    assert firm_w(feeder, event) == cut_w
+    assert (
+        shown_w - len(powers_w) < feeder.event(event).promised_w == sum(cut_w) <= shown_w <= event.offered_w
+    )
+    assert feeder.free(GRID) == FUNDS_NANO - 2 * sum(cut_w) * PRICE
+
+
+@pytest.mark.parametrize(
+    ("rules_version", "idle_w", "cents"), [(3, 0, 200), (3, 500, 150), (2, 0, 0)], ids=str
+)
+def test_a_home_of_the_programme_cuts_pay_by_no_more_than_its_own_promise(rules_version, idle_w, cents):
+    feeder = opened([2_000, 10_000], rules_version=rules_version, netting=Netting.PROGRAMME)
+    event = feeder.invite()
+    promise(feeder, event, 2_000, idle_w)
+    assert paid(feeder, event, KEPT, day_with({18: 9_000, 19: 9_000})) == [cents * CENT, 0]
+
+
+def test_a_programme_keeps_the_rules_under_which_it_was_opened():
+    feeder = opened([500], rules_version=2)
+    feeder.programme("later")
+
+    def rules_of(name):
+        ref = ProgrammeRef(organisation="north", programme_id=name)
+        return feeder.evaluate(GRID, "services:read_rules", ref, ProgrammeRules).rules_version
+
+    assert (rules_of("evening"), rules_of("later")) == (2, 3)
+    with pytest.raises(NotFound):
+        rules_of("never")
+
+
+def solar(sun_wh, more_wh=0):
+    """A home that uses 1 kW, with sun from 8 to 16 h; at 10 h it draws `more_wh` besides."""
+    return day_with(dict.fromkeys(range(8, 16), 1_000 - sun_wh) | {10: 1_000 - sun_wh + more_wh})
+
+
+SUNS_WH = [2_000, 4_000, 6_000]
+TESTED = day_with({10: 500})
+CLOUDY = [solar(each // 4) for each in SUNS_WH]
+
+
+def morning(*rows, suns_wh=SUNS_WH, rules_version=3):
+    """Return the pay of a home that is tested with 0.5 kW at 10 h, beside solar homes and two without."""
+    usual = [FLAT, *map(solar, suns_wh), FLAT, FLAT]
+    feeder = opened([500] + [0] * (len(usual) - 1), usual=usual, rules_version=rules_version, terms=RESERVE)
+    event = feeder.announce(hour=10, hours=1)
+    assert event.end_s - event.start_s == HOUR_S
+    first, *others = paid(feeder, event, *rows)
+    assert (any(others), feeder.free(GRID)) == (False, FUNDS_NANO - first)
+    return first / CENT
+
+
+def test_a_cloudy_morning_cuts_no_pay_unless_the_programme_is_of_rules_2():
+    # 0.5 kWh at 0.50, and 0.5 kW for an hour at 0.02
+    assert (morning(TESTED, *CLOUDY), morning(TESTED, *CLOUDY, rules_version=2)) == (26, 0)
+
+
+def test_a_cold_day_that_all_homes_share_cuts_no_pay():
+    assert morning(TESTED, *[[1_800] * 24] * 2, suns_wh=[]) == 26
+
+
+@pytest.mark.parametrize("friend", range(4))
+def test_clouds_do_not_hide_load_that_is_shifted_to_a_friend(friend):
+    rows = [*CLOUDY, FLAT]
+    rows[friend] = day_with({10: rows[friend][10] + 500}, rows[friend])
+    assert morning(TESTED, *rows) == 0
+
+
+@pytest.mark.parametrize("suns_wh", [[4_000], [4_000] * 2, SUNS_WH])
+def test_a_friend_with_solar_panels_cannot_pass_the_load_off_as_a_cloud(suns_wh):
+    assert morning(TESTED, solar(suns_wh[0], 500), *map(solar, suns_wh[1:]), suns_wh=suns_wh) == 0
+
+
+def test_friends_make_weather_only_if_they_are_most_homes_of_their_kind():
+    def shifted_to_two_of(homes):
+        rows = [solar(4_000, 250)] * 2 + [solar(4_000)] * (homes - 2)
+        return morning(TESTED, *rows, suns_wh=[4_000] * homes)
+
+    assert (shifted_to_two_of(4), shifted_to_two_of(3)) == (0, 26)
+
+
+def test_weather_pays_nothing_that_a_home_has_not_delivered():
+    assert morning(FLAT, *CLOUDY) == 0
