@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import stdnum.eu.at_02
 import stdnum.iban
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 from stdnum.exceptions import InvalidChecksum, ValidationError
 
 from chaincode.api import Record
@@ -75,6 +75,8 @@ class Utility(Record, frozen=True, kw_only=True):
     town, country : of its address, for banks outside the EEA; empty: as in the last line, and in the IBAN
     complaints : where homes can complain, such as the regulator's arbitration board
     carry_below_cents : a correction of less waits for the home's next invoice
+    qr_iban : the QR-IBAN of its Swiss account, if it has one; QR-bills then name that
+    payouts_in_chf : whether bank files pay out what invoices in CHF credit; left out: a clerk does
     """
 
     name: Text
@@ -90,9 +92,14 @@ class Utility(Record, frozen=True, kw_only=True):
     country: Country = ""
     complaints: Annotated[str, Meta(max_length=500)] = ""
     carry_below_cents: Annotated[int, Meta(ge=0, le=100_000)] = 100
+    qr_iban: str | UnsetType = UNSET
+    payouts_in_chf: bool | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         _require_iban(self.iban)
+        if self.qr_iban and not (stdnum.iban.is_valid(self.qr_iban) and is_qr_iban(self.qr_iban)):
+            what = f"{self.qr_iban[:50]!r} is no QR-IBAN; ask your bank for it, or leave it out"
+            raise WrongField("qr_iban", what)
         if self.creditor_id:
             try:
                 stdnum.eu.at_02.validate(self.creditor_id)
@@ -173,6 +180,12 @@ def _refuse_slips(customers: Customers) -> None:
         if customer.since and customer.until and customer.until < customer.since:
             what = f"{customer.until} is before since {customer.since}; write the home's last day"
             raise WrongField(("homes", home, "until"), what)
+
+
+def is_qr_iban(iban: str) -> bool:
+    """Tell whether an IBAN is one that takes only payments of QR-bills; its bank is 30000 to 31999."""
+    compact = stdnum.iban.compact(iban)
+    return compact.startswith(("CH", "LI")) and compact[4:6] in ("30", "31")
 
 
 def _require_iban(iban: str) -> None:

@@ -23,6 +23,7 @@ from market.billing.bank.camt import Delivery, read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import OpenItem, Receivables
 from market.billing.bank.journal import JournalStep, Summary, append
+from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import BANK, read_gap, require_resumed, state_format, writing
 from market.data.reader_process import ReaderAway, read_apart
@@ -112,7 +113,7 @@ class BankDesk:
                 raise BillingError("there is no invoice yet that a statement could pay; write invoices first")
             written, newest = customers_in_file(self.town), books.heads[max(books.heads)]
             ibans = {each.utility.iban for each in books.heads.values()}
-            ibans |= {written.utility.iban} if written else set()
+            ibans |= {written.utility.iban, qr_account(written.utility)} if written else set()
             delivery = _read_statements(
                 files, ibans=set(map(stdnum.iban.compact, ibans)), currency=newest.invoice.currency
             )

@@ -9,7 +9,7 @@ from typing import Final
 import stdnum.ean
 import stdnum.iban
 
-from market.billing.bank.checks import check_account, check_customer
+from market.billing.bank.checks import check_account, check_customer, check_in_francs
 from market.billing.customers import Customer
 from market.office.cells import CellProblem, Cells
 from market.office.damage import KEPT_DIGITS
@@ -40,7 +40,9 @@ _BANK_FAULTS: Final = {
 """The bank's checks by field, in sentences that pages can translate."""
 
 
-def doubts_of_customer(customer: Customer, before: Customer | None, *, today: date) -> Iterator[CellProblem]:
+def doubts_of_customer(
+    customer: Customer, before: Customer | None, *, today: date, in_francs: bool = False
+) -> Iterator[CellProblem]:
     """Yield warnings about a new or changed customer."""
     if before is not None and before.name != customer.name:
         yield CellProblem(
@@ -58,6 +60,10 @@ def doubts_of_customer(customer: Customer, before: Customer | None, *, today: da
         yield CellProblem(
             "the mandate stays; see that the customer has agreed to debits from this account", "iban"
         )
+    if in_francs:
+        if any(each.field == "iban" for each in check_in_francs(customer, None)):
+            yield CellProblem("payouts in CHF wait for a Swiss IBAN that is no QR-IBAN", "iban")
+        return
     # Whether a known mandate has lapsed depends on the market's own debits; bank files check that.
     faults = check_account(customer, None) if has_old_mandate else check_customer(customer, today=today)
     for each in faults:

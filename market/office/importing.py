@@ -5,6 +5,7 @@ Planning changes nothing. An edit of one customer is an import of one row, so bo
 
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market.agents.household import Household
+from market.billing.bank.swiss import FRANCS
 from market.billing.customers import Customer
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
 from market.office.change_log import command_user, follow_files, log_homes
@@ -25,6 +27,7 @@ from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
 from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
 from market.office.roster import ImportRoster
+from market.tariffs.tariff import TariffError
 from market.town.folder import Town
 from market.town.periods import NameTaken, PeriodChange, named
 from market.town.records import Records
@@ -186,6 +189,9 @@ class _ImportPlan:
         self._added: list[Household] = []
         self._changes: dict[str, dict[str, object]] = {}
         self._table, self._today, self._say = table, today, say
+        self._in_francs = False
+        with suppress(TariffError):
+            self._in_francs = town.stated_tariff().currency == FRANCS
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
@@ -310,7 +316,9 @@ class _ImportPlan:
         if row.customer is None:
             yield CellProblem("is blank, so the home gets no invoice", "name")
         elif row.customer != row.customer_before:
-            yield from doubts_of_customer(row.customer, row.customer_before, today=self._today)
+            yield from doubts_of_customer(
+                row.customer, row.customer_before, today=self._today, in_francs=self._in_francs
+            )
             if row.before is None and (other := self._roster.namesake(row.customer)):
                 yield CellProblem(
                     "%(home)s has the same name and address; if it has got this meter, enter a meter change",

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from market.billing.bank.delivery import StatementError, documents_in, printable
 from market.billing.bank.journal import Movement, MovementSource, Summary
+from market.billing.bank.swiss import referenced_numbers
 from market.units import money
 
 KINDS: Final = {
@@ -165,7 +166,8 @@ class _Reader:
         if len(details) == 1 and _text(entry, "NtryDtls/Btch/NbOfTxs") in {"", "0", "1"}:
             fee_cents = self._fee(details[0], cents) or self._fee(entry, cents)
             one = _detailed(replace(whole, fee_cents=fee_cents), details[0])
-            return [one if one.end_to_end_id or one.iban or one.name else replace(one, is_lump=True)]
+            is_single = one.end_to_end_id or one.iban or one.name or referenced_numbers(one.text)
+            return [one if is_single else replace(one, is_lump=True)]
         parts = list(self._parts(whole, details))
         if parts and sum(each.cents for each in parts) == cents:
             return parts

@@ -8,8 +8,9 @@ from typing import NamedTuple
 import stdnum.eu.at_02
 import stdnum.iban
 
+from market.billing.bank import swiss
 from market.billing.bank.rules import EEA, MANDATE_YEARS, SEPA, sepa_text
-from market.billing.customers import Customer, Mandate, Utility
+from market.billing.customers import Customer, Mandate, Utility, is_qr_iban
 
 
 class FieldFault(NamedTuple):
@@ -115,6 +116,24 @@ def check_account(customer: Customer, utility: Utility | None) -> list[FieldFaul
         faults += [
             FieldFault(field, what) for field, each in parties if each and postal_address(each) is None
         ]
+    return faults
+
+
+def check_in_francs(customer: Customer, utility: Utility | None) -> list[FieldFault]:
+    """Return the faults that block a payout in CHF, which goes from one Swiss account to another."""
+    faults = []
+    for prefix, party in (("", customer), ("utility.", utility)):
+        if party is None or not party.iban:
+            continue
+        if not swiss.is_swiss(party.iban) or is_qr_iban(party.iban):
+            what = "payouts in CHF need a Swiss IBAN that is no QR-IBAN; enter one, or settle it by hand"
+            faults.append(FieldFault(f"{prefix}iban", what))
+        if not swiss.swiss_text(getattr(party, "account_holder", "") or party.name, 70):
+            what = "has no letter that banks can spell; write it in Latin letters"
+            faults.append(FieldFault(f"{prefix}name", what))
+    if customer.iban and utility and swiss.swiss_address(customer, utility) is None:
+        what = "payouts in CHF need postcode and town; end the address with a line such as '8001 Zurich'"
+        faults.append(FieldFault("address", what))
     return faults
 
 

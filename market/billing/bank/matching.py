@@ -1,8 +1,9 @@
 """Match bank movements to invoices. Uncertain cases are left to the clerk, with a suggestion.
 
 A direct debit or payout is known by its end-to-end ID. A transfer must name its invoice, and since the
-utility's other business has invoices too, its amount or its payer must fit as well. Anybody can put our ID
-on a transfer, so a return needs more evidence than that.
+utility's other business has invoices too, its amount or its payer must fit as well. The reference of a
+QR-bill is ours alone, so anybody may pay by it. Anybody can put our ID on a transfer, so a return needs
+more evidence than that.
 """
 
 import re
@@ -16,6 +17,7 @@ import stdnum.iban
 from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import Decision, Doubt, Movement
 from market.billing.bank.orders import Order
+from market.billing.bank.swiss import referenced_numbers
 
 MOST_FEE_CENTS: Final = 3_000
 """Largest difference between a return and its order that counts as a fee unless the bank states one."""
@@ -55,12 +57,13 @@ class Matcher:
         # A customer's transfer may bear the same ID, such as after a returned debit.
         if order is not None and not (movement.is_transfer and order.cents > 0 and not movement.reason):
             return self._by_order(movement, order)
-        numbers = numbers_in(f"{movement.text} ; {movement.end_to_end_id}")
+        referenced = referenced_numbers(movement.text)
+        numbers = referenced or numbers_in(f"{movement.text} ; {movement.end_to_end_id}")
         named = [self._books.claims[each] for each in numbers if each in self._books.claims]
         if not named:
             doubt = Doubt.OTHER_AMOUNT if movement.batch_id in self._batches else Doubt.NO_DETAILS
             return self._in_doubt(movement, doubt if movement.is_lump else Doubt.NO_INVOICE)
-        if len(named) == len(numbers) and self._is_sure(movement, named):
+        if len(named) == len(numbers) and self._is_sure(movement, named, has_reference=bool(referenced)):
             return share_out(movement, named)
         return self._in_doubt(movement, Doubt.OTHER_PAYER, [each.head.number for each in named])
 
@@ -77,7 +80,7 @@ class Matcher:
             is_again = name in claim.answered and name not in claim.implied | claim.undone
         return self._in_doubt(movement, Doubt.MAYBE_TWICE, [order.number]) if is_again else decision
 
-    def _is_sure(self, movement: Movement, named: Sequence[Claim]) -> bool:
+    def _is_sure(self, movement: Movement, named: Sequence[Claim], *, has_reference: bool) -> bool:
         if any(movement.day < each.head.issued_on for each in named):
             return False
         is_customer = all(_is_customer(movement, each) for each in named)
@@ -87,6 +90,8 @@ class Matcher:
             return is_customer and (is_exact or is_reversed)
         if movement.reason or movement.is_reversal:
             return False
+        if has_reference and len(named) == 1 and movement.cents <= named[0].unpaid_cents:
+            return True
         if is_customer:
             return is_exact or len(named) == 1
         return is_exact and movement.iban not in self._by_iban  # another customer may have mistyped

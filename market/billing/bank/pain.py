@@ -1,6 +1,7 @@
 """Checked files for the utility's bank: direct debits (pain.008.001.08) and payouts (pain.001.001.09).
 
 They keep to the subset of ISO 20022 that the EPC's guidelines and the German and Austrian banks allow.
+Payouts in CHF are domestic payments (type D) of the Swiss Payment Standards.
 """
 
 import hashlib
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import stdnum.iban
 
-from market.billing.bank import checks, rules
+from market.billing.bank import checks, rules, swiss
 from market.billing.bank.checks import FieldFault
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Utility
@@ -67,7 +68,10 @@ def last_collections(orders: Iterable[_Debit]) -> dict[str, Collected]:
 def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlier) -> list[FieldFault]:
     """Return the faults that keep a payment out of a bank file written today."""
     customer, is_debit = it.customer, it.cents > 0
-    faults = checks.check_utility(utility, is_debit=is_debit) + checks.check_account(customer, utility)
+    if in_francs := _in_francs(it):
+        faults = checks.check_in_francs(customer, utility)
+    else:
+        faults = checks.check_utility(utility, is_debit=is_debit) + checks.check_account(customer, utility)
     if not customer.iban:
         faults.append(FieldFault("iban", "is missing; enter the customer's account"))
     elif is_debit and customer.mandate is None:
@@ -78,13 +82,20 @@ def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlie
         faults += checks.check_mandate(customer.mandate, today=today, day=it.day, last_used_on=used_on)
     if is_debit and not utility.creditor_id:
         faults.append(FieldFault("utility.creditor_id", "is missing; enter it to collect by direct debit"))
-    if it.invoice.invoice.currency != rules.CURRENCY or not 0 < abs(it.cents) <= rules.MAX_CENTS:
+    if (
+        not (in_francs or it.invoice.invoice.currency == rules.CURRENCY)
+        or not 0 < abs(it.cents) <= rules.MAX_CENTS
+    ):
         faults.append(FieldFault("amount", "SEPA moves 0.01 to 999,999,999.99 EUR; settle it by hand"))
     if it.day < (first := rules.earliest_day(today, is_debit=is_debit)) or not rules.is_banking_day(it.day):
         faults.append(
             FieldFault("date", f"banks cannot pay on {it.day}; choose a banking day from {first} on")
         )
     return faults
+
+
+def _in_francs(it: Instruction) -> bool:
+    return it.cents < 0 and it.invoice.invoice.currency == swiss.FRANCS
 
 
 def checked_file(
@@ -134,8 +145,8 @@ def draw_file(
     _add(header, "CreDtTm", f"{today}T{datetime.now(UTC):%H:%M:%S}Z")
     _add_sums(header, instructions)
     _add(header, "InitgPty/Nm", rules.sepa_text(utility.name, 70))
-    for day in sorted({each.day for each in instructions}):
-        chosen = [each for each in instructions if each.day == day]
+    for day, in_francs in sorted({(each.day, _in_francs(each)) for each in instructions}):
+        chosen = [each for each in instructions if (each.day, _in_francs(each)) == (day, in_francs)]
         batch = ET.SubElement(message, "PmtInf")
         _add(batch, "PmtInfId", f"{_identifier(utility, chosen)}-{day:%Y%m%d}")
         _add(batch, "PmtMtd", "DD" if is_debit else "TRF")
@@ -143,6 +154,8 @@ def draw_file(
         _add_sums(batch, chosen)
         if is_debit:
             _add_debits(batch, utility, chosen, earlier)
+        elif in_francs:
+            _add_francs(batch, utility, chosen)
         else:
             _add_payouts(batch, utility, chosen)
     ET.indent(root)
@@ -168,7 +181,7 @@ def _add_debits(batch: ET.Element, utility: Utility, chosen: list[Instruction], 
         customer, payment = each.customer, ET.SubElement(batch, "DrctDbtTxInf")
         assert customer.mandate is not None, "see `faults_of`"  # noqa: S101 - for the type checker
         _add(payment, "PmtId/EndToEndId", each.reference)
-        _add(payment, "InstdAmt", _euros([each])).set("Ccy", rules.CURRENCY)
+        _add(payment, "InstdAmt", _total([each])).set("Ccy", rules.CURRENCY)
         mandate = _add(payment, "DrctDbtTx/MndtRltdInf")
         _add(mandate, "MndtId", customer.mandate.reference)
         _add(mandate, "DtOfSgntr", str(customer.mandate.signed_on))
@@ -194,10 +207,33 @@ def _add_payouts(batch: ET.Element, utility: Utility, chosen: list[Instruction])
     for each in chosen:
         customer, payment = each.customer, ET.SubElement(batch, "CdtTrfTxInf")
         _add(payment, "PmtId/EndToEndId", each.reference)
-        _add(payment, "Amt/InstdAmt", _euros([each])).set("Ccy", rules.CURRENCY)
+        _add(payment, "Amt/InstdAmt", _total([each])).set("Ccy", rules.CURRENCY)
         if customer.bic:  # the payee's bank is the only one that may be left out
             _add_bank(payment, "Cdtr", customer)
         _add_party(payment, "Cdtr", customer, utility, has_address=checks.needs_address(utility, customer))
+        _add_account(payment, "Cdtr", customer)
+        _add(payment, "RmtInf/Ustrd", _purpose(utility, each.invoice))
+
+
+def _add_francs(batch: ET.Element, utility: Utility, chosen: list[Instruction]) -> None:
+    _add(batch, "ReqdExctnDt/Dt", str(chosen[0].day))
+    _add(batch, "Dbtr/Nm", swiss.swiss_text(utility.name, 70))
+    _add_account(batch, "Dbtr", utility)
+    member = _add(batch, "DbtrAgt/FinInstnId/ClrSysMmbId")
+    _add(member, "ClrSysId/Cd", "CHBCC")
+    _add(member, "MmbId", stdnum.iban.compact(utility.iban)[4:9])  # the bank's number, so no BIC is needed
+    for each in chosen:
+        customer, payment = each.customer, ET.SubElement(batch, "CdtTrfTxInf")
+        address = swiss.swiss_address(customer, utility)
+        assert address is not None, "see `faults_of`"  # noqa: S101 - for the type checker
+        _add(payment, "PmtId/EndToEndId", each.reference)
+        _add(payment, "Amt/InstdAmt", _total([each])).set("Ccy", swiss.FRANCS)
+        payee = _add(payment, "Cdtr")
+        _add(payee, "Nm", swiss.swiss_text(customer.account_holder or customer.name, 70))
+        postal = _add(payee, "PstlAdr")
+        for tag, text in zip(("StrtNm", "BldgNb", "PstCd", "TwnNm", "Ctry"), address[1:], strict=True):
+            if text:
+                _add(postal, tag, text)
         _add_account(payment, "Cdtr", customer)
         _add(payment, "RmtInf/Ustrd", _purpose(utility, each.invoice))
 
@@ -229,7 +265,7 @@ def _add_bank(parent: ET.Element, role: str, party: Utility | Customer) -> None:
 
 def _add_sums(parent: ET.Element, instructions: Sequence[Instruction]) -> None:
     _add(parent, "NbOfTxs", str(len(instructions)))
-    _add(parent, "CtrlSum", _euros(instructions))
+    _add(parent, "CtrlSum", _total(instructions))
 
 
 def _add(parent: ET.Element, path: str, text: str | None = None) -> ET.Element:
@@ -240,9 +276,9 @@ def _add(parent: ET.Element, path: str, text: str | None = None) -> ET.Element:
     return parent
 
 
-def _euros(instructions: Sequence[Instruction]) -> str:
-    euros, cents = divmod(sum(abs(each.cents) for each in instructions), 100)
-    return f"{euros}.{cents:02}"
+def _total(instructions: Sequence[Instruction]) -> str:
+    whole, cents = divmod(sum(abs(each.cents) for each in instructions), 100)
+    return f"{whole}.{cents:02}"
 
 
 def _purpose(utility: Utility, invoice: IssuedInvoice) -> str:

@@ -3,6 +3,7 @@
 Each payment bears its invoice's reference as its end-to-end ID.
 """
 
+from market.billing.bank import rules, swiss
 from market.billing.bank.pain import DEBIT_SCHEMA as DEBIT_SCHEMA
 from market.billing.bank.pain import TRANSFER_SCHEMA as TRANSFER_SCHEMA
 from market.billing.bank.rules import CURRENCY as CURRENCY
@@ -18,4 +19,17 @@ def can_collect(issued: IssuedInvoice) -> bool:
 def can_pay_out(issued: IssuedInvoice) -> bool:
     """Tell whether a home is to be paid, and has named its bank."""
     has_bank = bool(issued.customer.iban)
-    return has_bank and issued.payment.due_cents < 0 and issued.invoice.currency == CURRENCY
+    in_francs = issued.invoice.currency == swiss.FRANCS and bool(issued.utility.payouts_in_chf)
+    return has_bank and issued.payment.due_cents < 0 and (in_francs or issued.invoice.currency == CURRENCY)
+
+
+def has_qr_bill(issued: IssuedInvoice) -> bool:
+    """Tell whether a home is to pay francs to a Swiss account, whose holder has a structured address."""
+    utility = issued.utility
+    return (
+        issued.invoice.currency == swiss.FRANCS
+        and 0 < issued.payment.due_cents <= rules.MAX_CENTS
+        and not issued.extras.is_reissued
+        and swiss.is_swiss(swiss.qr_account(utility))
+        and swiss.swiss_address(utility, utility) is not None
+    )

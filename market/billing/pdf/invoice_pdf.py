@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime, time
 from typing import Final, NamedTuple
 
+from market.billing.bank.sepa import has_qr_bill
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.fonts import printable
 from market.billing.pdf.invoice_details import draw_details
@@ -44,13 +45,15 @@ def draw_invoice(issued: IssuedInvoice, table: str) -> bytes:
         page.remarks()
         if issued.extras.kind is not DocumentKind.INVOICE:
             draw_amounts(page, issued, page.words)
-            return bytes(page.output())
-        if issued.days:
-            page.flows()
-            page.chart()
-        if page.page == 1:
-            page.add_page()
-        draw_details(page, issued, page.words, table)
+        else:
+            if issued.days:
+                page.flows()
+                page.chart()
+            if page.page == 1:
+                page.add_page()
+            draw_details(page, issued, page.words, table)
+        if has_qr_bill(issued):
+            page.qr_bill()
         return bytes(page.output())
 
 
@@ -63,10 +66,24 @@ class _Invoice(PdfDocument):
         self.set_creation_date(datetime.combine(issued.issued_on, time(), UTC))  # the same file each time
         self.set_title(title_of(issued, self.words))
         self.set_author(printable(issued.utility.name))
+        self._has_foot = True
         self.add_page()
+
+    def qr_bill(self) -> None:
+        """Add the last page, whose foot is the QR-bill."""
+        from market.billing.pdf.qr_bill import draw_qr_bill  # only invoices in francs need its libraries
+
+        self.add_page()
+        self._has_foot = False
+        self.put(self.issued.utility.name, size=15, bold=True)
+        self.ln(9)
+        self.put(title_of(self.issued, self.words), size=11)
+        draw_qr_bill(self, self.issued, self.words)
 
     def footer(self) -> None:
         """Write the utility's details below each page."""
+        if not self._has_foot:
+            return
         utility, words = self.issued.utility, self.words
         vat_id = utility.vat_id and words.say("VAT ID %(id)s", id=utility.vat_id)
         bank = (f"IBAN {in_fours(utility.iban)}", utility.bic and f"BIC {utility.bic}")

@@ -47,6 +47,8 @@ def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
             words.say("Mandate reference: %(reference)s", reference=customer.mandate.reference),
             words.say("Creditor ID: %(id)s", id="".join(utility.creditor_id.split()).upper()),
         ]
+    if sepa.has_qr_bill(issued):
+        return [words.say("Please pay %(amount)s by %(day)s with the QR-bill on the last page.", **values)]
     values["iban"] = _whole(in_fours(utility.iban))
     return [
         words.say("Please transfer %(amount)s by %(day)s to %(iban)s.", **values),

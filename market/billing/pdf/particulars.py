@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from market.billing.bank import swiss
 from market.billing.invoicing.issued import IssuedInvoice
 
 MOST_NAMED: Final = 5
@@ -29,6 +30,11 @@ def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
     if any(not (each.utility.complaints or each.utility.contact) for each in invoices):
         warnings.append(
             "invoices do not say where to complain; add `complaints` under `utility` in customers.yaml"
+        )
+    in_francs = {each.utility for each in invoices if each.invoice.currency == swiss.FRANCS}
+    if any(swiss.is_swiss(each.iban) and not swiss.swiss_address(each, each) for each in in_francs):
+        warnings.append(
+            "invoices have no QR-bill; end `address` under `utility` in customers.yaml with postcode and town"
         )
     return list(filter(None, (*warnings, missing_fonts(invoices))))
 
