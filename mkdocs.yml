@@ -59,6 +59,7 @@ nav:
       - how-to/utility/official-split.md
       - how-to/utility/single-invoices.md
       - how-to/utility/bank-files.md
+      - how-to/utility/switzerland.md
       - how-to/utility/bank.md
       - how-to/utility/accounts.md
       - how-to/utility/letters.md

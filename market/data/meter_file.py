@@ -16,6 +16,7 @@ from market.data.curves.registers import add_registers
 from market.data.curves.series import TimeSeries, place_in_time
 from market.data.file_formats import record_file
 from market.data.findings import FileFindings, Treatment
+from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.table import DataError, NoReadings, NotMeasured, reading
 
 NO_ANSWERS = Answers()
@@ -44,6 +45,7 @@ class MeterFile:
 
     `faults` has the errors of skipped homes. `findings` has the meaning of each column, and the warnings.
     `corrected_s` has each home from MSCONS, with the starts of the intervals that are marked as corrections.
+    `messages` has the series of each home from SDAT and ConsumptionRecord, with their versions.
     """
 
     file: Path
@@ -53,6 +55,7 @@ class MeterFile:
     faults: Mapping[str, DataError] = field(default_factory=dict)
     findings: FileFindings = field(default_factory=FileFindings)
     corrected_s: Mapping[str, Collection[int]] = field(default_factory=dict)
+    messages: Mapping[str, Sequence[SeriesDelivery]] = field(default_factory=dict)
 
     @cached_property
     def start_s(self) -> int:
@@ -124,7 +127,16 @@ def read_meter_file(
         raise DataError(file=file, problem="holds no energy", remedy="name a column such as load_kwh")
     understood = _understood(recording, zone, homes, every)
     faults = recording.faults or {}
-    return MeterFile(file, zone, tuple(homes), understood, faults, recording.findings, recording.corrected_s)
+    return MeterFile(
+        file,
+        zone,
+        tuple(homes),
+        understood,
+        faults,
+        recording.findings,
+        recording.corrected_s,
+        recording.messages,
+    )
 
 
 def _energy_of(recording: Recording) -> dict[str, list[RawSeries]]:

@@ -5,7 +5,7 @@ import io
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from decimal import Decimal
 from functools import partial
@@ -21,6 +21,7 @@ from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReading
 from market.data.tables.workbooks import TypedCell
 from market.office.cells import CellProblem, day_of, printable
 from market.office.damage import as_seen, damage_of, doubts_of_cells
+from market.office.member_list import as_own_table
 
 MOST_ROWS: Final = 20_000
 
@@ -106,12 +107,13 @@ class Row(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class HomeTable:
-    """A file's rows, its own heading for each column, and the headings that are not imported."""
+    """A file's rows, its own heading for each column, the headings that are not imported, and warnings."""
 
     rows: list[Row]
     headings: dict[str, str]
     ignored: list[str]
     by_point: bool = False
+    notes: Sequence[CellProblem] = ()
 
 
 def read_home_table(file: Path, *, by_point: bool = False) -> HomeTable:
@@ -128,15 +130,16 @@ def read_home_table(file: Path, *, by_point: bool = False) -> HomeTable:
     return read_apart(file, partial(_read, file, by_point))
 
 
-def _read(file: Path, by_point: bool) -> HomeTable:
+def _read(file: Path, by_point: bool = False) -> HomeTable:
     table, found = None, []
     with reading(file):
         for part in parts_of(file, Intake(as_shown=True)):
-            if not isinstance(part.content, str | NoReadings) and (
-                each := _table(_lines(part.content), by_point)
-            ):
+            if isinstance(part.content, str | NoReadings):
+                continue
+            notes = list[CellProblem]()
+            if each := _table(as_own_table(_lines(part.content), notes, by_point=by_point), by_point):
                 found += [part.name] if each.rows else []
-                table = each if each.rows or table is None else table
+                table = replace(each, notes=notes) if each.rows or table is None else table
     if table is None:
         raise CellProblem(
             "is no table of homes; give a CSV file or a workbook with the columns meter and name"

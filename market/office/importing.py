@@ -327,6 +327,7 @@ class _ImportPlan:
                 )
 
     def _doubts_of_file(self, town: Town) -> Iterator[CellProblem]:
+        yield from self._table.notes
         for heading in self._table.ignored:
             yield CellProblem("the column %(heading)s is not imported", heading=heading)
         if self._added and self.customers and "language" not in self._table.headings:

@@ -7,6 +7,7 @@ home are set aside, so that the next change, or the correction of a wrong one, f
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import date, timedelta
+from operator import mul
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -211,6 +212,24 @@ def keep_readings(
         if sets_aside:
             _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
     return found
+
+
+def withdraw_readings(
+    rows: DayRows, meter: str, withdrawn: Sequence[bool], homes: Iterable[Household], day: date, slots: range
+) -> None:
+    """Mark some slots of a meter's day as missing, for whichever home has them."""
+    spans = [(Owner(Source.METER, meter=meter, is_aside=True), slots.start, slots.stop)]
+    for each in homes:
+        own = (period for period in _on_day(each, day, slots) if period.meter == meter)
+        spans += [(Owner(METERS[it.feed_in], each.home), it.start_s, it.end_s) for it in own]
+    for owner, start_s, end_s in spans:
+        if (known := rows.pop(owner, None)) is not None:
+            stays = [
+                not (gone and start_s <= at_s < end_s) for gone, at_s in zip(withdrawn, slots, strict=True)
+            ]
+            marks = known.quality or [Quality.ESTIMATED] * len(known.net_wh)
+            net_wh, quality = (list(map(mul, row, stays)) for row in (known.net_wh, marks))
+            _improve(rows, owner, Reading(net_wh=net_wh, quality=quality))
 
 
 def _give(

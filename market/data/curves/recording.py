@@ -18,6 +18,7 @@ from market.data.curves.quality import Quality
 from market.data.findings import FileFindings
 from market.data.meter_table.layouts import OPEN, Layout, read_meaning
 from market.data.meter_table.words import Name
+from market.data.splits.deliveries import SeriesDelivery
 from market.data.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
 from market.data.tables.numbers import GAPS, NotANumber, Notation
 from market.data.tables.table import DataError, Unclear
@@ -153,6 +154,7 @@ class Recording:
     default_home : the home of values that name none
     specified : homes whose units and directions a specification fixes, so that nothing is guessed of them
     corrected_s : of an MSCONS meter, the starts of the intervals that its sender marks as corrections
+    messages : of a meter, the measured series of messages that state their time of creation
     """
 
     def __init__(
@@ -174,6 +176,7 @@ class Recording:
         self.weather, self.questions, self.extent = weather, list[Unclear](), tuple[Moment, ...]()
         self.meanings, self.used_meanings = dict(map(self._meaning, answers.meanings)), set[str]()
         self.used_direction, self.states_connections = False, False
+        self.messages: dict[str, list[SeriesDelivery]] = {}
         self._count = 0
         self._days = days
 

@@ -41,6 +41,7 @@ class SeriesDelivery(NamedTuple):
     role: MessageRole = MessageRole.ORIGINAL
     name: str = ""
     community: str = ""
+    is_message: bool = False
 
     @property
     def end_s(self) -> int:

@@ -152,7 +152,11 @@ def _read_consumption_record(found: Deliveries, root: Element) -> bool:
         except DataError as fault:
             found.leave_out(point, fault)
             return True
-        found.add(SeriesDelivery(point, direction, kind, start_s, curve, created_s, community=community))
+        found.add(
+            SeriesDelivery(
+                point, direction, kind, start_s, curve, created_s, community=community, is_message=True
+            )
+        )
     return False
 
 
@@ -192,7 +196,19 @@ def _read_sdat(found: Deliveries, root: Element) -> bool:
             has_faults = True
             continue
         kind = PRODUCTS[product]
-        found.add(SeriesDelivery(point, POINTS[name], kind, start_s, curve, created_s, role, "", community))
+        found.add(
+            SeriesDelivery(
+                point,
+                POINTS[name],
+                kind,
+                start_s,
+                curve,
+                created_s,
+                role,
+                community=community,
+                is_message=True,
+            )
+        )
         if role is MessageRole.CANCELLATION:
             since, until = (_text(data, f"Interval/{each}DateTime") for each in ("Start", "End"))
             found.findings.warn(f"the values of {point} from {since} to {until} are cancelled", home=point)

@@ -25,6 +25,7 @@ from market.data.tables.table import DataError, Unclear
 from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
 from market.town.periods import CORRECTION, FOR_EVER_S, METERS, keep_readings, own_meters
+from market.town.readings.messages import keep_messages
 from market.town.readings.split_import import take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
@@ -111,7 +112,9 @@ def take_file(
         if not each.home or (each.home in by_meter and each.home not in found.faults)
     ]
     ours = [each for each in found.homes if each.home_id in by_meter]
-    if gaps := [each.home_id for each in ours if _has_gaps(town, each, by_meter)]:
+    messages = {} if uploaded_by else found.messages  # a home must not date or cancel its own readings
+    undated = (each for each in ours if each.home_id not in messages)
+    if gaps := [each.home_id for each in undated if _has_gaps(town, each, by_meter)]:
         filled = (
             f"gaps of up to {MOST_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
         )
@@ -122,7 +125,7 @@ def take_file(
         if isinstance(own_days := days[home.home_id], DataError):
             imported.left_out.append(str(own_days))
             continue
-        for day in own_days:
+        for day in () if home.home_id in messages else own_days:
             marks = np.minimum(day.quality, best)
             if corrected_s := found.corrected_s.get(home.home_id):
                 marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
@@ -152,6 +155,15 @@ def take_file(
     imported.homes, imported.days, halves = _keep(
         town, records, by_day, one_way, uploaded_by=uploaded_by, replaces=replaces
     )
+    if dated := [meter for meter in messages if isinstance(days.get(meter), list)]:
+        with records.transaction() as transaction:
+            by_meter = homes_by_meter(transaction.households().values())
+            for meter in filter(by_meter.__contains__, dated):
+                stored, calendar = by_meter.spelling(meter), town.settings.calendar
+                imported.homes |= keep_messages(
+                    transaction, calendar, stored, by_meter[meter], messages[meter]
+                )
+        imported.days |= transaction.changed_days
     if halves:
         problem = f"has one direction of {_named(sorted(halves))}, and would erase the other on some days"
         imported.left_out.append(f"{file}: {problem}; hand in the files of both directions in one zip file")

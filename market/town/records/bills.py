@@ -17,6 +17,7 @@ from market.town.records.tables import (
     archived_leaves,
     archives,
     baselines,
+    delivered_days,
     due_days,
     households,
     put_rows,
@@ -98,6 +99,8 @@ class BillRecords(RecordsPart):
         """Delete the readings that count for no home, of days that begin before a time."""
         with self._database.writing() as connection:
             connection.execute(delete(set_aside).where(set_aside.c.day_start_s < before_s))
+            old = delivered_days.c.day_start_s < before_s
+            connection.execute(delete(delivered_days).where(old, delivered_days.c.home == ""))
 
     def due_days(self) -> dict[int, int]:
         """Return the start of each day that is marked for billing, with the number of its latest change."""

@@ -15,6 +15,7 @@ from market.town.records.change_log import ChangeLog
 from market.town.records.points import MeteringPoint, put_points
 from market.town.records.tables import (
     customers,
+    delivered_days,
     due_days,
     households,
     put_rows,
@@ -71,6 +72,17 @@ class Transaction:
     def make_due(self, day_start_s: int) -> None:
         """Mark a day for billing."""
         count_change(self._connection, day_start_s)
+
+    def delivered(self, meter: str, day_start_s: int) -> dict[str, bytes]:
+        """Return what dated messages have delivered of a meter's day, packed, by direction."""
+        asked = select(delivered_days).filter_by(meter=meter, day_start_s=day_start_s)
+        return {row.direction: row.curve for row in self._connection.execute(asked)}
+
+    def put_delivered(self, meter: str, day_start_s: int, curves: Mapping[str, bytes], *, home: str) -> None:
+        """Store what `delivered` returns."""
+        day = {"meter": meter, "day_start_s": day_start_s, "home": home}
+        rows = [day | {"direction": direction, "curve": curve} for direction, curve in curves.items()]
+        put_rows(self._connection, delivered_days, rows)
 
     @contextmanager
     def day(self, day_start_s: int, homes: Sequence[str], sources: Sequence[Source]) -> Iterator[DayRows]:

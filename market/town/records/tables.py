@@ -50,6 +50,17 @@ set_aside = Table(
     Column("meter", Text, primary_key=True),
     Column("reading", LargeBinary, nullable=False),
 )
+delivered_days = Table(
+    "delivered_days",
+    metadata,
+    Column("meter", Text, primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("direction", String(16), primary_key=True),
+    Column(
+        "home", String(64), nullable=False
+    ),  # for its erasure; empty if no home has had the meter that day
+    Column("curve", LargeBinary, nullable=False),
+)
 due_days = Table(
     "due_days",
     metadata,

@@ -28,6 +28,7 @@ from tests.market.billing.bank import statements
 from tests.market.data.samples import homes_csv
 from tests.market.data.splits import samples as splits
 from tests.market.data.standards import mscons_samples, samples
+from tests.market.office.test_member_list import MEMBERS
 from tests.market.tariffs import spot_samples
 from tests.market.tariffs.test_sources import AWATTAR, ENERGY_CHARTS, XML
 from wattloom.errors import WattloomError
@@ -100,6 +101,7 @@ GOOD = {
     "green-button": (meter_file, samples.feed(samples.usage_point(), *samples.series(1, [250] * 4))),
     "mscons": (meter_file, mscons_samples.single(mscons_samples.item([0.25] * 4))),
     "homes": (home_table._read, HOMES),
+    "member-list": (home_table._read, "\n".join(MEMBERS).replace("|", ";")),
     "price-table": (prices, spot_samples.table({spot_samples.JUNE: [50] * 24})),
     "entsoe": (prices, XML),
     "awattar": (prices, json.dumps(json.loads(AWATTAR) | {"data": json.loads(AWATTAR)["data"][:3]})),

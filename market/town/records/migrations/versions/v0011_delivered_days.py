@@ -1,0 +1,19 @@
+"""Each direction of a meter's day, as grid operators' dated messages have delivered it."""
+
+import sqlalchemy as sa
+from alembic import op
+
+revision = "0011"
+down_revision = "0010"
+
+
+def upgrade() -> None:
+    """Make the table."""
+    op.create_table(
+        "delivered_days",
+        sa.Column("meter", sa.Text, primary_key=True),
+        sa.Column("day_start_s", sa.BigInteger, primary_key=True, autoincrement=False),
+        sa.Column("direction", sa.String(16), primary_key=True),
+        sa.Column("home", sa.String(64), nullable=False),
+        sa.Column("curve", sa.LargeBinary, nullable=False),
+    )

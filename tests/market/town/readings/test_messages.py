@@ -1,0 +1,102 @@
+"""SDAT files in a market's inbox: replacements, cancellations and directions, in any order."""
+
+import gzip
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from itertools import permutations
+
+import pytest
+from sqlalchemy import delete, select
+
+from market.data.curves.quality import Quality
+from market.town.readings.day_readings import readings_of
+from market.town.readings.file_import import take_file
+from market.town.readings.inbox import take_inbox
+from market.town.records.tables import delivered_days, due_days, readings
+from tests.market.data.splits.samples import metering_data, sdat
+from tests.market.service.town import FIRST, make_town, start_s
+
+MIDNIGHT = datetime.fromtimestamp(start_s(FIRST), UTC)
+MEASURED, MISSING = Quality.MEASURED, Quality.MISSING
+
+
+@pytest.fixture(scope="module")
+def opened(tmp_path_factory):
+    town = make_town(tmp_path_factory.mktemp("sdat") / "town")
+    with closing(town.records()) as records:
+        yield town, records
+
+
+@pytest.fixture
+def market(opened):
+    forget(opened[1])
+    return opened
+
+
+def forget(records):
+    with records._database.writing() as connection:
+        for table in (delivered_days, readings, due_days):
+            connection.execute(delete(table))
+
+
+def message(kwh, made, status=9, *, hours=range(24), **more):
+    series = metering_data("AT1", MIDNIGHT + timedelta(hours=hours.start), [kwh] * 4 * len(hours), **more)
+    return sdat(series, created=f"2026-06-{made:02d}T04:30:00Z", status=status)
+
+
+def imported(market, *texts):
+    """Let the files arrive one by one; return the first three hours."""
+    town, records = market
+    for text in texts:
+        (town.inbox / "e66.xml.gz").write_bytes(gzip.compress(text.encode()))
+        assert take_inbox(town, records) in ([], ["e66.xml.gz has warnings"])
+    reading = readings_of(town, records, FIRST).known.get("ann")
+    return reading and list(zip(reading.net_wh[:3], reading.quality, strict=False))
+
+
+def test_the_order_of_arrival_does_not_matter(market):
+    files = (
+        message(0.25, 1),
+        message(0.1, 2, direction="Production"),
+        message(0.5, 3, 5, hours=range(1), conditions={0: 56}),
+    )
+    for order in permutations(files):
+        forget(market[1])
+        assert imported(market, *order) == [(1_600, Quality.PROVISIONAL), (600, MEASURED), (600, MEASURED)]
+
+
+def test_cancelled_values_are_missing_until_a_later_message_has_them(market):
+    town, records = market
+    original = message(0.25, 1)
+    imported(market, original)
+    [change] = records.due_days().values()
+    imported(market, message(0.25, 2, 1, hours=range(1, 2)), original)
+    assert records.due_days() == {start_s(FIRST): change + 1}  # the original, sent again, changes nothing
+    assert "ann" not in readings_of(town, records, FIRST).known
+    assert any("are cancelled" in each.read_text() for each in (town.inbox / "done").glob("*.txt"))
+    assert imported(market, message(0.3, 3, hours=range(1, 2))) == [
+        (wh, MEASURED) for wh in (1_000, 1_200, 1_000)
+    ]
+
+
+def test_a_day_is_an_estimate_while_a_direction_of_the_day_before_lacks(market):
+    before = message(0.1, 1, hours=range(-24, 0), direction="Production")
+    assert imported(market, before, message(0.25, 2))[0] == (1_000, Quality.ESTIMATED)
+    assert imported(market, message(0.1, 2, direction="Production"))[0] == (600, MEASURED)
+
+
+def test_a_home_cannot_cancel_or_replace_its_own_readings(market, tmp_path):
+    imported(market, message(0.25, 1))
+    for status in (1, 5):
+        (file := tmp_path / "own.xml").write_text(message(0, 2, status))
+        take_file(*market, file, uploaded_by="ann")
+    assert imported(market) == [(1_000, MEASURED)] * 3
+
+
+def test_an_erased_home_leaves_no_messages(tmp_path):
+    town = make_town(tmp_path / "town")
+    with closing(town.records()) as records:
+        imported((town, records), message(0.25, 1))
+        assert records._database.rows(select(delivered_days))
+        records.erase("ann")
+        assert not records._database.rows(select(delivered_days))
