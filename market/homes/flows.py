@@ -176,7 +176,7 @@ def fits_piqp(program: QuadraticProgram) -> bool:
     """
     rows = sp.csr_matrix(sp.vstack([program.A, program.G]))
     size, entries = sum(rows.shape), np.r_[np.diff(rows.indptr), np.bincount(rows.indices)]
-    return int(entries[entries <= 10 * np.sqrt(size)].max(initial=0)) * size < 2**31
+    return bool(int(entries[entries <= 10 * np.sqrt(size)].max(initial=0)) * size < 2**31)
 
 
 def _coupled(solver: HomeSolver) -> npt.NDArray[np.int64]:

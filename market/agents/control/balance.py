@@ -103,7 +103,7 @@ class MeteredLimit(NamedTuple):
     upper_w: float
 
 
-class _Told(NamedTuple):
+class _Received(NamedTuple):
     at_s: int
     report: BalanceReport
     connection_w: float
@@ -120,7 +120,7 @@ class BalanceAggregator:
     def __init__(self) -> None:
         self.limit: MeteredLimit | None = None
         self._lock = threading.Lock()
-        self._reports: dict[str, _Told] = {}
+        self._reports: dict[str, _Received] = {}
         self._metered_s: int | None = None
         self._correction = _Correction()
 
@@ -138,7 +138,7 @@ class BalanceAggregator:
             room = replace(room, lower_w=min(room.lower_w, room.upper_w))
         clamped = BalanceReport(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room)
         with self._lock:
-            self._reports[home] = _Told(at_s, clamped, limit_w)
+            self._reports[home] = _Received(at_s, clamped, limit_w)
 
     def forget(self, home: str) -> None:
         """Drop the report of a home that no longer takes part."""
@@ -163,17 +163,17 @@ class BalanceAggregator:
         """Return the signal: the share of all offers that balances the community; None if too few report."""
         with self._lock:
             is_metered = self._metered_s is not None and abs(at_s - self._metered_s) <= FRESH_S
-            told, correction = self._fresh(at_s), self._correction if is_metered else _Correction()
-        if len(told) < FEWEST_HOMES:
+            received, correction = self._fresh(at_s), self._correction if is_metered else _Correction()
+        if len(received) < FEWEST_HOMES:
             return None
-        share, relief, _ = _respond(told, correction, self.limit)
+        share, relief, _ = _respond(received, correction, self.limit)
         rounded = {  # to the safe side
             groups: math.copysign(math.ceil(STEPS * abs(each)) / STEPS, each)
             for groups, each in relief.items()
         }
         return Signal(at_s=at_s, share=share, relief=rounded)
 
-    def _fresh(self, at_s: int) -> list[_Told]:
+    def _fresh(self, at_s: int) -> list[_Received]:
         self._reports = {
             home: each for home, each in self._reports.items() if abs(at_s - each.at_s) <= FRESH_S
         }
@@ -195,14 +195,14 @@ class _Response(NamedTuple):
     flow_w: float
 
 
-def _respond(told: Sequence[_Told], correction: _Correction, limit: MeteredLimit | None) -> _Response:
+def _respond(received: Sequence[_Received], correction: _Correction, limit: MeteredLimit | None) -> _Response:
     """Find the share that balances the community, with the power that pools shift for their limits.
 
     Else a pool and the homes outside it would both answer the same report.
     """
-    draw_w = sum(each.report.draw_w for each in told) + correction.unreported_w
-    offered_w = sum(each.report.less_w if draw_w > 0 else each.report.more_w for each in told)
-    at = partial(_response_at, told, correction, limit)
+    draw_w = sum(each.report.draw_w for each in received) + correction.unreported_w
+    offered_w = sum(each.report.less_w if draw_w > 0 else each.report.more_w for each in received)
+    at = partial(_response_at, received, correction, limit)
     found = at(round(-draw_w / max(offered_w, abs(draw_w), 1.0), 3))
     if not any(found.relief.values()) or abs(found.flow_w) < 1:
         return found
@@ -213,12 +213,12 @@ def _respond(told: Sequence[_Told], correction: _Correction, limit: MeteredLimit
 
 
 def _response_at(
-    told: Sequence[_Told], correction: _Correction, limit: MeteredLimit | None, share: float
+    received: Sequence[_Received], correction: _Correction, limit: MeteredLimit | None, share: float
 ) -> _Response:
     """Return how far each pool must shift power at a share, to keep its summed envelopes or the limit."""
-    flow_w, relief = sum(each.report.at(share) for each in told), {}
+    flow_w, relief = sum(each.report.at(share) for each in received), {}
     pools: dict[int, list[_Excess]] = {}
-    for _, report, connection_w in told:
+    for _, report, connection_w in received:
         if report.room is not None:
             pools.setdefault(report.room.groups, []).append(
                 _excess(report.at(share), report.room, connection_w)

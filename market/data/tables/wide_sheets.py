@@ -2,7 +2,7 @@
 
 A quarter's report on 500 metering points has 43 million cells. calamine holds them all, and openpyxl takes
 minutes. Here each row is split into its texts and its markup, which mostly is that of the row before.
-Formats are not read, so a date is its number. Source: ECMA-376, part 1, 18.3.1.4 and 18.4.
+Formats are not read, so a date is its number. Source: ECMA-376, part 1, sections 18.3 and 18.4.
 """
 
 import html
