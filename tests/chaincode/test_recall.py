@@ -90,6 +90,7 @@ def bills():
     home = {"party_id": world.homes[0].party_id, "slot_start_s": DELIVERY_S}
     queries = [
         *of("metering", period, "read_period read_missed list_bills list_trades list_traded list_rows"),
+        *of("metering", period, "read_window"),
         *of("metering", period | {"version": 1}, "read_sums"),
         *of("metering", home, "read_bill read_trades read_commitments"),
         *of("metering", {"organisation": "north"}, "list_periods"),
