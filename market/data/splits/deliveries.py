@@ -145,7 +145,17 @@ class Deliveries:
                 problem = f"has {point} in several communities ({', '.join(communities)})"
                 self.leave_out(point, self.fail(problem, "give the files of one community"))
                 continue
-            yield PointCurves(point, direction, start_s, series, own[0].name, "".join(communities))
+            cancelled = {
+                at
+                for each in own
+                if each.role is MessageRole.CANCELLATION and each.kind is SeriesKind.SHARED
+                for at in range((each.start_s - start_s) // STEP_S, (each.end_s - start_s) // STEP_S)
+                if series[each.kind].quality[at] == Quality.MISSING
+            }
+            community = "".join(communities)
+            yield PointCurves(
+                point, direction, start_s, series, own[0].name, community, (*sorted(cancelled),)
+            )
 
     def _merged(self, own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> EnergyCurve:
         if len(own) == 1 and (own[0].start_s, own[0].end_s) == (start_s, end_s):

@@ -77,6 +77,7 @@ class PointCurves:
     """One direction of a metering point; all its series begin at `start_s` and have one length.
 
     `name` is the member's and `community` the community's ID; each is empty if the file has none.
+    `cancelled` has the quarter hours, from 0, whose share is missing because a message has cancelled it.
     """
 
     point: str
@@ -85,6 +86,7 @@ class PointCurves:
     series: Mapping[SeriesKind, EnergyCurve]
     name: str = ""
     community: str = ""
+    cancelled: tuple[int, ...] = ()
 
     @property
     def slots(self) -> int:

@@ -1,7 +1,8 @@
 """Import a grid operator's file with the official split: store each metering point's shared energy.
 
-A newer file replaces the values of an older one, but provisional values never replace final ones. Values of
-metering points that no member has are kept too, so files and members can come in any order.
+A newer file replaces the values of an older one, but provisional values never replace final ones. Values
+that it cancels are missing, and no older file brings them back. Values of metering points that no
+member has are kept too, so files and members can come in any order.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,6 +19,7 @@ from market.data.reader_process import read_apart
 from market.data.splits.points import STEP_S, EnergyCurve, SplitFile
 from market.data.splits.reading import read_split_file
 from market.data.tables.table import DataError
+from market.data.tables.zones import Bools
 from market.town.folder import Town
 from market.town.readings.split_months import month_slots, some_points
 from market.town.records import Records
@@ -73,7 +75,7 @@ def _require_shares(file: Path, found: SplitFile) -> None:
     has_shares = False
     for each in found.points:
         shared = each.shared()
-        has_shares |= bool(shared.quality.any())
+        has_shares |= bool(shared.quality.any() or each.cancelled)
         if len(each.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():
             problem = f"{each.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
             raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
@@ -90,8 +92,10 @@ def _changes(
         check_stop()
         curves, month = (each.shared(), each.measured()), calendar.day(each.start_s).replace(day=1)
         while (slots := month_slots(calendar, month)).start < each.end_s:
-            new = _in_month(*curves, (each.start_s - slots.start) // STEP_S, len(slots), created_s)
-            merge = partial(_merged, town, imported, each.point, slots, new)
+            offset = (each.start_s - slots.start) // STEP_S
+            new = _in_month(*curves, offset, len(slots), created_s)
+            cancelled = np.isin(np.arange(len(slots)) - offset, each.cancelled)
+            merge = partial(_merged, town, imported, each.point, slots, new, cancelled=cancelled)
             yield slots.start, (each.point, each.direction), merge
             month = months_later(month, 1)
 
@@ -108,12 +112,21 @@ def _in_month(
 
 
 def _merged(
-    town: Town, imported: ImportedSplit, point: str, slots: range, new: PointValues, old: PointValues | None
+    town: Town,
+    imported: ImportedSplit,
+    point: str,
+    slots: range,
+    new: PointValues,
+    old: PointValues | None,
+    *,
+    cancelled: Bools,
 ) -> PointValues:
     old = old or PointValues.blank(len(slots))
     new_rank, old_rank = (np.minimum(each.quality, Quality.PROVISIONAL) for each in (new, old))
     is_there, differs = new.quality != Quality.MISSING, new.shared_milli_wh != old.shared_milli_wh
     wins = is_there & ((new_rank > old_rank) | ((new_rank == old_rank) & (new.created_s >= old.created_s)))
+    wins &= (old.quality != Quality.MISSING) | (new.created_s >= old.created_s)  # else it was cancelled since
+    wins |= cancelled & (new.created_s > old.created_s)
     if (is_there & ~wins & differs).any():
         imported.passed_over.add(point)
     changed, calendar = (

@@ -107,7 +107,7 @@ class PointRecords(RecordsPart):
                 row = {"month_start_s": month_start_s, "point": point, "direction": direction.value}
                 stored = connection.scalar(select(point_values.c.curves).filter_by(**row))
                 after = change(None if stored is None else PointValues.unpack(stored))
-                if after.quality.any():
+                if after.created_s.any():  # also if all its values are cancelled
                     put_rows(connection, point_values, [row | {"curves": after.pack()}])
 
     def split_tariff(self, month_start_s: int) -> Tariff | None:

@@ -9,9 +9,9 @@ import pytest
 from market.billing.customers import Customer, Language, Mandate
 from market.office.home_table import read_home_table
 from market.office.importing import import_homes
-from market.town.folder import Town
 from tests.market.data.splits.samples import point_id
 from tests.market.service.town import OPENS, make_town, start_s
+from tests.market.town.readings.test_messages import official_town
 
 IBAN = "AT611904300234573201"
 EXPORT = (
@@ -90,11 +90,8 @@ def test_the_export_gives_homes_with_their_generators_and_imports_again_without_
 
 
 def test_a_community_with_the_official_split_gets_each_member_with_all_metering_points(tmp_path):
-    town = make_town(tmp_path / "town")
-    settings = (file := town.path / "market.toml").read_text().replace("minutes = 60", "minutes = 15")
-    file.write_text(f'billing = "official-split"\n{settings}')
     table = read_home_table(workbook(tmp_path / "eeg.xlsx", Mitglieder=MEMBERS), by_point=True)
-    with closing((town := Town(town.path)).records()) as records:
+    with closing((town := official_town(tmp_path)).records()) as records:
         result = take((town, records), table)
         points = {each.name: records.points()[each.home] for each in result.new}
     assert result.faults == []

@@ -9,6 +9,7 @@ import pytest
 from sqlalchemy import delete, select
 
 from market.data.curves.quality import Quality
+from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
 from market.town.readings.inbox import take_inbox
@@ -91,6 +92,29 @@ def test_a_home_cannot_cancel_or_replace_its_own_readings(market, tmp_path):
         (file := tmp_path / "own.xml").write_text(message(0, 2, status))
         take_file(*market, file, uploaded_by="ann")
     assert imported(market) == [(1_000, MEASURED)] * 3
+
+
+def official_town(folder):
+    file = make_town(folder / "town").path / "market.toml"
+    file.write_text('billing = "official-split"\n' + file.read_text().replace("minutes = 60", "minutes = 15"))
+    return Town(file.parent)
+
+
+def test_a_cancelled_share_of_a_leg_is_missing_until_a_newer_file_has_it(tmp_path):
+    town, file = official_town(tmp_path), tmp_path / "e66.xml"
+    with closing(town.records()) as records:
+
+        def shared_after(kwh, made, status=9):
+            series = metering_data(
+                "CH1", datetime(2025, 1, 5, tzinfo=UTC), [kwh] * 4, product="2404050010123"
+            )
+            file.write_text(sdat(series, created=f"2025-01-{made}T04:30:00Z", status=status))
+            take_file(town, records, file)
+            [(_, values)] = records.point_values(*records.value_months())
+            return values.shared_milli_wh.sum() // 10**6, (values.quality != MISSING).sum()
+
+        steps = [shared_after(*each) for each in ((1, 10), (1, 12, 1), (1, 10), (2, 13), (1, 12, 1))]
+    assert steps == [(4, 4), (0, 0), (0, 0), (8, 4), (8, 4)]
 
 
 def test_an_erased_home_leaves_no_messages(tmp_path):
