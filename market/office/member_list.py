@@ -20,7 +20,7 @@ COLUMNS: Final = {
     "Ende": ("deaktiviert",),
     "Vorname": ("name1",),
     "Nachname": ("name2",),
-    "Straße": ("straße",),
+    "Straße": ("strasse",),
     "Hausnummer": ("hausnr", "hausnummer"),
     "PLZ": ("plz",),
     "Ort": ("ort",),
@@ -40,7 +40,8 @@ FEED_IN: Final = "Einspeisezählpunkt"
 
 NOT_JOINED: Final = frozenset({"NEW", "INIT", "PENDING", "APPROVED", "REJECTED", "INVALID", "ABORTED"})
 FILLER: Final = "[### Leerzeile"
-NO_DAY: Final = re.compile(r"(0001|2999|9999)-.*|\d\d?\.\d\d?\.(2999|9999)")
+NO_DAY: Final = re.compile(r"\b(0001|2999|9999)\b")
+"""The years by which eegfaktura says that there is no date."""
 
 _Cells = dict[str, str]
 
@@ -86,7 +87,7 @@ def as_own_table(lines: Iterator[Line], notes: list[CellProblem], *, by_point: b
 
 
 def _key(heading: str) -> str:
-    return re.sub(r"\W", "", heading[:100].lower())
+    return re.sub(r"\W", "", heading[:100].casefold())
 
 
 def _is_header(cells: Sequence[str]) -> bool:
@@ -103,7 +104,7 @@ def _members(rows: Sequence[tuple[int, _Cells]], notes: list[CellProblem]) -> li
             notes.append(CellProblem(sentence, line=line, state=state))
             continue
         cells |= {
-            each: "" for each in ("Beginn", "Ende", "Mandatsdatum") if NO_DAY.fullmatch(cells.get(each, ""))
+            each: "" for each in ("Beginn", "Ende", "Mandatsdatum") if NO_DAY.search(cells.get(each, ""))
         }
         if (debit := cells.get("debit", "").upper()) == "B2B":
             sentence = "line %(line)s has a B2B mandate, which is left out; get a Core mandate"

@@ -113,7 +113,9 @@ def test_the_template_is_read_between_its_filler_rows_and_namesakes_stay_apart(t
             [("Feldweg", "", "7"), ("Acker", "GENERATION", "8"), ("Acker", "GENERATION", "7")]
         )
     ]
-    table = read_home_table(workbook(tmp_path / "eeg.xlsx", Stammdaten=[filler, TEMPLATE, filler, *rows]))
+    table = read_home_table(
+        workbook(tmp_path / "eeg.xlsx", Stammdaten=[filler, TEMPLATE.upper(), filler, *rows])
+    )
     assert [(row.line, row.cells["street"], row.cells["feed_in_meter"]) for row in table.rows] == [
         (4, "Feldweg", point_id(2)),
         (5, "Acker", ""),
