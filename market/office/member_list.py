@@ -100,15 +100,23 @@ def _members(rows: Sequence[tuple[int, _Cells]], notes: list[CellProblem]) -> li
     found, addresses = [], dict[str, _Cells]()
     for line, cells in rows:
         if (state := cells.get("state", "").upper()) in NOT_JOINED:
-            sentence = "line %(line)s is left out: its metering point has not joined (%(state)s)"
-            notes.append(CellProblem(sentence, line=line, state=state))
+            notes.append(
+                CellProblem(
+                    "line %(line)s is left out: its metering point has not joined (%(state)s)",
+                    line=line,
+                    state=state,
+                )
+            )
             continue
         cells |= {
             each: "" for each in ("Beginn", "Ende", "Mandatsdatum") if NO_DAY.search(cells.get(each, ""))
         }
         if (debit := cells.get("debit", "").upper()) == "B2B":
-            sentence = "line %(line)s has a B2B mandate, which is left out; get a Core mandate"
-            notes.append(CellProblem(sentence, line=line))
+            notes.append(
+                CellProblem(
+                    "line %(line)s has a B2B mandate, which is left out; get a Core mandate", line=line
+                )
+            )
         if debit not in ("", "CORE") or not cells.get("Mandatsreferenz"):
             cells |= {"Mandatsreferenz": "", "Mandatsdatum": ""}
         address = {each: cells.get(each, "") for each in ADDRESS}
