@@ -15,8 +15,8 @@ from typer.testing import CliRunner
 
 from chaincode.accounts.records import Debt, PageOfOrganisations
 from chaincode.api import Page
-from chaincode.auction.messages import PlaceOrder
-from chaincode.auction.records import OrderTerms, Side
+from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
+from chaincode.auction.records import OrderTerms, Request, Side
 from market.commands.market import utilities
 from market.portal.app import create_app
 from market.portal.context import Portal
@@ -28,6 +28,7 @@ from market.store.views import Views
 from network.client import Refused
 from tests import two_utilities as by_hand
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields, patient_portal
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, morning_after, start_s
 from tests.market.service.two_markets import endpoint_at, paid_nano, two_markets
 from tests.two_utilities import Deal, Prices, cents
@@ -69,6 +70,22 @@ async def order(market, hour, side, price_cents):
     return None
 
 
+async def request(buyer, seller, at_s):
+    """Make the deal by a request and an offer."""
+    energy_wh, price = int(DEAL.kwh * 1_000), int(DEAL.price * 10**4)
+    need = RequestEnergy(market_id="north", start_s=at_s, duration_s=3_600, need_wh=energy_wh)
+    asked = (await buyer.agent("ann").submit("auction:request_energy", need, Request)).result
+    offer = PlaceOffer(
+        market_id="north",
+        slot_start_s=at_s,
+        request_id=asked.request_id,
+        energy_wh=energy_wh,
+        price_nano_per_wh=price,
+    )
+    await seller.agent("ann").submit("auction:place_offer", offer)
+    await buyer.clock.wait_until(asked.until_s + 2)
+
+
 def write_meter(market, kwh):
     rows = [f"{FIRST}T{hour:02d}:00+01:00,AT1,{kwh.get(hour, '0,0')},L1" for hour in range(24)]
     (market.town.inbox / "day.csv").write_text(
@@ -90,7 +107,9 @@ async def live_the_day(stack, path):
         wanted = start_s(FIRST) + (hour + 2) * 3_600, {"ann": 100}
         seen.notes.append((await place_orders(east, *wanted, due_s=int(east.clock.seconds()))).note)
     east.settings = settings
-    for hour in METERS:
+    *by_order, by_request = METERS
+    await request(east, north, start_s(FIRST) + by_request * 3_600)
+    for hour in by_order:
         assert await order(north, hour, Side.SELL, DEAL.price) is None
         assert await order(east, hour, Side.BUY, DEAL.price + EAST.fee) is None
     for hour in (*METERS, 20):
@@ -144,6 +163,9 @@ def test_each_utilitys_read_model_has_the_trades_of_its_homes(valley):
     for market, traded_wh, cost in ((valley.east, 6_000, BUYER_PAYS), (valley.north, -6_000, SELLER_PAYS)):
         [line] = json.loads(command("bills", market, "--month", "2024-06", "--json").stdout)
         assert (line["traded_wh"], cents(line["trades_nano"] + line["rest_nano"])) == (traded_wh, cost)
+        with closing(open_views(market.town)) as database:
+            books = Views(database).books(start_s(FIRST), start_s(FIRST) + 12 * 3_600)
+        assert [(each.market_id, each.volume_wh) for each in books] == [("north", 2_000)] * 2
 
 
 def test_agents_order_nothing_in_books_with_other_slots_or_days_and_the_journal_says_why(valley):
@@ -245,3 +267,10 @@ def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_ut
     july = statement(east)
     assert [cents(july[name]) for name in ("opening_nano", "closing_nano")] == [-total, 5 - total]
     assert [(each["kind"], cents(each["amount_nano"])) for each in july["lines"]] == [("paid", 5)]
+
+
+def test_both_invoices_ask_for_what_the_calculation_says(valley):
+    for market, cost in ((valley.east, BUYER_PAYS), (valley.north, SELLER_PAYS)):
+        (market.town.path / "customers.yaml").write_text(CUSTOMERS.replace("  bob: {name: Bob Maier}\n", ""))
+        _, [invoice] = valley.run(invoices_of(market, date(2024, 7, 5)))
+        assert invoice.payment.due_cents == round(cost)
