@@ -50,6 +50,7 @@ nav:
       - how-to/utility/customers.md
       - how-to/utility/moves.md
       - how-to/utility/readings.md
+      - how-to/utility/certified-meters.md
       - how-to/utility/change-a-tariff.md
       - how-to/utility/spot-prices.md
       - how-to/utility/grid-limits.md

@@ -29,6 +29,7 @@ from benchmarks import (
     portal,
     rest,
     second_order,
+    signed_meters,
     simulation,
     snapshots,
     spb,
@@ -77,6 +78,10 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "at_home": ("`wattloom home run` beside Home Assistant: memory and CPU time", agent_at_home.run),
     "billing": ("a day of 1,000 homes: billing, paying, correcting and archiving it", billing.run),
     "town": ("a replayed day in quarter hours: CPU by duty, memory, and the ledger's growth", town.run),
+    "signed_meters": (
+        "a replayed day of 1,000 homes, with files and with certified meters",
+        signed_meters.run,
+    ),
     "network": ("signed transfers on a network of validators on this machine", network.run),
 }
 """File below `build/`, title, and what measures."""
@@ -96,6 +101,7 @@ USUAL = [
         "portal",
         "rest",
         "session",
+        "signed_meters",
         "simulation",
         "town",
         "trades",

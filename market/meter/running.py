@@ -162,6 +162,10 @@ class RunningMeter:
             return epoch.number not in self._asked
         return epoch.number not in self._done and bool(epoch.signers or epoch.number not in self._answered)
 
+    def awaits_witnesses(self, epoch: Epoch) -> bool:
+        """Tell whether a question of the meter may be unanswered."""
+        return epoch.drawn and epoch.number not in self._answered and epoch.number not in self._done
+
     def certify(self, now: OpenEpoch, client: Client, service: IdentityClient, *, now_s: int) -> None:
         """Take the next step towards the meter's certificate of existence for an epoch."""
         epoch = now.epoch
@@ -205,13 +209,16 @@ class RunningMeter:
             self._answered.add(epoch.number)
         return bool(epoch.signers) and not awaited and not trees
 
+    def may_enlist(self, epochs: Sequence[OpenEpoch]) -> bool:
+        """Tell whether an epoch was opened or drawn since the meter last saw to its place on the roll."""
+        return _stage(epochs) != self._enlisted_in
+
     def enlist(self, epochs: Sequence[OpenEpoch], client: Client) -> None:
         """Stay on the roll of witnesses: each draw uses up the keys that it picks."""
-        stage = (epochs[-1].epoch.number, epochs[-1].epoch.drawn) if epochs else (0, False)
-        if stage != self._enlisted_in:
+        if self.may_enlist(epochs):
             with self.open() as meter, self._as_witness() as witness:
                 witness.enlist(meter, client)
-            self._enlisted_in = stage
+            self._enlisted_in = _stage(epochs)
 
     def witness(self, epochs: Sequence[OpenEpoch], client: Client, service: IdentityClient) -> int:
         """If the meter was drawn, sign the trees that wait at one identity service; return how many."""
@@ -225,6 +232,10 @@ class RunningMeter:
 
     def _as_witness(self) -> "closing[vouching.WitnessMeter]":
         return closing(vouching.WitnessMeter(self.folder, self.lfdi, password=self._password))
+
+
+def _stage(epochs: Sequence[OpenEpoch]) -> tuple[int, bool]:
+    return (epochs[-1].epoch.number, epochs[-1].epoch.drawn) if epochs else (0, False)
 
 
 @contextmanager

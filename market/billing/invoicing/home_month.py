@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 
 from chaincode.api import Record
 from chaincode.metering.billing import HomeEnergy
-from chaincode.metering.records import Period, Sums
+from chaincode.metering.records import Period, Quality, Sums
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
@@ -71,6 +71,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     by_tariff_nano : what the day costs if it is billed by the tariff, off the ledger and without sharing
     estimated : whether its readings are the utility's estimate
     late_prices_nano : what the invoice adds because the day's spot prices came late; unset on other days
+    signed : set if the ledger has the signature of the home's meter for the day
     """
 
     day: date
@@ -84,6 +85,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     by_tariff_nano: int | None = None
     estimated: bool = False
     late_prices_nano: int | UnsetType = UNSET
+    signed: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -154,13 +156,14 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         cents = reconciliation.rounding_nano / NANO_PER_CENT
         wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
     estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}
+    signed = {each.period.slot_start_s for each in billed if each.bill.quality is Quality.SIGNED}
     return HomeMonth(
         party_id=billed[0].bill.party_id,
         delivered=delivered,
         ledger_nano=slots.total_nano,
         invoice=invoice,
         reconciliation=reconciliation,
-        days=tuple(_days_of(tariff, delivered, slots, estimated)),
+        days=tuple(_days_of(tariff, delivered, slots, estimated, signed)),
         open_nano=sum(each.bill.due_nano for each in billed),
         wrong=tuple(wrong),
         rebates_nano=slots.rebate_nano,
@@ -293,7 +296,7 @@ def _faults(tariff: Tariff, billed: BilledPeriod, slots: SlotBills, expected: In
 
 
 def _days_of(
-    tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int]
+    tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int], signed: Container[int]
 ) -> Iterator[DayFigures]:
     starts_s = delivered.starts_s
     days = tariff.calendar(starts_s).day
@@ -311,4 +314,7 @@ def _days_of(
     for first, row in zip(firsts, sums, strict=True):
         day = date.fromordinal(int(days[first]))
         figures = dict(zip(DayFigures.__struct_fields__[1:], row, strict=False))
-        yield DayFigures(day=day, estimated=int(starts_s[first]) in estimated, **figures)
+        start_s = int(starts_s[first])
+        yield DayFigures(
+            day=day, estimated=start_s in estimated, signed=start_s in signed or UNSET, **figures
+        )

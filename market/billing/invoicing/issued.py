@@ -233,6 +233,8 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         for after in self.days:
             earlier = before.get(after.day, after)
             alike = msgspec.structs.replace(earlier, rebate_nano=after.rebate_nano, estimated=after.estimated)
-            alike = msgspec.structs.replace(alike, late_prices_nano=after.late_prices_nano)
+            alike = msgspec.structs.replace(
+                alike, late_prices_nano=after.late_prices_nano, signed=after.signed
+            )
             if alike != after:  # older invoices state neither
                 yield earlier, after

@@ -89,7 +89,7 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
 
 
 def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
-    """Yield which days are estimated, billed by the tariff alone, or left out."""
+    """Yield which days are estimated, signed, billed by the tariff alone, or left out."""
     if not issued.days:
         yield words.say("You were not our customer in this month.")
     elif issued.by_official_split:
@@ -106,6 +106,8 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
             "amount.",
             days=days,
         )
+    if days := words.days(each.day for each in issued.days if each.signed):
+        yield words.say("Signed by your certified meter: %(days)s.", days=days)
     if days := words.days(issued.tariff_days):
         yield words.say("Billed by the tariff alone, without sharing: %(days)s.", days=days)
     if days := words.days(issued.late_price_days):

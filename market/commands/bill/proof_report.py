@@ -111,6 +111,8 @@ def _lines(verdict: ProofResult) -> list[tuple[str, str]]:
     ]
     if corrected := [f"{each.day} (version {each.version})" for each in bills if each.version > 1]:
         lines.append(("corrected", ", ".join(corrected)))
+    if by_meter := [str(each.day) for each in bills if each.quality == "signed"]:
+        lines.append(("meter signed", ", ".join(by_meter)))
     if len(bills) == 1 and bills[0].tx_id:
         lines.append(("transaction", bills[0].tx_id))
     if verdict.total_nano is not None and verdict.rebate_nano is not None:

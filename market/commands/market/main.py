@@ -17,6 +17,7 @@ from market.commands.market import backup as backup_commands
 from market.commands.market import bank as bank_commands
 from market.commands.market import customers as customer_commands
 from market.commands.market import documents as document_commands
+from market.commands.market import meters as meter_commands
 from market.commands.market import portal as portal_commands
 from market.commands.market import practice as practice_commands
 from market.commands.market import users as user_commands
@@ -69,6 +70,7 @@ app = Commands(
             *("move", "change-meter", "invite", "invite-homes", "users", "remove-user", "withdraw-link"),
             "changes",
         ),
+        "Certified meters": ("trust-manufacturer", "enrol-meter", "meter-settings", "meters", "revoke-meter"),
         "Invoices and the bank": ("invoices", "bank-files", "bookkeeping", "utilities"),
         "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
         "Money that comes back": (
@@ -278,6 +280,7 @@ app.command("change-home")(change_home)
 app.command("move")(move)
 app.command("change-meter")(change_meter)
 app.command("readings")(readings)
+meter_commands.add_to(app)
 
 
 @app.command()

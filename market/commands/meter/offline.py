@@ -98,6 +98,7 @@ app = Commands(
     "meter received energy, without naming the meter. It is signed with a one-time key from a "
     "Merkle tree, which other meters (witnesses) have signed blindly for one period (an epoch).",
     panels={
+        "Do it all": ("run",),
         "Set up": ("prepare", "enrol", "status"),
         "Sign": ("reading", "receipt"),
         "One-time keys for receipts": ("ask", "collect", "follow"),

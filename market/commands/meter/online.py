@@ -30,6 +30,25 @@ from market.meter.outbox import queue_tree
 from market.meter.relay import Relay
 from market.meter.vouching import WitnessMeter
 from network.client import Client
+from wattloom import logs
+from wattloom.processes import run_until_stopped
+from wattloom.terminal import tell
+
+
+@app.command()
+def run(folder: Folder, password: Password = None) -> None:
+    """Run a meter until interrupted: read its registers from MQTT, sign each day, and deliver it.
+
+    It also enrols, asks for its certificate of existence, and witnesses for other meters. Its settings are
+    in FOLDER/meter.toml, which `wattloom market meter-settings` writes.
+    """
+    from market.at_home.meter_process import run_meter
+
+    logs.configure("info")
+    try:
+        run_until_stopped(run_meter(folder, password=password))
+    except KeyboardInterrupt:
+        tell("stopped; the next start goes on from here")
 
 
 @app.command()

@@ -99,7 +99,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
-    """A day's cost, and whether its reading is an estimate.
+    """A day's cost, and whether its reading is an estimate, or signed by the meter.
 
     `on_invoice_nano` is what it adds to the invoice, with VAT; only a `MonthWithRebate` has it.
     """
@@ -108,6 +108,7 @@ class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
     total_nano: int
     is_estimated: bool = False
     on_invoice_nano: int | None = None
+    is_signed: bool = False
 
 
 class MonthBill(msgspec.Struct, frozen=True, kw_only=True):
@@ -205,7 +206,12 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
         slots = slice(*((at_s - starts.start) // starts.step for at_s in (bill.slot_start_s, bill.end_s)))
         total_nano = bill.amount_nano + sum(paid_nano[slots])
         if total_nano or household.takes_part(day):
-            total = DayTotal(day=day, total_nano=total_nano, is_estimated=bill.slot_start_s in estimated)
+            total = DayTotal(
+                day=day,
+                total_nano=total_nano,
+                is_estimated=bill.slot_start_s in estimated,
+                is_signed=bill.quality == "signed",
+            )
             months[day.replace(day=1)].append(total)
     return [MonthBill(month=month, days=days) for month, days in months.items()]
 

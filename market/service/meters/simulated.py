@@ -100,13 +100,16 @@ class SimulatedMeters:
         epochs = open_epochs(client, now_s)
         if not self._peers:
             self._peers = [each.connect(self._town.path) for each in self._town.settings.meters.peers]
-        faults = self._each(partial(RunningMeter.enlist, epochs=epochs, client=client), meters[:VOLUNTEERS])
+        volunteers = [each for each in meters[:VOLUNTEERS] if each.may_enlist(epochs)]
+        faults = self._each(partial(RunningMeter.enlist, epochs=epochs, client=client), volunteers)
         for now in epochs:
             step = partial(RunningMeter.certify, now=now, client=client, service=self._service, now_s=now_s)
             faults += self._each(step, [each for each in meters if each.has_work_in(now.epoch)])
-        drawn = {witness.lfdi for now in epochs for witness in now.epoch.witnesses}
-        for service in (self._service, *self._peers):
-            answer = partial(RunningMeter.witness, epochs=epochs, client=client, service=service)
+        asked = [now for now in epochs if any(each.awaits_witnesses(now.epoch) for each in meters)]
+        coming = [now for now in epochs if now_s < now.epoch.starts_at_s]
+        for service, some in ((self._service, asked), *((each, coming) for each in self._peers)):
+            drawn = {witness.lfdi for now in some for witness in now.epoch.witnesses}
+            answer = partial(RunningMeter.witness, epochs=some, client=client, service=service)
             faults += self._each(answer, [each for each in meters if each.lfdi in drawn])
         return faults
 

@@ -135,6 +135,7 @@ TABLE = {
         GET /homes/visits.csv
         GET /office/homes/<name>/meter[.json]
         GET /office/homes/<name>/move[.json]
+        GET /office/meters[.json]
         GET /office/readings[.json]
         GET /office/split[.json]
     """,
@@ -189,6 +190,8 @@ TABLE = {
         GET /office/invoices/<int:number>.pdf
         GET /office/mail[.json]
         POST /office/mail
+        POST /office/meters
+        POST /office/meters/revoke
         POST /office/readings
         GET /office/reminders[.json]
         POST /office/reminders

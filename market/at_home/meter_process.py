@@ -1,0 +1,218 @@
+"""The process of `wattloom meter run`: a reference meter that is fed by an MQTT topic."""
+
+import asyncio
+import queue
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, closing, suppress
+from datetime import timedelta
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta
+from msgspec.structs import replace
+
+from chaincode.existence.records import Received
+from identity import files
+from identity.credentials import ClientIdentity, MeterIdentity, load_roots
+from identity.parsing import parse
+from market.devices.broker import Broker
+from market.devices.settings import BrokerSettings
+from market.local_time import SlotCalendar, time_zone
+from market.meter import vouching
+from market.meter.addresses import Address, ServiceAddress
+from market.meter.errors import AlreadyRead, MeterError, MeterUnusable
+from market.meter.meter import STATE_FILE, Meter
+from market.meter.registers import Registers, SlotCounter
+from market.meter.running import RunningMeter, open_epochs, open_meter
+from network.client import Client
+from wattloom.errors import WattloomError
+from wattloom.form import FieldError
+from wattloom.health import Part
+from wattloom.logs import log
+from wattloom.supervision import Supervisor, Task, running
+from wattloom.toml_form import parse_form
+
+SETTINGS: Final = "meter.toml"
+COUNTED: Final = "registers.json"
+
+ROUND_S: Final = 60
+"""Interval at which the meter looks at the ledger and delivers what waits, s."""
+
+MOST_WAITING: Final = 10_000
+AHEAD_S: Final = 60
+"""How far the time in a message may be ahead of this machine's, s."""
+
+
+def _task(name: str, does: str) -> Task:
+    return Task(Part.MARKET, name, "This meter's home.", "Remove the cause that the log names.", does=does)
+
+
+COUNTING: Final = _task("meter_counting", "reads registers, and signs days")
+DELIVERING: Final = _task("meter_delivering", "delivers signed days")
+CERTIFYING: Final = _task("meter_certifying", "has its trees certified, and witnesses")
+FOLLOWING: Final = _task("meter_following", "watches receipts for keys that another has used")
+
+
+class MeterSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """All of `meter.toml`; files are relative to it.
+
+    Fields
+    ------
+    chain_id, time_zone, slot_minutes : the market's
+    services : identity services: its own market's, then those at which it only witnesses
+    """
+
+    chain_id: str
+    time_zone: str
+    slot_minutes: Literal[15, 30, 60]
+    gateways: Annotated[tuple[Address, ...], Meta(min_length=1)]
+    gateway_ca: str
+    services: Annotated[tuple[ServiceAddress, ...], Meta(min_length=1)]
+    mqtt: BrokerSettings
+
+
+def _read_settings(folder: Path) -> MeterSettings:
+    file = folder / SETTINGS
+    if not file.exists():
+        raise MeterUnusable(f"{file}: is missing; write it with `wattloom market meter-settings`")
+    try:
+        return parse_form(files.read_public(file), MeterSettings)
+    except FieldError as error:
+        raise MeterUnusable(error.in_file(file)) from error
+
+
+async def run_meter(folder: Path, *, password: str | None = None) -> None:
+    """Run a meter until cancelled. It counts and signs also while market and ledger are away."""
+    settings, tasks = _read_settings(folder), Supervisor()
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(files.lock(folder / "run.lock"))
+        except BlockingIOError:
+            raise MeterUnusable(f"{folder}: another process runs this meter") from None
+        process = _MeterProcess(folder, settings, password, stack)
+        tasks.repeat_in_thread(FOLLOWING, process.follow, every_s=ROUND_S)
+        async with running(
+            tasks.repeat(DELIVERING, partial(asyncio.to_thread, process.deliver), every_s=1),
+            tasks.repeat(CERTIFYING, partial(asyncio.to_thread, process.certify), every_s=ROUND_S),
+        ):
+            await tasks.repeat(COUNTING, partial(asyncio.to_thread, process.count), every_s=1)
+
+
+class _MeterProcess:
+    """The steps of one meter; each has a thread of its own."""
+
+    def __init__(self, folder: Path, settings: MeterSettings, password: str | None, stack: ExitStack) -> None:
+        self._folder, self._settings, self._password = folder, settings, password
+        self._calendar = SlotCalendar(time_zone(settings.time_zone), 60 * settings.slot_minutes)
+        self._meter, self._roots = (
+            RunningMeter(folder, password=password),
+            load_roots(folder / settings.gateway_ca),
+        )
+        if not (folder / STATE_FILE).exists():
+            Meter.prepare(folder, chain_id=settings.chain_id)
+        with open_meter(folder, password=password) as meter:
+            if meter.chain_id != settings.chain_id:
+                raise MeterUnusable(
+                    f"{folder}: was prepared for the ledger {meter.chain_id}, not {settings.chain_id}"
+                )
+        self._services = [stack.enter_context(each.connect(folder)) for each in settings.services]
+        self._counter, self._waiting = SlotCounter(), queue.Queue[Registers](MOST_WAITING)
+        with suppress(FileNotFoundError, msgspec.DecodeError):  # then counting begins anew
+            self._counter = msgspec.json.decode((folder / COUNTED).read_bytes(), type=SlotCounter)
+        self._identity: ClientIdentity | None = None
+        self._mistake, self._deliver_at_s, self._height = "", 0.0, 0
+        name = parse(MeterIdentity.load(folder, password=password).certificate).common_name
+        self._broker = stack.enter_context(closing(Broker(settings.mqtt, folder, home=name)))
+        self._broker.listen(name, self._on_message)
+        log.info("the meter runs", lfdi=self._meter.lfdi, topic=self._broker.topic(name, "telemetry"))
+
+    def _on_message(self, _below: str, payload: bytes, is_retained: bool) -> None:
+        now_s = time.time()
+        try:
+            registers = msgspec.json.decode(payload, type=Registers)
+            if registers.at_s > now_s + AHEAD_S:
+                raise MeterError("at_s is in the future; give Unix seconds")
+            if registers.at_s or not is_retained:  # a retained message may be of any age
+                self._waiting.put_nowait(replace(registers, at_s=registers.at_s or now_s))
+        except (msgspec.DecodeError, UnicodeError, MeterError, queue.Full) as error:
+            if str(error) != self._mistake:
+                log.warning('a message is left out; publish such as {"import_wh": 1520}', reason=str(error))
+            self._mistake = str(error)
+
+    def count(self) -> None:
+        """Read the slots that the new registers complete, and sign the days that those complete."""
+        while not self._waiting.empty():
+            try:
+                for start_s, net_wh in self._counter.count(self._waiting.get(), self._calendar):
+                    with self._meter.open() as meter, suppress(AlreadyRead):  # before a crash
+                        meter.read(slot_start_s=start_s, slot_s=self._calendar.slot_s, net_wh=[net_wh])
+                    self._sign(start_s)
+            except MeterError as error:
+                log.warning("a slot has no reading", reason=str(error))
+            if self._waiting.empty():
+                files.replace(self._folder / COUNTED, msgspec.json.encode(self._counter), mode=files.PRIVATE)
+        self._broker.check()
+
+    def _sign(self, start_s: int) -> None:
+        """Sign a slot's day if it is whole; and the day before, in case a crash came in between."""
+        day = self._calendar.day(start_s)
+        for each in (day - timedelta(days=1), day):
+            if self._meter.sign_day(slots := self._calendar.slots_of(each)) and start_s == slots[-1]:
+                self._deliver_at_s = 0.0
+                log.info("a day is signed", day=str(each))
+
+    def deliver(self) -> None:
+        """Enrol or renew if need be, and deliver: at once after a day was signed, else each round."""
+        if time.monotonic() < self._deliver_at_s:
+            return
+        self._deliver_at_s = time.monotonic() + ROUND_S
+        try:
+            self._identity = self._meter.enrol(self._services[0], now_s=int(time.time()))
+            if days := self._meter.deliver_days(self._services[0]):
+                log.info("signed days are delivered", days=days)
+        except WattloomError:
+            self._deliver_at_s = time.monotonic() + ROUND_S / 6
+            raise
+
+    def certify(self) -> None:
+        """Take the next steps towards certificates of existence, its own and those of others."""
+        if self._identity is None:
+            return
+        with self._client(self._identity) as client:
+            now_s = client.describe().block_time_s
+            epochs = open_epochs(client, now_s)
+            meter, faults = self._meter, []
+            steps: list[Callable[[], object]] = [partial(meter.enlist, epochs, client)]
+            steps += [partial(meter.certify, each, client, self._services[0], now_s=now_s) for each in epochs]
+            steps += [partial(meter.witness, epochs, client, each) for each in self._services]
+            for step in steps:
+                try:
+                    step()
+                except WattloomError as error:  # a service that is away holds up no other
+                    faults.append(error)
+        if faults:
+            raise faults[0]
+
+    def follow(self) -> None:
+        """Discard the meter's trees if the ledger shows a receipt of them that it has not signed."""
+        if self._identity is None:
+            return
+        with self._client(self._identity) as client:
+            if not self._height:
+                described = client.describe()
+                drawn = [each.epoch.drawn_height for each in open_epochs(client, described.block_time_s)]
+                self._height = min(filter(None, [*drawn, described.height]), default=1)
+            for event in client.events(self._height, contract=vouching.CONTRACT, name=vouching.RECEIVED):
+                with self._meter.open() as meter:
+                    if trees := meter.heed([event.read(Received)]):
+                        log.error("another has used this meter's keys", discarded_trees=trees)
+                self._height = event.height
+
+    def _client(self, identity: ClientIdentity) -> Client:
+        settings = self._settings
+        return Client(
+            settings.gateways, ca_certificate=self._roots, identity=identity, chain_id=settings.chain_id
+        )

@@ -1,0 +1,65 @@
+"""Turn the readings of a meter's import and export registers into the net energy of slots."""
+
+from collections.abc import Iterator
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from market.local_time import SlotCalendar
+from market.meter.errors import MeterError
+
+LONGEST_GAP_S: Final = 900
+"""Longest time between two register readings that is bridged by a straight line, s."""
+
+Register = Annotated[float, Meta(ge=0, le=10**12)]
+
+
+class Registers(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """All energy that was ever drawn and fed in, Wh; `at_s` is when, Unix seconds, 0 for now."""
+
+    import_wh: Register
+    export_wh: Register = 0.0
+    at_s: Annotated[float, Meta(ge=0, le=10**11)] = 0.0
+
+
+class SlotCounter(msgspec.Struct, kw_only=True):
+    """The last registers, and the net register at the start of their slot if that is known.
+
+    Registers are rounded at the slots' boundaries, so the slots add up to the registers' difference.
+    """
+
+    last: Registers | None = None
+    at_start_wh: int | None = None
+
+    def count(self, new: Registers, calendar: SlotCalendar) -> Iterator[tuple[int, int]]:
+        """Take the next registers, and yield start and net energy of each slot that they complete.
+
+        Raises
+        ------
+        MeterError : a register has gone back, or a slot's boundary lies in a gap; counting begins anew
+        """
+        last = self.last
+        if last is not None and new.at_s <= last.at_s:
+            return
+        self.last, slot_s = new, calendar.slot_s
+        start_s = calendar.start_of(int(new.at_s))
+        if last is not None and (new.import_wh < last.import_wh or new.export_wh < last.export_wh):
+            self.at_start_wh = None
+            raise MeterError(
+                "a register has gone back, so this day is not signed; publish totals that only grow"
+            )
+        if last is not None and last.at_s >= start_s:
+            return
+        is_bridged = last is not None and new.at_s - last.at_s <= LONGEST_GAP_S
+        is_next = last is not None and last.at_s >= start_s - slot_s
+        before_wh, net_wh = self.at_start_wh, new.import_wh - new.export_wh
+        if last is not None and is_bridged:
+            rise_wh = net_wh - (last.import_wh - last.export_wh)
+            net_wh -= rise_wh * (new.at_s - start_s) / (new.at_s - last.at_s)
+        self.at_start_wh = round(net_wh) if is_bridged or new.at_s == start_s else None
+        if before_wh is not None and self.at_start_wh is not None and is_next:
+            yield start_s - slot_s, self.at_start_wh - before_wh
+        elif last is not None and not is_bridged:
+            gap = f"no registers have come for {(new.at_s - last.at_s) / 60:.0f} minutes"
+            raise MeterError(f"{gap}, so this day is not signed; publish them every few minutes")

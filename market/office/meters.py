@@ -1,0 +1,68 @@
+"""Certified meters as a clerk sees them, in the console and on the command line."""
+
+from datetime import date
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from identity.credentials import load_pem
+from identity.errors import KeyFileError
+from market.office.today import market_now_s
+from market.town.folder import Town
+from market.town.meters import MeterRefused, enrol_meters, homes_of_meters
+from market.town.records import Records
+from market.town.records.meters import CertifiedMeter
+
+
+class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A certified meter.
+
+    Fields
+    ------
+    home : the home that has it today, or gets it next; empty if there is none
+    state : waiting, until it has connected and the ledger has it at that home
+    signs_before : after a revocation, the first day for which its signature does not count
+    """
+
+    meter: str
+    home: str
+    state: Literal["waiting", "installed", "revoked"]
+    manufacturer: str
+    serial: str
+    lfdi: str
+    last_signed: date | None
+    signs_before: date | None
+
+
+def meter_rows(town: Town, records: Records) -> list[MeterRow]:
+    """Return all certified meters, the newest first."""
+    day, last_s = town.settings.calendar.day, records.last_signed_days()
+    homes = homes_of_meters(records.households(), day(market_now_s(town, records)))
+
+    def row(each: CertifiedMeter) -> MeterRow:
+        home = homes[each.meter].home if each.meter in homes else ""
+        is_installed = bool(home) and each.installed_for == home
+        return MeterRow(
+            meter=each.meter,
+            home=home,
+            state="revoked" if each.revoked_s else "installed" if is_installed else "waiting",
+            manufacturer=each.manufacturer,
+            serial=each.serial,
+            lfdi=each.lfdi,
+            last_signed=day(last_s[each.lfdi]) if each.lfdi in last_s else None,
+            signs_before=None if each.void_from_s is None else day(each.void_from_s),
+        )
+
+    return list(map(row, reversed(records.certified_meters())))
+
+
+def enrol_from_file(town: Town, records: Records, home: str, file: Path) -> CertifiedMeter:
+    """Enrol a home's newest meter by its certificates, PEM; raise `MeterRefused`."""
+    try:
+        chain = load_pem(file)
+    except KeyFileError:
+        raise MeterRefused(
+            f"{file.name}: this is no genuine meter's certificate; use its meter.pem"
+        ) from None
+    return enrol_meters(town, records, {home: chain}, now_s=market_now_s(town, records))[0]

@@ -1,0 +1,87 @@
+"""Certified meters: staff enrol a home's meter by its certificate, see what it has signed, and revoke it."""
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+from flask import Blueprint, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.office.meters import MeterRow, enrol_from_file, meter_rows
+from market.office.today import market_now_s
+from market.portal.answers import PageResponse, show
+from market.portal.console.words import ConsoleError, day_of_text
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from market.portal.office.uploads import uploaded
+from market.portal.people.access import require_staff
+from market.portal.refusals import translated
+from market.town.meters import MeterRefused, manufacturers_of, meter_named, revoke_meter
+from market.town.records.meters import CertifiedMeter
+
+bp = Blueprint("meters", __name__)
+
+SHOWN_METERS: Final = 200
+
+
+class CertifiedMetersPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The manufacturers that the market trusts, and its certified meters: all, or those of `?home=`."""
+
+    manufacturers: list[str]
+    meters: list[MeterRow]
+
+
+@bp.get("/office/meters", endpoint="show")
+@bp.get("/office/meters.json", endpoint="as_json")
+def meters() -> PageResponse[CertifiedMetersPage]:
+    """Show the certified meters."""
+    return show("certified_meters.html", _figures(), most=SHOWN_METERS, typed=request.args)
+
+
+@bp.post("/office/meters")
+def enrol() -> ResponseReturnValue:
+    """Enrol a home's meter."""
+
+    def enter() -> CertifiedMeter:
+        with uploaded().as_file() as file:
+            portal = the_portal()
+            return enrol_from_file(portal.town, portal.records, request.form.get("home", "").strip(), file)
+
+    return _answer(enter, "enrolled")
+
+
+@bp.post("/office/meters/revoke")
+def revoke() -> ResponseReturnValue:
+    """Revoke a meter for good."""
+
+    def enter() -> CertifiedMeter:
+        portal, form = the_portal(), request.form
+        meter, first = (
+            meter_named(portal.records, form.get("meter", "").strip()),
+            day_of_text(form.get("from", "").strip()),
+        )
+        if "sure" not in form:
+            raise ConsoleError(gettext("Confirm that the meter can never sign here again."))
+        now_s = market_now_s(portal.town, portal.records)
+        revoke_meter(portal.town, portal.records, meter, now_s=now_s, distrust_from=first)
+        return meter
+
+    return _answer(enter, "revoked")
+
+
+def _answer(enter: Callable[[], CertifiedMeter], done: str) -> ResponseReturnValue:
+    require_staff()
+    try:
+        enter()
+    except (MeterRefused, ConsoleError) as refusal:
+        shown = {"most": SHOWN_METERS, "typed": request.form, "problem": translated(str(refusal))}
+        return render_template("certified_meters.html", figures=_figures(), **shown), 422
+    return redirect(url_for(".show", done=done), code=303)
+
+
+def _figures() -> CertifiedMetersPage:
+    portal, home = the_portal(), request.args.get("home", "")
+    return CertifiedMetersPage(
+        manufacturers=list(manufacturers_of(portal.town)),
+        meters=[each for each in meter_rows(portal.town, portal.records) if home in ("", each.home)],
+    )

@@ -1,0 +1,56 @@
+import io
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from identity.credentials import to_pem
+from market.portal.people.accounts import Role
+from market.replay.meters import example_manufacturer
+from market.town.meters import trust_manufacturer
+from tests.market.portal.conftest import copy_of
+
+PAGE, MADE_S = "/office/meters", 1_700_000_000
+
+
+@pytest.fixture
+def portal(portal, tmp_path):
+    town = copy_of(portal.town, tmp_path)
+    with closing(town.records()) as records:
+        yield replace(portal, town=town, records=records)
+
+
+def test_staff_enrol_a_genuine_meter_for_one_home_and_revoke_it_for_good(portal, sign_in):
+    staff, maker = sign_in("", Role.STAFF), example_manufacturer(now_s=MADE_S, name="acme")
+    first, second, forged = (
+        to_pem(each.issue_meter("m-1", manufactured_at_s=MADE_S).chain)
+        for each in (maker, maker, example_manufacturer(now_s=MADE_S, name="acme"))
+    )
+
+    def enrol(home, pem, **options):
+        return staff.post(PAGE, data={"home": home, "file": (io.BytesIO(pem), "meter.pem")}, **options)
+
+    assert "trusts no manufacturer yet" in staff.get(PAGE).text
+    assert (
+        "vertraut dem Hersteller acme nicht"
+        in enrol("home0001", first, headers={"Accept-Language": "de"}).text
+    )
+    trust_manufacturer(portal.town, maker.chain[-1])
+    assert "The meter is enrolled" in enrol("home0001", first, follow_redirects=True).text
+    for home, pem, reason in (
+        ("home0002", forged, "no genuine meter"),
+        ("home0002", b"\xff no certificate", "no genuine meter"),
+        ("<b>", second, "no home named &lt;b&gt;"),
+        ("home0002", first, "is that of home0001"),
+        ("home0001", second, "has the certified meter m-1"),
+    ):
+        refused = enrol(home, pem)
+        assert (refused.status_code, reason in refused.text) == (422, True), reason
+    [row] = staff.get(f"{PAGE}.json").json["meters"]
+    assert (row["home"], row["state"]) == ("home0001", "waiting")
+
+    assert "Confirm that" in staff.post(f"{PAGE}/revoke", data={"meter": row["meter"]}).text
+    assert staff.post(f"{PAGE}/revoke", data={"meter": row["meter"], "sure": 1}).status_code == 303
+    assert "revoked for good" in enrol("home0001", first).text
+    assert enrol("home0001", second).status_code == 303
+    assert [each["state"] for each in staff.get(f"{PAGE}.json").json["meters"]] == ["waiting", "revoked"]
