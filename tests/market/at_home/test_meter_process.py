@@ -4,13 +4,16 @@ import json
 import subprocess
 import sys
 import time
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 from paho.mqtt import publish
 from typer.testing import CliRunner
 
+from market.meter.vouching import read_requested_trees, waiting_key
 from market.town.folder import Town
+from market.town.ledger import endpoint_of
+from network.client import Client, Refused
 from tests.market.devices.rig import Mosquitto, eventually
 from tests.market.devices.test_hosted import TARIFF
 from wattloom import DAY_S
@@ -19,7 +22,7 @@ from wattloom.ports import free_address
 
 pytestmark = pytest.mark.long
 
-PROGRAM = "import market.service.meters.service as s; s.ROUND_S = 1; from wattloom.cli import main; main()"
+PROGRAM = "import {} as module; module.ROUND_S = 1; from wattloom.cli import main; main()"
 
 
 def run(words, *, fails=False):
@@ -58,8 +61,8 @@ def test_a_clerk_enrols_a_meter_which_then_signs_and_delivers_a_day_by_itself(tm
         stack.enter_context(closing(records))
         processes = []
 
-        def start(words):
-            command = [sys.executable, "-c", PROGRAM, *words.split()]
+        def start(words, module):
+            command = [sys.executable, "-c", PROGRAM.format(module), *words.split()]
             processes.append(stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log)))
             stack.callback(processes[-1].kill)
 
@@ -74,14 +77,26 @@ def test_a_clerk_enrols_a_meter_which_then_signs_and_delivers_a_day_by_itself(tm
             publish.multiple(messages, hostname="127.0.0.1", port=mosquitto.port)
             return "a day is signed" in logged()
 
-        start("market serve town")
-        start("meter run meter")
+        start("market serve town", "market.service.meters.service")
+        start("meter run meter", "market.at_home.meter_process")
         eventually(lambda: "the meter runs" in logged())
         eventually(is_signed)
         eventually(lambda: "identity service started" in logged())
         [day] = eventually(lambda: logged() and records.signed_days(midnight_s)).values()
         assert day.reading.net_wh == [125] * 96
         eventually(lambda: records.certified_meters()[0].installed_for)
+        town, lfdi = Town(tmp_path / "town"), day.reading.lfdi
+        ledger = endpoint_of(town)
+        with Client(
+            ledger.addresses, ca_certificate=ledger.ca_certificate, identity=town.member("utility")
+        ) as client:
+
+            def has_asked():
+                with suppress(Refused):
+                    return read_requested_trees(client, 1, lfdi).trees == 1
+
+            eventually(has_asked)
+            eventually(lambda: waiting_key(client, lfdi))
         assert "a message is left out" in logged()
         for each in reversed(processes):
             each.terminate()

@@ -1,6 +1,8 @@
 import asyncio
 import json
-from datetime import timedelta
+import shutil
+from contextlib import closing
+from datetime import date, timedelta
 
 import pytest
 
@@ -9,10 +11,20 @@ from chaincode.metering.records import Quality
 from identity.client import Refused
 from identity.credentials import ClientIdentity
 from identity.wire import identity_pb2 as wire
+from market.backup.restoring import RestoreOptions, restore
+from market.backup.taking import back_up
+from market.billing.bills.proof import check_proof
 from market.billing.bills.statement import audit
+from market.billing.customers import Language
+from market.billing.pdf.invoice_sentences import day_sentences
+from market.billing.wording import Wording
+from market.commands.bill import proof_report
 from market.office.moves import Move, move
+from market.town.folder import Town
 from market.town.meters import revoke_meter
 from market.town.periods import METERS
+from market.town.proofs import prove_bills
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
 from tests.market.service.meters.fitted import fitted, town_with_meter
 from tests.market.service.town import FIRST, bill_of, morning_after, start_s, write_readings
 
@@ -167,3 +179,31 @@ async def test_a_signed_day_that_no_connection_could_carry_is_not_billed(town):
         await morning_after(own.market, FIRST)
         assert await billed(own.market, "ann") == (Quality.MEASURED, 500)
         assert "900 kW are more than" in own.warnings()["signed_readings"]
+
+
+async def test_invoice_and_proof_name_the_signed_days_and_a_restored_market_takes_the_next(town, tmp_path):
+    (town.path / "customers.yaml").write_text(CUSTOMERS)
+    with closing(town.records()) as records:
+        for home in ("ann", "bob"):
+            records.change_household(home, since=FIRST, until=SECOND)
+    async with fitted(town) as own:
+        await own.sign(FIRST, 400)
+        for day in (FIRST, SECOND):
+            write_readings(town.inbox / f"{day}.csv", day, kwh="0.4")
+            await morning_after(own.market, day)
+        statements = own.market.records.statements(0, 2**40, home="ann")
+        proof = await asyncio.to_thread(prove_bills, town, own.market.meters._endpoint, statements)
+        proven = check_proof(proof, town.ledger().genesis().hash)
+        assert ([each.quality for each in proven.bills], proven.wrong) == (["signed", "measured"], [])
+        assert ("meter signed", str(FIRST)) in proof_report._lines(proven)
+        _, issued = await invoices_of(own.market, date(2024, 7, 5))
+        said = [" ".join(day_sentences(each, Wording(Language.ENGLISH, "EUR"))) for each in issued]
+        assert ["Signed by your certified meter: 2 Jun" in each for each in said] == [True, False]
+        assert "3 Jun" not in said[0]
+    file = back_up(town, tmp_path / "backup.tar.gz").file
+    shutil.rmtree(town.path)
+    restore(file, town.path, RestoreOptions(), clock=lambda: start_s(date(2024, 7, 5)))
+    assert not list(town.path.glob("meters/*.counter"))  # so the meter knows that it was restored
+    async with fitted(Town(town.path)) as own:
+        assert own.market.records.days_signed_by(own.meter.lfdi) == {start_s(FIRST)}
+        assert await own.sign(date(2024, 7, 5), 100) == 1
