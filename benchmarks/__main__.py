@@ -17,6 +17,7 @@ from benchmarks import (
     convergence,
     existence,
     explorer,
+    faulty_agents,
     gateway,
     homes,
     identity,
@@ -69,6 +70,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "convergence": ("relaxed ADMM to 1e-6: iterations, and percent of the surplus lost", convergence.run),
     "second_order": ("second-order coordination: rounds, and percent of the surplus lost", second_order.run),
     "session": ("a session on a solo ledger: seconds and bytes of one iteration", ledger_session.run),
+    "faulty": ("sessions in circles with an agent that sends noise, and drop-outs", faulty_agents.run),
     "masked": ("masked sessions: iterations, and percent of the joint saving lost", masked_session.run),
     "meter_file": ("checking a month of quarter hours: CPU time and memory", meter_file.run),
     "backup": ("a market of 90 days: backing it up, verifying and restoring", backup.run),
@@ -92,6 +94,7 @@ USUAL = [
     if name
     not in (
         "explorer",
+        "faulty",
         "masked",
         "at_home",
         "backup",

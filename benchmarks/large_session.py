@@ -10,7 +10,7 @@ import resource
 import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, cast
@@ -19,9 +19,10 @@ import numpy as np
 import psutil
 
 from chaincode.accounts.records import Party
-from chaincode.api import Int64Array
+from chaincode.api import Int64Array, Record
 from chaincode.metering.records import OpenPeriod
 from chaincode.registry.records import Home as RegisteredHome
+from chaincode.transactive.circle_records import OpenCircles
 from chaincode.transactive.grid_records import Window
 from chaincode.transactive.masked_records import OpenMasked
 from identity.certificates import BACKDATE_S, Authority
@@ -41,7 +42,7 @@ from market.service.market import in_turns
 from market.studies.day.ledgers import EngineName, create_day_ledger
 from market.studies.day.trading import ORGANISATION
 from market.transactive.hosted_plan import Beginning, begin
-from market.transactive.participant import DayPlan, Participant
+from market.transactive.participant import DayPlan, Participant, Standing
 from market.transactive.sessions import open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
@@ -52,6 +53,7 @@ SLOT_S, KINDS, SESSION = 900, 300, "day"
 """Beyond so many kinds of homes, the same come again with more or less use."""
 
 OFFICERS = ("coordinator", "utility", "registrar", "grid-operator")
+QUERIES_AT_ONCE = 32
 FEEDER_SHARE = 0.8
 """A feeder carries this part of what its homes would draw, and feed in, without batteries."""
 
@@ -70,6 +72,24 @@ class _File:
             out.write(state)
             out.flush()
             os.fsync(out.fileno())
+
+
+@dataclass(frozen=True, slots=True)
+class _InTurn:
+    """A client whose queries take turns with those of all other agents.
+
+    Each answer is followed by a solve. With a thousand at once, calls would time out in this process's queue.
+    """
+
+    client: AsyncClient
+    turns: asyncio.Semaphore
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self.client, name)
+
+    async def evaluate(self, function: str, argument: Record, result: type[Any]) -> object:
+        async with self.turns:
+            return await self.client.evaluate(function, argument, result)
 
 
 def generated(count: int, tariff: SlotTariff, slots: range, scratch: Path) -> list[Home]:
@@ -92,7 +112,7 @@ def generated(count: int, tariff: SlotTariff, slots: range, scratch: Path) -> li
 
 
 def hold(
-    tariff: SlotTariff, *, agents: int, hosted: int, feeders: int, engine: EngineName
+    tariff: SlotTariff, *, agents: int, hosted: int, feeders: int, engine: EngineName, circles: bool = False
 ) -> tuple[dict[str, Any], list[Home], FloatArray]:
     """Return the figures of a session, its homes with the agents first, and their plans (N, T), kWh."""
     compile_solvers()
@@ -103,9 +123,15 @@ def hold(
         homes = generated(agents + hosted, tariff, slots, scratch)
         ledger = create_day_ledger(engine, scratch / "ledger")
         with ledger.running() as endpoint:
-            day = _Day(homes, agents, slots, scratch)
+            day = _Day(homes, agents, slots, scratch, circles)
             figures, plans = asyncio.run(day.run(endpoint, ledger.authority, feeders))
-    sizes = {"engine": engine.value, "agents": agents, "hosted": hosted, "feeders": feeders}
+    sizes = {
+        "engine": engine.value,
+        "agents": agents,
+        "hosted": hosted,
+        "feeders": feeders,
+        "circles": circles,
+    }
     return sizes | figures, homes, np.concatenate([each.plans_wh for each in plans]) / 1_000
 
 
@@ -115,7 +141,9 @@ class _Day:
     agents: int
     slots: range
     scratch: Path
+    circles: bool
     retries: int = 0
+    turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(QUERIES_AT_ONCE))
 
     async def run(
         self, endpoint: Endpoint, authority: Authority, feeders: int
@@ -124,9 +152,9 @@ class _Day:
         roles |= {home.home_id: "home" for home in self.homes[: self.agents]}
         async with AsyncExitStack() as stack:
             clients = {}
-            for name, role in roles.items():
+            for number, (name, role) in enumerate(roles.items()):
                 identity = authority.issue_client(name, role=role, not_before_s=int(time.time()) - BACKDATE_S)
-                clients[name] = await stack.enter_async_context(endpoint.client(identity))
+                clients[name] = await stack.enter_async_context(endpoint.client(identity, number=number))
             await self._prepare(clients, feeders)
             host = clients["coordinator"]
             first, began_s, used_s = (await host.describe()).height + 1, time.monotonic(), _cpu_s()
@@ -141,6 +169,7 @@ class _Day:
             "homes": view.progress.participants,
             "iterations": view.progress.iteration,
             "discarded_rounds": view.round - view.progress.iteration,
+            "planned": sum(len(each.plans_wh) for each in plans if each.standing is Standing.PLANNED),
             "retries": self.retries,
             "converged": view.progress.converged,
             "seconds": round(seconds, 1),
@@ -190,7 +219,7 @@ class _Day:
             start = await begin(
                 many, _parties(hosted), stated, start.terms, agents=self.agents, keeps_peak=True
             )
-        opening = OpenMasked(
+        opening = (OpenCircles if self.circles else OpenMasked)(
             session_id=SESSION,
             homes=_parties(self.homes),
             agents=_parties(at_home),
@@ -219,7 +248,8 @@ class _Day:
                 self.retries += 1
 
     def _participant(self, clients: dict[str, AsyncClient], name: str) -> Participant:
-        return Participant(clients[name], f"{ORGANISATION}.{name}", _File(self.scratch / f"{name}.memory"))
+        client = cast("AsyncClient", _InTurn(clients[name], self.turns))
+        return Participant(client, f"{ORGANISATION}.{name}", _File(self.scratch / f"{name}.memory"))
 
 
 def _parties(homes: Sequence[Home]) -> list[str]:

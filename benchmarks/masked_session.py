@@ -23,14 +23,16 @@ from chaincode.accounts.contract import accounts
 from chaincode.accounts.records import Party
 from chaincode.api import Caller, ChaincodeError, Int64Array, Record
 from chaincode.api.context import Event
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.contract import metering
 from chaincode.metering.records import OpenPeriod
 from chaincode.registry.contract import registry
 from chaincode.registry.records import Home as RegisteredHome
 from chaincode.testing import MemoryLedger, caller
+from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS, OpenCircles
 from chaincode.transactive.contract import transactive
 from chaincode.transactive.grid_records import MAX_GROUPS
-from chaincode.transactive.masked_records import MAX_AGENTS, OpenMasked
+from chaincode.transactive.masked_records import MAX_AGENTS, MIN_AGENTS, OpenMasked
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, build_home_problem
 from market.communities.measurements import MeasuredDays, read_homes
@@ -82,7 +84,10 @@ class MemoryClient:
 
     async def evaluate(self, function: str, argument: Record, result: type[R]) -> R:
         """Run a query."""
-        return self.ledger.evaluate(self.who, function, argument, result)
+        try:
+            return self.ledger.evaluate(self.who, function, argument, result)
+        except ChaincodeError as error:
+            raise Refused(error.code, error.details, str(error)) from error
 
     async def submit(self, function: str, argument: Record) -> None:
         """Run a transaction."""
@@ -119,8 +124,12 @@ class NotingSolver(CommunitySolver):
 class Street(MemoryLedger):
     """A ledger with registered homes, of which the first have their own agent."""
 
-    def __init__(self, names: Sequence[str], *, agents: int, time_s: int) -> None:
-        super().__init__([accounts, registry, metering, transactive], time_s=time_s)
+    def __init__(
+        self, names: Sequence[str], *, agents: int, time_s: int, rules_version: int = NEWEST_RULES
+    ) -> None:
+        super().__init__(
+            [accounts, registry, metering, transactive], time_s=time_s, rules_version=rules_version
+        )
         self.parties, self.agents = [f"town.{name}" for name in names], agents
         self.submit(UTILITY, "accounts:open", Party(party_id=UTILITY.party_id))
         for party_id in self.parties:
@@ -128,7 +137,13 @@ class Street(MemoryLedger):
             self.submit(caller("town.office", "registrar"), "registry:register_home", home)
 
     def open_day(
-        self, slots: range, tariff: SlotTariff, start_price_per_kwh: FloatArray, *, keeps_peak: bool = False
+        self,
+        slots: range,
+        tariff: SlotTariff,
+        start_price_per_kwh: FloatArray,
+        *,
+        keeps_peak: bool = False,
+        in_circles: bool = False,
     ) -> str:
         """Open a period and its session as the service does; return the session's id."""
         period = OpenPeriod(
@@ -142,7 +157,7 @@ class Street(MemoryLedger):
         )
         self.submit(UTILITY, "metering:open_period", period)
         terms = masked_terms(tariff, slots, homes=len(self.parties), start_price_per_kwh=start_price_per_kwh)
-        opening = OpenMasked(
+        opening = (OpenCircles if in_circles else OpenMasked)(
             session_id=f"day-{slots.start}",
             homes=sorted(self.parties),
             agents=sorted(self.parties[: self.agents]),
@@ -150,7 +165,7 @@ class Street(MemoryLedger):
             within_s=900,
             keeps_peak=keeps_peak,
         )
-        self.submit(HOST, "transactive:open_masked", opening)
+        self.submit(HOST, "transactive:open_circles" if in_circles else "transactive:open_masked", opening)
         return opening.session_id
 
     async def plan(self, session_id: str, homes: Sequence[Home]) -> tuple[list[DayPlan], FloatArray]:
@@ -256,10 +271,15 @@ def run(file: Path | None = None) -> list[dict[str, Any]]:
     return [measure(measured, *town, from_yesterday=warm) for town in towns for warm in (True, False)]
 
 
-def run_large(*, agents: int, hosted: int, feeders: int, engine: EngineName) -> dict[str, Any]:
+def run_large(*, agents: int, hosted: int, feeders: int, engine: EngineName, circles: bool) -> dict[str, Any]:
     """Hold one session on a real ledger; compare a plan under no limit but the peak's with the optimum."""
     figures, homes, plans_kwh = large_session.hold(
-        example_tariff(large_session.SLOT_S), agents=agents, hosted=hosted, feeders=feeders, engine=engine
+        example_tariff(large_session.SLOT_S),
+        agents=agents,
+        hosted=hosted,
+        feeders=feeders,
+        engine=engine,
+        circles=circles,
     )
     imbalance_w = np.abs(plans_kwh.sum(axis=0)).max() * 1_000 * 3_600 / large_session.SLOT_S
     figures["most_imbalance_w_a_home"] = round(float(imbalance_w) / len(homes), 2)
@@ -272,14 +292,21 @@ def run_large(*, agents: int, hosted: int, feeders: int, engine: EngineName) -> 
 def main(
     homes: Annotated[Path | None, typer.Argument(help="File of measured homes with seven days.")] = None,
     *,
-    agents: Annotated[int, typer.Option(min=0, max=MAX_AGENTS, help="Homes with their own agent.")] = 0,
+    agents: Annotated[
+        int, typer.Option(min=0, max=MAX_CIRCLE_AGENTS, help="Homes with their own agent.")
+    ] = 0,
     hosted: Annotated[int, typer.Option(min=0, help="Homes that the utility plans.")] = 0,
     feeders: Annotated[int, typer.Option(min=0, max=MAX_GROUPS, help="Groups with grid limits.")] = 0,
     engine: Annotated[EngineName, typer.Option(help="cometbft runs four validators.")] = EngineName.SOLO,
+    circles: Annotated[bool, typer.Option(help="Mask in circles, as a new market does.")] = False,
 ) -> None:
     """Print the measurements as JSON."""
+    if agents < MIN_AGENTS if circles else agents > MAX_AGENTS:
+        raise typer.BadParameter(
+            f"--agents: at least {MIN_AGENTS} with --circles, at most {MAX_AGENTS} without"
+        )
     found = (
-        run_large(agents=agents, hosted=hosted, feeders=feeders, engine=engine)
+        run_large(agents=agents, hosted=hosted, feeders=feeders, engine=engine, circles=circles)
         if agents or hosted
         else run(homes)
     )

@@ -10,6 +10,8 @@ from chaincode.api import Context, Contract, Forbidden, Int64Array, Page
 from chaincode.api.records import organisation_of
 from chaincode.transactive import (
     admm,
+    circle_rounds,
+    circles,
     confirming,
     dropping,
     grid_limits,
@@ -173,9 +175,13 @@ transactive.transaction(roles=[COORDINATOR], since=2)(hosted.invite_masked)
 transactive.transaction(roles=[COORDINATOR], since=2)(masked.open_masked)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.join_masked)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.submit_masked)
+transactive.transaction(roles=[COORDINATOR], since=3)(circles.open_circles)
+transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=3)(circles.join_circle)
+transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=3)(circles.submit_circle)
 transactive.transaction(roles=[GRID_OPERATOR], since=2)(grid_limits.set_group)
 transactive.transaction(roles=[GRID_OPERATOR], since=2)(grid_limits.state_limits)
 transactive.timer(masked.end_masked_round, since=2)
+transactive.timer(circle_rounds.end_circle_round, since=3)
 transactive.timer(sessions.start)
 transactive.timer(rounds.update_duals)
 transactive.timer(confirming.finalise)
@@ -184,6 +190,8 @@ transactive.timer(dropping.drop_session, since=2)
 transactive.query(roles=MEMBERS)(read_session)
 transactive.query(roles=MEMBERS, since=2)(masked.read_masked)
 transactive.query(roles=MEMBERS, since=2)(masked.read_round)
+transactive.query(roles=MEMBERS, since=3)(circles.read_circle)
+transactive.query(roles=[COORDINATOR, AUDITOR], since=3)(circles.list_circle_seats)
 transactive.query(roles=[COORDINATOR, AUDITOR], since=2)(hosted.list_hosted)
 transactive.query(roles=[*MEMBERS, UTILITY, GRID_OPERATOR], since=2)(grid_limits.read_limits)
 transactive.query(roles=MEMBERS)(list_residuals)

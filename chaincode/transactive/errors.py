@@ -7,6 +7,7 @@ ChaincodeError
 |-- TooManySessions     the organisation has too much open
 |-- TooManyNumbers      homes and slots make more numbers than one round may have
 |-- NotAParticipant     the caller is not of this session
+|-- KeptOut             the agent is a repeated offender
 |-- AlreadyJoined       the caller has joined
 |-- ClosedRound         the iteration is not the one that is open
 |-- AlreadySubmitted    the caller has decided in this iteration
@@ -94,6 +95,15 @@ class NotAParticipant(ChaincodeError):
         super().__init__(
             f"{party_id} does not take part in session {session_id}", party_id=party_id, session_id=session_id
         )
+
+
+class KeptOut(ChaincodeError):
+    """The agent has made its circle fall out too often, and stays out of sessions in circles for a time."""
+
+    code = "KEPT_OUT"
+
+    def __init__(self, *, until_s: int) -> None:
+        super().__init__(f"this agent is kept out of sessions that open before {until_s}", until_s=until_s)
 
 
 class AlreadyJoined(ChaincodeError):

@@ -63,6 +63,31 @@ def tally(session_id: str) -> str:
     return keys.join("tally", session_id)
 
 
+def circling(session_id: str) -> str:
+    """`circling/<id>`: only a session in circles has it."""
+    return keys.join("circling", session_id)
+
+
+def circle_seat(session_id: str, party_id: str) -> str:
+    """`circle_seat/<id>/<party>`: an invited participant's key, circle and fate."""
+    return keys.join("circle_seat", session_id, party_id)
+
+
+def circle(session_id: str, number: int) -> str:
+    """`circle/<id>/<number>`: the participants of a circle, with their keys."""
+    return keys.join("circle", session_id, keys.number(number))
+
+
+def circle_tally(session_id: str, number: int) -> str:
+    """`circle_tally/<id>/<number>`: a circle's sum of the last round in which it has answered."""
+    return keys.join("circle_tally", session_id, keys.number(number))
+
+
+def conduct(organisation: str, party_id: str) -> str:
+    """`conduct/<organisation>/<party>`: an agent's circle and recent faults."""
+    return keys.join("conduct", organisation, party_id)
+
+
 def congestion(session_id: str) -> str:
     """`congestion/<id>`: the congestion prices of a masked session with limits, and its groups' sums."""
     return keys.join("congestion", session_id)

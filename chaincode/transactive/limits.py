@@ -1,13 +1,13 @@
 """Limits on what an organisation's coordinators have open; the ledger forgets void sessions after a day."""
 
 from chaincode.api import Context
+from chaincode.api.keys import prefix_range
 from chaincode.api.records import organisation_of
 from chaincode.governance.rules import require_within_horizon
 from chaincode.transactive import keys
 from chaincode.transactive.errors import TooManySessions
-from chaincode.transactive.masked_records import HostedHomes
 from chaincode.transactive.messages import SessionId
-from chaincode.transactive.records import OpenSessions, Residual, Seat, Session, Trade
+from chaincode.transactive.records import OpenSessions, Session
 
 MAX_SESSIONS, MAX_OPEN_NUMBERS = 100, 400_000
 """What an organisation may have open: sessions, and numbers in an iteration of all of them."""
@@ -58,8 +58,8 @@ def forget(ctx: Context, void: SessionId) -> None:
 def keys_of(ctx: Context, session_id: str) -> list[str]:
     """Return the keys of all that the state has of a session, but for its bills."""
     single = [keys.session, keys.progress, keys.roster, keys.prices, keys.pairs]
-    single += [keys.masking, keys.tally, keys.congestion]
+    single += [keys.masking, keys.tally, keys.congestion, keys.circling]
     found = [key for key in (name(session_id) for name in single) if ctx.state.exists(key)]
-    for part, kind in (("seat", Seat), ("trade", Trade), ("residual", Residual), ("hosted", HostedHomes)):
-        found += [key for key, _ in ctx.state.range(kind, part, session_id)]
+    for part in ("seat", "trade", "residual", "hosted", "circle_seat", "circle", "circle_tally"):
+        found += [key for key, _ in ctx.state.scan(*prefix_range(part, session_id))]
     return found

@@ -28,7 +28,7 @@ from chaincode.transactive.errors import (
     WrongShape,
 )
 from chaincode.transactive.grid_limits import limits_over
-from chaincode.transactive.grid_records import Congestion
+from chaincode.transactive.grid_records import Congestion, Limited
 from chaincode.transactive.masked_records import (
     EXTRA_NUMBERS,
     MIN_AGENTS,
@@ -43,6 +43,7 @@ from chaincode.transactive.masked_records import (
     RoundDiscarded,
     SubmitMasked,
     Tally,
+    is_of_low_order,
 )
 from chaincode.transactive.messages import (
     DualsUpdated,
@@ -75,6 +76,17 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
     WrongShape : first congestion prices are not T
     NotFound, SessionBound : as `open_session`, whose other refusals hold too
     """
+    session, masking, groups = create(ctx, request)
+    masking = replace(masking, groups=hosted.store(ctx, session.session_id, groups, masking.agents))
+    progress = open_joining(ctx, request, session, masking, awaited=len(_invited(session, masking)))
+    await_deadline(ctx, session.session_id, progress)
+    if masking.too_few_agents and masking.hosted < MIN_HOMES:
+        progress = sessions.void_session(ctx, session, progress, reason="too-few-homes")
+    return Receipt(session_id=session.session_id, progress=progress)
+
+
+def create(ctx: Context, request: OpenMasked) -> tuple[Session, Masking, list[Limited]]:
+    """Check and write a new session; return it, who is to send, and the groups that `Masking` still lacks."""
     # CHECK
     terms, agents, invited = request.terms, request.agents, hosted.take_invited(ctx, request)
     homes, count = invited.homes, len(invited.homes) - len(agents)
@@ -98,22 +110,24 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
         too_few_agents=0 < len(agents) < MIN_AGENTS,
         limit_wh=invited.limit_wh * terms.slot_s // HOUR_S,
         ends_s=ctx.block_time_s + request.within_s,
-        groups=hosted.store(ctx, session.session_id, groups, agents),
         keeps_peak=keeps_peak,
         depth=congestion.depth(groups),
     )
+    return session, masking, groups
+
+
+def open_joining(
+    ctx: Context, request: OpenMasked, session: Session, masking: Masking, *, awaited: int
+) -> Progress:
+    """Write a new session's first step, and announce it."""
     if masking.groups:
         ctx.state.put(keys.congestion(session.session_id), _first_congestion(request, masking))
     ctx.state.put(keys.masking(session.session_id), masking)
-    joining = Progress(phase=Phase.JOINING, awaited=len(_invited(session, masking)))
-    progress = _open_round(ctx, session, joining, masking, 0)
-    _await_deadline(ctx, session.session_id, progress)
-    opened: Opened = sessions.announcement(session, agents, progress)
-    opened = replace(opened, hosted=count, organisation=ctx.caller.organisation)
+    progress = open_round(ctx, session, Progress(phase=Phase.JOINING, awaited=awaited), masking, 0)
+    opened: Opened = sessions.announcement(session, request.agents, progress)
+    opened = replace(opened, hosted=masking.hosted, organisation=ctx.caller.organisation)
     ctx.emit("opened", opened)
-    if masking.too_few_agents and masking.hosted < MIN_HOMES:
-        progress = sessions.void_session(ctx, session, progress, reason="too-few-homes")
-    return Receipt(session_id=session.session_id, progress=progress)
+    return progress
 
 
 def join_masked(ctx: Context, request: JoinMasked) -> Receipt:
@@ -125,16 +139,21 @@ def join_masked(ctx: Context, request: JoinMasked) -> Receipt:
     WrongPhase : joining is over
     NotAParticipant : neither an invited agent nor the coordinator of hosted homes, or agents are too few
     AlreadyJoined : joined before
+    InvalidArgument : the session is in circles, or others would have to use a key of low order (rules 3)
     """
     # READ
     session_id, party_id = request.session_id, ctx.caller.party_id
-    session, progress, masking = _load(ctx, session_id)
+    session, progress, masking = load(ctx, session_id)
     # CHECK
     sessions.require_phase(progress, Phase.JOINING)
     if party_id not in _invited(session, masking):
         raise NotAParticipant(party_id=party_id, session_id=session_id)
     if party_id in masking.public_keys:
         raise AlreadyJoined(session_id=session_id)
+    if ctx.state.exists(keys.circling(session_id)):
+        raise InvalidArgument(reason="the session is in circles: call join_circle")
+    if ctx.rules_version >= 3 and len(_invited(session, masking)) > 1:
+        require_usable(request.public_key)
     # WRITE
     masking = replace(masking, public_keys=masking.public_keys | {party_id: request.public_key})
     progress = replace(progress, present=progress.present + 1)
@@ -158,28 +177,39 @@ def submit_masked(ctx: Context, request: SubmitMasked) -> Receipt:
     """
     # READ
     session_id, party_id = request.session_id, ctx.caller.party_id
-    session, progress, masking = _load(ctx, session_id)
+    session, progress, masking = load(ctx, session_id)
     tally = ctx.state.get(keys.tally(session_id), Tally)
     # CHECK
     if party_id not in masking.public_keys:
         raise NotAParticipant(party_id=party_id, session_id=session_id)
     sessions.require_phase(progress, Phase.ITERATING)
-    if request.round != tally.round:
-        raise ClosedRound(iteration=request.round, current=tally.round)
-    if party_id in tally.answered:
-        raise AlreadySubmitted(iteration=tally.round)
-    if len(request.numbers) != len(tally.total):
-        raise WrongShape(field="numbers", length=len(request.numbers), needed=len(tally.total))
+    tally = with_answer(tally, party_id, request)
     # WRITE
-    pairs = zip(tally.total, request.numbers, strict=True)
-    total = Int64Array((before + sent - INT64_MIN) % 2**64 + INT64_MIN for before, sent in pairs)
-    tally = replace(tally, total=total, answered=[*tally.answered, party_id])
     progress = replace(progress, present=progress.present + 1)
     ctx.state.put(keys.tally(session_id), tally)
     ctx.state.put(keys.progress(session_id), progress)
     if progress.present == progress.awaited:
         progress = _close(ctx, session, progress, masking, tally)
     return Receipt(session_id=session_id, progress=progress)
+
+
+def require_usable(public_key: bytes) -> None:
+    """Raise `InvalidArgument` if a key would make every secret with it zero, so that nobody may use it."""
+    if is_of_low_order(public_key):
+        raise InvalidArgument(reason="public_key is of low order, and hides nothing: make a new X25519 key")
+
+
+def with_answer(tally: Tally, party_id: str, request: SubmitMasked) -> Tally:
+    """Return a tally with one more answer; raise `ClosedRound`, `AlreadySubmitted` or `WrongShape`."""
+    if request.round != tally.round:
+        raise ClosedRound(iteration=request.round, current=tally.round)
+    if party_id in tally.answered:
+        raise AlreadySubmitted(iteration=tally.round)
+    if len(request.numbers) != len(tally.total):
+        raise WrongShape(field="numbers", length=len(request.numbers), needed=len(tally.total))
+    pairs = zip(tally.total, request.numbers, strict=True)
+    total = Int64Array((before + sent - INT64_MIN) % 2**64 + INT64_MIN for before, sent in pairs)
+    return replace(tally, total=total, answered=[*tally.answered, party_id])
 
 
 def end_masked_round(ctx: Context, due: StepDeadline) -> None:
@@ -192,21 +222,22 @@ def end_masked_round(ctx: Context, due: StepDeadline) -> None:
         progress is None
         or progress.phase is not due.phase
         or not ctx.state.exists(keys.tally(due.session_id))
+        or ctx.state.exists(keys.circling(due.session_id))  # a later session of the same id
     ):
         ctx.take_work(1)
         return
     if ctx.block_time_s <= progress.deadline_s:
         ctx.take_work(1)
-        _await_deadline(ctx, due.session_id, progress)
+        await_deadline(ctx, due.session_id, progress)
         return
-    session, progress, masking = _load(ctx, due.session_id)
+    session, progress, masking = load(ctx, due.session_id)
     ctx.take_work(20 + len(masking.agents) + (10 + masking.hosted // 20) * len(masking.groups))
     if progress.phase is Phase.JOINING:
         _start(ctx, session, progress, masking)
         return
     progress = _close(ctx, session, progress, masking, ctx.state.get(keys.tally(due.session_id), Tally))
     if progress.phase is Phase.ITERATING:
-        _await_deadline(ctx, due.session_id, progress)
+        await_deadline(ctx, due.session_id, progress)
 
 
 def read_masked(ctx: Context, request: SessionId) -> MaskedView:
@@ -217,8 +248,8 @@ def read_masked(ctx: Context, request: SessionId) -> MaskedView:
     NotFound, SessionDropped : no such masked session, or it is old
     """
     dropping.require_kept(ctx, request.session_id)
-    session, _, masking = _load(ctx, request.session_id)
-    return MaskedView(session=session, masking=masking, **asdict(_round(ctx, request.session_id)))
+    session, _, masking = load(ctx, request.session_id)
+    return MaskedView(session=session, masking=masking, **asdict(present_round(ctx, request.session_id)))
 
 
 def read_round(ctx: Context, request: SessionId) -> MaskedRound:
@@ -229,11 +260,12 @@ def read_round(ctx: Context, request: SessionId) -> MaskedRound:
     NotFound, SessionDropped : no such masked session, or it is old
     """
     dropping.require_kept(ctx, request.session_id)
-    found = _round(ctx, request.session_id)
+    found = present_round(ctx, request.session_id)
     return replace(found, answered=[each for each in found.answered if each == ctx.caller.party_id])
 
 
-def _round(ctx: Context, session_id: str) -> MaskedRound:
+def present_round(ctx: Context, session_id: str) -> MaskedRound:
+    """Return the open round and its prices."""
     tally = ctx.state.get(keys.tally(session_id), Tally)
     progress = ctx.state.get(keys.progress(session_id), Progress)
     prices = ctx.state.get(keys.prices(session_id), Prices)
@@ -248,7 +280,8 @@ def _round(ctx: Context, session_id: str) -> MaskedRound:
     )
 
 
-def _load(ctx: Context, session_id: str) -> tuple[Session, Progress, Masking]:
+def load(ctx: Context, session_id: str) -> tuple[Session, Progress, Masking]:
+    """Return a masked session; raise `NotFound` for any other."""
     masking = ctx.state.get(keys.masking(session_id), Masking)
     session = ctx.state.get(keys.session(session_id), Session)
     return session, ctx.state.get(keys.progress(session_id), Progress), masking
@@ -267,9 +300,8 @@ def _invited(session: Session, masking: Masking) -> list[str]:
     return host if masking.too_few_agents else [*host, *masking.agents]
 
 
-def _open_round(
-    ctx: Context, session: Session, progress: Progress, masking: Masking, number: int
-) -> Progress:
+def open_round(ctx: Context, session: Session, progress: Progress, masking: Masking, number: int) -> Progress:
+    """Write a round without answers, and its deadline."""
     session_id, terms = session.session_id, session.terms
     deadline_s = ctx.block_time_s + (terms.round_s if number else terms.join_s)
     progress = replace(progress, present=0, deadline_s=deadline_s)
@@ -279,9 +311,12 @@ def _open_round(
     return progress
 
 
-def _await_deadline(ctx: Context, session_id: str, progress: Progress) -> None:
+def await_deadline(
+    ctx: Context, session_id: str, progress: Progress, timer: str = "end_masked_round"
+) -> None:
+    """Schedule the timer that ends the open step."""
     due = StepDeadline(session_id=session_id, phase=progress.phase, number=progress.iteration)
-    ctx.schedule(progress.deadline_s, "end_masked_round", due)
+    ctx.schedule(progress.deadline_s, timer, due)
 
 
 def _start(ctx: Context, session: Session, progress: Progress, masking: Masking) -> Progress:
@@ -312,8 +347,8 @@ def _start(ctx: Context, session: Session, progress: Progress, masking: Masking)
     ctx.state.put(keys.roster(session_id), Roster(homes=homes))
     senders = len(masking.public_keys)
     first = Progress(phase=Phase.ITERATING, awaited=senders, participants=count + len(homes), iteration=1)
-    progress = _open_round(ctx, session, first, masking, 1)
-    _await_deadline(ctx, session_id, progress)
+    progress = open_round(ctx, session, first, masking, 1)
+    await_deadline(ctx, session_id, progress)
     started = Started(session_id=session_id, homes=homes, hosted=count, deadline_s=progress.deadline_s)
     ctx.emit("started", started)
     return progress
@@ -324,29 +359,31 @@ def _close(ctx: Context, session: Session, progress: Progress, masking: Masking,
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
         return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
     missing = sorted(set(masking.public_keys) - set(tally.answered))
-    if not missing and _is_possible(tally.total.values, masking, progress.participants, session.terms.slots):
-        return _update(ctx, session, progress, masking, tally)
+    homes, slots = progress.participants, session.terms.slots
+    if not missing and is_possible(tally.total.values, limit_wh=masking.limit_wh, homes=homes, slots=slots):
+        return update(ctx, session, progress, masking, tally)
     discarded = RoundDiscarded(session_id=session.session_id, round=tally.round, missing=missing)
     ctx.emit("round_discarded", discarded)
     if tally.round - progress.iteration == MOST_DISCARDED:
         reason = "participants-missing" if missing else "impossible-sums"
         return sessions.void_session(ctx, session, progress, reason=reason)
-    return _open_round(ctx, session, progress, masking, tally.round + 1)
+    return open_round(ctx, session, progress, masking, tally.round + 1)
 
 
-def _is_possible(total: Sequence[int], masking: Masking, homes: int, slots: int) -> bool:
+def is_possible(total: Sequence[int], *, limit_wh: int, homes: int, slots: int) -> bool:
     """Tell whether the masks have cancelled, and connections could carry the sums; then nothing overflows."""
     *rows, moved, bought_wh, weight = total
     return (
         weight == homes
         and moved >= 0
-        and 0 <= bought_wh <= masking.limit_wh * slots
-        and max(map(abs, rows[:slots])) <= masking.limit_wh * NANO_KWH_PER_WH
-        and max(map(abs, rows)) <= MOST_FLOW * masking.limit_wh * NANO_KWH_PER_WH
+        and 0 <= bought_wh <= limit_wh * slots
+        and max(map(abs, rows[:slots])) <= limit_wh * NANO_KWH_PER_WH
+        and max(map(abs, rows)) <= MOST_FLOW * limit_wh * NANO_KWH_PER_WH
     )
 
 
-def _update(ctx: Context, session: Session, progress: Progress, masking: Masking, tally: Tally) -> Progress:
+def update(ctx: Context, session: Session, progress: Progress, masking: Masking, tally: Tally) -> Progress:
+    """Update the prices by a round's sum, and open the next round or end the session."""
     # READ
     session_id, terms, iteration = session.session_id, session.terms, progress.iteration
     *rows, moved, bought_wh, _ = tally.total.values
@@ -379,7 +416,7 @@ def _update(ctx: Context, session: Session, progress: Progress, masking: Masking
         progress = hand_over_price(ctx, session, replace(progress, converged=converged), traded_wh=bought_wh)
     else:
         following = replace(progress, iteration=iteration + 1)
-        progress = _open_round(ctx, session, following, masking, tally.round + 1)
+        progress = open_round(ctx, session, following, masking, tally.round + 1)
     updated = DualsUpdated(
         session_id=session_id,
         iteration=iteration,

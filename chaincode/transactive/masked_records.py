@@ -37,6 +37,23 @@ EXTRA_NUMBERS = 3
 NANO_KWH_PER_MWH = 1_000
 """Movement is squared in milliwatt-hours, so that its sum fits in 64 bits."""
 
+MOST_MOVED = 2**62 // MAX_MASKED_HOMES
+"""The most that one home reports as its squared movement, mWh^2 (15 kWh), so that no honest sum overflows."""
+
+_FIELD = 2**255 - 19
+_LOW_ORDER = (
+    0,
+    1,
+    _FIELD - 1,
+    325606250916557431795983626356110631294008115727848805560023387167927233504,
+    39382357235489614581723060781553021112529911719440698176882885853963445705823,
+)
+
+
+def is_of_low_order(public_key: bytes) -> bool:
+    """Tell whether X25519 with this key gives zero (RFC 7748, 6.1); libsodium lists the same points."""
+    return int.from_bytes(public_key, "little") % 2**255 % _FIELD in _LOW_ORDER
+
 
 class InviteMasked(Record, frozen=True, kw_only=True):
     """A page of the homes of a masked session that one transaction cannot name; pages count from 0."""

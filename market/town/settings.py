@@ -124,6 +124,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     cap_gains : whether trades gain no more than metered energy can be worth, so that credit buys energy alone
     battery_resale : whether batteries may buy energy to sell it to neighbours; else only solar energy
     may_raise_peak : whether joint plans may draw more than the same homes at their peak alone, without limits
+    mask_in_circles : whether agents at home mask in circles of about four, so that sessions survive faults
     gate_closure_minutes : how long before delivery an order book closes
     market : the utility in whose order books agents trade what newer forecasts change; empty: in none
     hold_node : folder of the utility's hold node, to which homes declare private trades; empty: it has none
@@ -135,6 +136,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     cap_gains: bool = False
     battery_resale: bool = False
     may_raise_peak: bool = False
+    mask_in_circles: bool = False
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
     hold_node: str = ""
@@ -317,6 +319,7 @@ settlement = "metered"        # the tariff for metered energy, less a rebate; "f
 cap_gains = true              # trades gain no more than the metered energy is worth: credit buys energy alone
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours
 may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
+mask_in_circles = true        # a faulty agent takes only its circle of about four out; members see each sum
 gate_closure_minutes = 5      # until so long before delivery
 # hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
 # backbone = "backbone.yaml"  # with a hold node: families make private trades on their pages

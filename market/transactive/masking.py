@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.api.records import encode
@@ -21,6 +22,8 @@ def session_key(session_id: str, private_key: bytes) -> SessionKey:
 class Masks:
     """Masks a participant's answers for the participants that it has seen in the first round.
 
+    In a circle these are its members, and the session's number of homes may fall from round to round.
+
     Attributes
     ----------
     roster : hash of the terms, the participants and their keys
@@ -30,13 +33,16 @@ class Masks:
     RosterRefused : a home would be among fewer than three agents of the same groups, or a key is unusable
     """
 
-    def __init__(self, party_id: str, private_key: bytes, view: MaskedView) -> None:
+    def __init__(
+        self, party_id: str, private_key: bytes, view: MaskedView, *, in_circle: bool = False
+    ) -> None:
         public_keys, host = view.masking.public_keys, view.session.coordinator
         hiding = hidden(public_keys.keys() - {host}, view.masking.groups)
         if party_id != host and party_id not in hiding:  # whatever a gateway says
             raise RosterRefused(f"fewer than {MIN_AGENTS} agents cannot hide each other")
         key = session_key(view.session.session_id, private_key)
-        self.roster, self._seen = roster_hash(view), _fixed(view)
+        self._in_circle, self._seen = in_circle, _fixed(view, in_circle)
+        self.roster = digest(b"wattloom ledger roster v1", encode(self._seen))
         self._pairs = [
             (
                 key.agree(public),
@@ -49,7 +55,7 @@ class Masks:
 
     def require_same(self, view: MaskedView) -> None:
         """Raise `RosterRefused` if terms or participants are not those of the first round."""
-        if _fixed(view) != self._seen:
+        if _fixed(view, self._in_circle) != self._seen:
             raise RosterRefused("the session's participants have changed")
 
     def cover(self, numbers: Sequence[int], view: MaskedView) -> Int64Array:
@@ -59,7 +65,8 @@ class Masks:
         They depend on the pair's names too: else a copy of a neighbour's key would make two masks cancel.
         """
         prices = [view.mu_pico_per_kwh, view.pooled_nano_kwh, *([view.congestion] if view.congestion else [])]
-        asked = encode([view.round, view.progress.iteration, *prices])
+        homes = [view.progress.participants] if self._in_circle else []
+        asked = encode([view.round, view.progress.iteration, *prices, *homes])
         question, count = digest(b"wattloom ledger round v2", self.roster, asked), len(numbers)
         masks = np.empty((len(self._pairs), count), dtype=np.uint64)
         for row, (secret, names) in enumerate(self._pairs):
@@ -69,10 +76,8 @@ class Masks:
         return Int64Array(words.view(np.int64).tolist())
 
 
-def roster_hash(view: MaskedView) -> bytes:
-    """Return the hash of a session's terms, participants and keys, which are fixed from the first round."""
-    return digest(b"wattloom ledger roster v1", encode(_fixed(view)))
-
-
-def _fixed(view: MaskedView) -> list[object]:
+def _fixed(view: MaskedView, in_circle: bool) -> list[object]:
+    """Return what must stay as it was in the first round; `agents` differs between a circle's members."""
+    if in_circle:
+        return [view.session, replace(view.masking, agents=[])]
     return [view.session, view.masking, view.progress.participants]

@@ -18,9 +18,16 @@ from msgspec.structs import replace
 
 from chaincode.api import Record
 from chaincode.api.records import organisation_of
-from chaincode.transactive.errors import AlreadyJoined, AlreadySubmitted, ClosedRound, WrongPhase
+from chaincode.transactive.circle_records import Fate
+from chaincode.transactive.errors import (
+    AlreadyJoined,
+    AlreadySubmitted,
+    ClosedRound,
+    NotAParticipant,
+    WrongPhase,
+)
 from chaincode.transactive.masked_records import (
-    MAX_MASKED_HOMES,
+    MOST_MOVED,
     NANO_KWH_PER_MWH,
     JoinMasked,
     MaskedView,
@@ -32,7 +39,7 @@ from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
 from market.transactive.flows import GroupFlows, memberships
 from market.transactive.masking import Masks, session_key
-from market.transactive.waiting import ENDED, Deadline, steps
+from market.transactive.waiting import ENDED, Deadline, read_circle, steps
 from market.units import NANO, Array, from_nano, from_pico, to_wh
 from network.client import AsyncClient, Refused
 from wattloom.errors import WattloomError
@@ -41,9 +48,6 @@ from wattloom.logs import log
 if TYPE_CHECKING:
     from market.homes.home import Home
 
-
-MOST_MOVED: Final = 2**62 // MAX_MASKED_HOMES
-"""The most that one home reports as its squared movement, mWh^2 (15 kWh), so that no honest sum overflows."""
 
 WORTH_A_THREAD: Final = 100
 """Number of homes from which decisions are computed in a thread, so that other tasks keep running."""
@@ -85,6 +89,9 @@ class Standing(StrEnum):
     ABSENT = "absent"
     KEY_TAKEN = "key-taken"
     BROKEN_OFF = "broken-off"
+    TOO_LATE = "too-late"
+    CIRCLE_OUT = "circle-out"
+    KEPT_OUT = "kept-out"
 
     @property
     def sentence(self) -> str:
@@ -93,7 +100,7 @@ class Standing(StrEnum):
 
 
 _SENTENCES: Final = {
-    Standing.PLANNED: "Your home has planned with its neighbours. Only the sum of all plans was visible.",
+    Standing.PLANNED: "Your home has planned with its neighbours. Only sums of several plans were visible.",
     Standing.TOO_FEW: (
         "Fewer than three homes run their own agent, so they cannot hide each other's plans. Your agent has "
         "sent no plan, and follows the community's price. You still get your rebate."
@@ -115,6 +122,26 @@ _SENTENCES: Final = {
         "The neighbours' planning broke off. Your home plans by itself, and neighbours share at the middle "
         "price. You still get your rebate."
     ),
+    Standing.TOO_LATE: (
+        "Your agent did not answer in time, so your neighbours have planned without it. It follows the "
+        "community's price. You still get your rebate. If this happens again, check its internet connection."
+    ),
+    Standing.CIRCLE_OUT: (
+        "An answer was missing or wrong among the few homes that hide each other's plans with yours, so the "
+        "others have planned without them. Your home follows the community's price. You still get your "
+        "rebate."
+    ),
+    Standing.KEPT_OUT: (
+        "The planning has failed several times around your agent, so it stays out for a week. It follows the "
+        "community's price. You still get your rebate. Check its internet connection, and update it."
+    ),
+}
+
+_FALLEN: Final = {
+    Fate.SILENT: Standing.TOO_LATE,
+    Fate.BESIDE_SILENT: Standing.CIRCLE_OUT,
+    Fate.IMPOSSIBLE_SUM: Standing.CIRCLE_OUT,
+    Fate.KEPT_OUT: Standing.KEPT_OUT,
 }
 
 
@@ -212,7 +239,11 @@ class Participant:
         self._state, self._masks = self._recall(session_id), None
         self._flows: GroupFlows | None = None
         self._start_flow_kwh, masking = start_flow_kwh, None
-        async with aclosing(steps(self._client, session_id, pass_deadline=self._pass_deadline)) as views:
+        self._in_circles = (await read_circle(self._client, session_id)).view is not None
+        session = steps(
+            self._client, session_id, in_circles=self._in_circles, pass_deadline=self._pass_deadline
+        )
+        async with aclosing(session) as views:
             async for view in views:
                 if view.masking is not masking:
                     _require_slots(view, group.homes[0])
@@ -221,7 +252,8 @@ class Participant:
                     await self._act(view, group, start)
         if self._state.private_key:  # blocks are kept for ever, so the key is not
             self._keep(replace(self._state, private_key=b"", numbers=[], anchored_kwh=b""))
-        return self._day_plan(view, group, start)
+        seat = (await read_circle(self._client, session_id)).seat if self._in_circles else None
+        return self._day_plan(view, group, start, None if seat is None else _FALLEN.get(seat.fate))
 
     def _recall(self, session_id: str) -> _State:
         kept = self._memory.load()
@@ -250,9 +282,7 @@ class Participant:
                 self._decide(view, group, start)
             if is_agent or (self._party_id == view.session.coordinator and masking.hosted):
                 self._keep(state)
-                await self._send(
-                    "join_masked", JoinMasked(session_id=state.session_id, public_key=state.public_key)
-                )
+                await self._send("join", JoinMasked(session_id=state.session_id, public_key=state.public_key))
         elif view.round and joined_with == state.public_key and self._party_id not in view.answered:
             try:
                 masks = self._masks_for(view)
@@ -268,12 +298,12 @@ class Participant:
             if self._state.iteration == view.progress.iteration:  # a gateway that lags asks an old question
                 numbers = masks.cover(self._state.numbers, view)
                 answer = SubmitMasked(session_id=state.session_id, round=view.round, numbers=numbers)
-                await self._send("submit_masked", answer)
+                await self._send("submit", answer)
 
     def _masks_for(self, view: MaskedView) -> Masks:
         """Return the session's masks; raise `RosterRefused` if its participants are not what they were."""
         if self._state.private_key and self._masks is None:
-            self._masks = Masks(self._party_id, self._state.private_key, view)
+            self._masks = Masks(self._party_id, self._state.private_key, view, in_circle=self._in_circles)
         if self._masks is None or self._state.roster not in (b"", self._masks.roster):
             raise RosterRefused("the session has ended, or its participants have changed")
         self._masks.require_same(view)
@@ -333,7 +363,7 @@ class Participant:
         known = group if self._flows is None else self._flows.solver
         return GroupFlows(known if isinstance(known, ManyHomes) else ManyHomes(group.homes), inside)
 
-    def _day_plan(self, view: MaskedView, group: Group, start: Array) -> DayPlan:
+    def _day_plan(self, view: MaskedView, group: Group, start: Array, fallen: Standing | None) -> DayPlan:
         masking, iterations = view.masking, view.progress.iteration
         joined_with, is_void = masking.public_keys.get(self._party_id), view.progress.phase is Phase.VOID
         if masking.too_few_agents and self._party_id in masking.agents:
@@ -344,6 +374,8 @@ class Participant:
             standing = Standing.KEY_TAKEN
         elif is_void:
             standing = Standing.BROKEN_OFF
+        elif fallen is not None:
+            standing = fallen
         else:
             standing = Standing.PLANNED if self._state.iteration else Standing.ABSENT
         if is_void:
@@ -357,11 +389,14 @@ class Participant:
         flows = plans[:, slots:] if has_flows else None
         return DayPlan(standing, plans[:, :slots], prices, iterations, tuple(others), flows)
 
-    async def _send(self, function: str, argument: Record) -> None:
+    async def _send(self, verb: str, argument: Record) -> None:
         try:
-            await self._client.submit(f"transactive:{function}", argument)
+            await self._client.submit(
+                f"transactive:{verb}_{'circle' if self._in_circles else 'masked'}", argument
+            )
         except Refused as refusal:
-            if refusal.code not in OVERTAKEN:
+            has_fallen_out = self._in_circles and refusal.code == NotAParticipant.code
+            if refusal.code not in OVERTAKEN and not has_fallen_out:
                 raise
 
 

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Sequence
 from msgspec.structs import replace
 
 from chaincode.api import NotFound
+from chaincode.transactive.circle_records import CircleSeat, OpenCircles
 from chaincode.transactive.masked_records import InviteMasked, OpenMasked
 from chaincode.transactive.messages import OpenSession, PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Phase, Residual
@@ -20,11 +21,18 @@ async def open_masked(client: AsyncClient, opening: OpenMasked) -> None:
     for number, homes in enumerate(pages):
         page = InviteMasked(session_id=opening.session_id, page=number, homes=homes)
         await client.submit("transactive:invite_masked", page)
+    function = "open_circles" if isinstance(opening, OpenCircles) else "open_masked"
     try:
-        await client.submit("transactive:open_masked", replace(opening, homes=last, pages=len(pages)))
+        await client.submit(f"transactive:{function}", replace(opening, homes=last, pages=len(pages)))
     except Refused as refusal:
         if refusal.code != "ALREADY_EXISTS":
             raise
+
+
+async def circle_seats(client: AsyncClient, session_id: str) -> list[CircleSeat]:
+    """Return what has become of each participant of a session in circles."""
+    asked = PageOfRecords(session_id=session_id, limit=PAGE_SIZE)
+    return [each async for each in list_all_async(client, "transactive:list_circle_seats", asked, CircleSeat)]
 
 
 class SessionCoordinator:

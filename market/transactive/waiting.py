@@ -8,8 +8,10 @@ from typing import Final, cast
 from msgspec.structs import asdict, replace
 
 from chaincode.api import NotFound
+from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import organisation_of
 from chaincode.metering.records import Period, PeriodRef
+from chaincode.transactive.circle_records import CircleView
 from chaincode.transactive.masked_records import MaskedRound, MaskedView
 from chaincode.transactive.messages import SessionId
 from chaincode.transactive.records import Phase
@@ -52,27 +54,38 @@ async def read_masked(client: AsyncClient, session_id: str) -> MaskedView:
     )
 
 
+async def read_circle(client: AsyncClient, session_id: str) -> CircleView:
+    """Read the caller's part of a session in circles; it is empty for any other, and under earlier rules."""
+    try:
+        asked = SessionId(session_id=session_id)
+        return await client.evaluate("transactive:read_circle", asked, whole(CircleView))
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:
+            raise
+        return CircleView()
+
+
 async def steps(
-    client: AsyncClient, session_id: str, *, pass_deadline: Deadline | None = None
+    client: AsyncClient, session_id: str, *, in_circles: bool = False, pass_deadline: Deadline | None = None
 ) -> AsyncGenerator[MaskedView]:
     """Yield a session at its present step and at each later one; the last is its end.
 
-    The participants are read once for each phase, and `answered` may name nobody but the reader.
+    The participants are read once for each phase, and `answered` may name nobody but the reader. With
+    `in_circles` the participants are those of the reader's circle.
     """
     view: MaskedView | None = None
     woken, seen = asyncio.Event(), None
-    listening = asyncio.ensure_future(
-        _listen(client, session_id, (await client.describe()).height + 1, woken)
-    )
+    height, name = (await client.describe()).height + 1, "circles_stepped" if in_circles else ""
+    listening = asyncio.ensure_future(_listen(client, session_id, height, woken, name))
     moving: asyncio.Future[None] | None = None
     try:
         while seen is None or seen[0] not in ENDED:
             woken.clear()
-            view = await _read_again(client, session_id, view)
-            if (view.progress.phase, view.round) != seen:
+            view = await (_read_circle_again if in_circles else _read_again)(client, session_id, view)
+            if (step := (view.progress.phase, view.round, view.progress.deadline_s)) != seen:
                 if moving is not None:
                     moving.cancel()
-                seen, moving = (view.progress.phase, view.round), None
+                seen, moving = step, None
                 yield view
                 if pass_deadline is not None or seen[0] in ENDED:
                     continue  # no clock is moved if the reader's own answer has ended the step
@@ -96,9 +109,16 @@ async def _read_again(client: AsyncClient, session_id: str, known: MaskedView | 
     return await read_masked(client, session_id)
 
 
-async def _listen(client: AsyncClient, session_id: str, height: int, woken: asyncio.Event) -> None:
+async def _read_circle_again(client: AsyncClient, session_id: str, known: MaskedView | None) -> MaskedView:
+    view = (await read_circle(client, session_id)).view or await read_masked(client, session_id)
+    if known is not None and (view.progress.phase, view.masking) == (known.progress.phase, known.masking):
+        return replace(view, masking=known.masking)
+    return view
+
+
+async def _listen(client: AsyncClient, session_id: str, height: int, woken: asyncio.Event, name: str) -> None:
     with suppress(ClientError):  # the reader looks again in any case, and meets the same fault
-        async with _events(client, height, contract="transactive") as events:
+        async with _events(client, height, contract="transactive", name=name) as events:
             async for event in events:
                 if session_id.encode() in event.payload:
                     woken.set()

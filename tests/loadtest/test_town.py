@@ -187,9 +187,9 @@ def test_a_real_town_plans_reports_and_reads_its_pages(tmp_path):
     assert (ended.returncode, "Traceback" in ended.stderr) == (0, False), ended.stdout + ended.stderr
     [run] = read_report(tmp_path / "loadtest.json").towns
     session, slot = run.session.counts.requests, run.busiest.counts.requests
-    assert (run.planned, session["transactive:join_masked"].count) == (3, 3)
+    assert (run.planned, session["transactive:join_circle"].count) == (3, 3)
     assert (
-        run.session.usage.transactions >= session["transactive:submit_masked"].count >= 3 * (run.rounds - 1)
+        run.session.usage.transactions >= session["transactive:submit_circle"].count >= 3 * (run.rounds - 1)
     )
     assert (slot["/agent/balance"].count, slot["all queries of a slot"].count) == (4, 3)
     assert all(server.used(run.session.usage, "memory_mb") > 0 for server in Server)

@@ -9,8 +9,10 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.api import NotFound
+from chaincode.api.errors import UnknownFunction
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
+from chaincode.transactive.circle_records import CircleSeat, Fate
 from chaincode.transactive.errors import SessionDropped
 from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Residual
@@ -58,6 +60,16 @@ class Convergence(msgspec.Struct, frozen=True, kw_only=True):
     dual_tolerance_nano_per_kwh: int
 
 
+class UncountedAgent(msgspec.Struct, frozen=True, kw_only=True):
+    """A participant that a session in circles does not count, and why; the fields are those of its seat."""
+
+    party_id: str
+    fate: Fate
+    circle: int | None
+    round: int
+    kept_out_until_s: int
+
+
 class DaySession(msgspec.Struct, frozen=True, kw_only=True):
     """The last session for a day's delivery; `note` is what the service's journal says of it."""
 
@@ -65,6 +77,7 @@ class DaySession(msgspec.Struct, frozen=True, kw_only=True):
     session: SessionRecord | None
     note: str
     convergence: Convergence | None = None
+    uncounted: list[UncountedAgent] = []
 
 
 class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
@@ -121,9 +134,15 @@ def market_day(portal: Portal, day: date) -> MarketDay:
 
 
 def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay:
-    """Add the figures that only the ledger has: residuals and open books. Raise `ClientError`."""
+    """Add what only the ledger has: residuals, agents that fell out, open books. Raise `ClientError`."""
     sessions = [
-        replace(each, convergence=_convergence(client, each.session.session_id)) if each.session else each
+        replace(
+            each,
+            convergence=_convergence(client, found.session_id),
+            uncounted=_uncounted(client, found.session_id),
+        )
+        if (found := each.session)
+        else each
         for each in figures.sessions
     ]
     settings, now_s = portal.town.settings, int(portal.now_s())
@@ -160,6 +179,23 @@ def _convergence(client: Client, session_id: str) -> Convergence | None:
         primal_tolerance_nano_kwh=view.session.terms.primal_tolerance_nano_kwh,
         dual_tolerance_nano_per_kwh=view.session.terms.dual_tolerance_nano_per_kwh,
     )
+
+
+def _uncounted(client: Client, session_id: str) -> list[UncountedAgent]:
+    """Return those that a session does not count, circle by circle; none unless it is in circles."""
+    asked = PageOfRecords(session_id=session_id, limit=1_000)
+    try:
+        seats = list(list_all(client, "transactive:list_circle_seats", asked, CircleSeat))
+    except Refused as refusal:
+        if refusal.code not in (UnknownFunction.code, SessionDropped.code):
+            raise
+        return []
+    seats.sort(key=lambda each: (each.circle is None, each.circle or 0, each.party_id))
+    return [
+        msgspec.convert(each, UncountedAgent, from_attributes=True)
+        for each in seats
+        if each.fate is not Fate.COUNTED
+    ]
 
 
 def _energy(portal: Portal, day: date) -> Energy:

@@ -11,23 +11,27 @@ from msgspec.structs import replace
 
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
+from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS, CircleSeat, Fate, OpenCircles
 from chaincode.transactive.masked_records import (
     MAX_AGENTS,
     MAX_MASKED_HOMES,
     MIN_AGENTS,
     MaskedView,
     OpenMasked,
+    is_of_low_order,
 )
 from chaincode.transactive.records import Phase
 from market.grid.limits import read_limits
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
+from market.service.health.moment import some_of
+from market.service.health.work import FELL_OUT, KEPT_OUT
 from market.service.market import Market
 from market.town.records import Records
 from market.transactive.hosted_plan import Beginning, begin
 from market.transactive.participant import Participant
-from market.transactive.sessions import open_masked
+from market.transactive.sessions import circle_seats, open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
 from market.units import NANO, WH_PER_KWH
@@ -40,6 +44,14 @@ LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
 
 PATIENCE_S: Final = 20.0
 """Real time that agents in other processes get for a step before a replay's clock jumps past it, s."""
+
+_FATES: Final = {
+    Fate.SILENT: f"{FELL_OUT}, because no answer came in time",
+    Fate.BESIDE_SILENT: f"{FELL_OUT} through no fault of their own, in a circle with a silent agent",
+    Fate.IMPOSSIBLE_SUM: f"{FELL_OUT} with an impossible sum of their circle, by whose fault is not known",
+    Fate.KEPT_OUT: f"{KEPT_OUT} after repeated faults",
+    Fate.ABSENT: "did not join",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +79,10 @@ async def plan_day(
     day, party = market.day(period.slot_start_s), market.town.party
     session_id, coordinator = market.town.session_of(day), market.member("coordinator")
     agents = sorted(map(party, at_home))
-    left_out, agents = agents[MAX_AGENTS:], agents[:MAX_AGENTS]
+    in_circles = market.settings.trading.mask_in_circles and len(agents) >= MIN_AGENTS
+    in_circles = in_circles and (await coordinator.describe()).rules_version >= 3
+    most = MAX_CIRCLE_AGENTS if in_circles else MAX_AGENTS
+    left_out, agents = agents[most:], agents[:most]
     hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]
     homes = sorted([*agents, *(party(home.home_id) for home in hosted)])
 
@@ -95,7 +110,7 @@ async def plan_day(
             )
             start = await begin(many, parties, stated, terms, agents=len(agents), keeps_peak=keeps_peak)
         pace = market.clock.pace
-        opening = OpenMasked(
+        opening = (OpenCircles if in_circles else OpenMasked)(
             session_id=session_id,
             homes=homes,
             agents=agents,
@@ -118,7 +133,10 @@ async def plan_day(
                 period.slot_start_s, *planned.by_home(each.home_id for each in hosted)
             )
     view = await until_ended(coordinator, session_id, pass_deadline=pass_deadline)
-    notes = _describe(view, left_out=len(left_out))
+    seats = await circle_seats(coordinator, session_id) if in_circles else []
+    notes = _describe(view, seats)
+    if left_out:
+        notes += [f"a session takes {most} agents at home: {len(left_out)} more only follow the price"]
     if beyond:
         notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
     return "; ".join(notes)
@@ -135,26 +153,35 @@ async def _yesterdays_prices(market: Market, day: date, period: Period) -> Float
     return np.asarray(start * WH_PER_KWH / NANO)
 
 
-def _describe(view: MaskedView, *, left_out: int) -> list[str]:
-    progress, masking = view.progress, view.masking
+def _describe(view: MaskedView, seats: Sequence[CircleSeat] = ()) -> list[str]:
+    progress, masking, host = view.progress, view.masking, view.session.coordinator
+    counted = [each.party_id for each in seats if each.fate is Fate.COUNTED]
     if progress.phase is Phase.VOID:
         missing = sorted(masking.public_keys.keys() - set(view.answered)) if view.round else []
-        reason = f"{progress.reason}: {', '.join(missing[:5])}" if missing else progress.reason
+        reason = f"{progress.reason}: {some_of(missing)}" if missing else progress.reason
+        unusable = [party_id for party_id, key in masking.public_keys.items() if is_of_low_order(key)]
+        if missing and unusable:  # rules 2 take such a key, and then the honest rightly send nothing
+            reason = f"an unusable key from {some_of(unusable)}"
         notes = [f"no joint plan ({reason}): neighbours share at the middle price"]
     else:
-        agents = len(masking.public_keys.keys() - {view.session.coordinator})
+        agents = len({*masking.public_keys, *counted} - {host})
         notes = [f"{progress.participants} homes plan to share {view.bought_wh / WH_PER_KWH:.1f} kWh"]
         if agents:
             notes += [
                 f"{agents} of them by masked decisions of their own, in {progress.iteration} iterations"
             ]
-    if masking.too_few_alike and not masking.too_few_agents:
-        alike = len(masking.too_few_alike)
+    too_few = [each.party_id for each in seats if each.fate is Fate.TOO_FEW]
+    if host in too_few:
+        notes += [f"fewer than {MIN_AGENTS} hosted homes cannot hide each other: they only follow the price"]
+    if (alike := len({*masking.too_few_alike, *too_few} - {host})) and not masking.too_few_agents:
         notes += [
             f"{alike} agents at home are too few in their groups of the grid: they only follow the price"
         ]
     if masking.too_few_agents:
         notes += [f"fewer than {MIN_AGENTS} agents at home have joined: they only follow the price"]
-    if left_out:
-        notes += [f"a session takes {MAX_AGENTS} agents at home: {left_out} more only follow the price"]
+    for fate, words in _FATES.items():
+        if named := [each.party_id for each in seats if each.fate is fate]:
+            notes += [f"{words}: {some_of(named)}"]
+    if named := [each.party_id for each in seats if each.kept_out_until_s and each.round]:
+        notes += [f"{KEPT_OUT} from now on for a week, after repeated faults: {some_of(named)}"]
     return notes

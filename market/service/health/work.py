@@ -58,6 +58,15 @@ INVOICES: Final = Concern(
     "The homes concerned: they have no invoice, and their debt on the ledger grows.",
     "Deliver what the check names. Held-back invoices are written after the next morning's bills.",
 )
+SESSION: Final = Concern(
+    Part.MARKET,
+    "session",
+    "The homes named: they follow the price without a joint plan. They still get their rebate.",
+    "Ask the families of silent or kept-out agents to check them. The console's overview lists all, by day.",
+)
+
+FELL_OUT, KEPT_OUT = "fell out", "kept out"
+"""How the parts of a session's note begin that name agents which the session has gone on without."""
 
 
 class FailingDuty(NamedTuple):
@@ -85,10 +94,16 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
 
 
 def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
-    """Yield the checks for late or failing duties, and for invoices that are held back."""
+    """Yield the checks for late or failing duties, agents that fell out, and invoices that are held back."""
     if moment.last is None:
         return
     yield _duties(moment, moment.last, failing_duties(moment.town, records))
+    if (entry := records.last_of(Duty.SESSION)) is not None:
+        faults = [each for each in entry.note.split("; ") if each.startswith((FELL_OUT, KEPT_OUT))]
+        if faults:
+            yield SESSION.warning(
+                f"for {moment.day(entry.subject_s)}: {'; '.join(faults)}", since_s=entry.at_s
+            )
     if (entry := records.last_of(Duty.INVOICES)) is not None:
         if entry.outcome == INCOMPLETE:
             yield INVOICES.failing(f"some are held back: {entry.note}", since_s=entry.at_s)

@@ -67,10 +67,10 @@ def plan_a_day(town, records, at_home, hosted):
 @pytest.mark.timeout(1_800)
 def test_three_agents_in_processes_of_their_own_plan_a_day_beside_hosted_homes(tmp_path):
     with (
-        fast_town(tmp_path, homes=5, days=MOST_DAYS + 1, speed=SPEED) as town,
+        fast_town(tmp_path, homes=6, days=MOST_DAYS + 1, speed=SPEED) as town,
         closing(town.town.records()) as records,
     ):
-        agents, _ = plan_a_day(town, records, AT_HOME[:3], AT_HOME[3:])  # fewer cannot mask their plans
+        agents, _ = plan_a_day(town, records, AT_HOME[:3], [*AT_HOME[3:], HOSTED[0]])  # fewer cannot hide
         for agent in agents:
             agent.stop()
             assert not (agent.folder.path / "forced").exists()

@@ -16,9 +16,10 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from chaincode.governance.messages import Action
+from chaincode.transactive.circle_records import Fate
 from market.agents.store import Source
 from market.portal.app import create_app
-from market.portal.console import explorer
+from market.portal.console import explorer, market_day
 from market.portal.console.blocks import verdict_on
 from market.portal.console.ledger import index_blocks, read_ledger
 from market.portal.console.proposals import effect_of
@@ -100,6 +101,29 @@ def test_the_days_energy_and_peak_are_the_sums_of_its_meters(console):
     assert len(session["convergence"]["primal_nano_kwh"]) == session["session"]["iterations"] > 0
     exported = rows_of(console.auditor.get(f"/console/day.csv?day={console.day}"))
     assert [int(row["drawn_wh"]) - int(row["fed_in_wh"]) for row in exported] == net
+
+
+def test_a_sessions_card_says_who_is_not_counted_and_why(console, monkeypatch):
+    until_s, fates = (
+        console.bill.slot_start_s + 7 * 86_400,
+        [each for each in Fate if each is not Fate.COUNTED],
+    )
+    agents = [
+        market_day.UncountedAgent(
+            party_id=f"town.h{at}",
+            fate=fate,
+            circle=1,
+            round=2,
+            kept_out_until_s=until_s * (fate is Fate.SILENT),
+        )
+        for at, fate in enumerate(fates)
+    ]
+    monkeypatch.setattr(market_day, "_uncounted", lambda *_: agents)
+    page = console.auditor.get(f"/console?day={console.day}").text
+    assert len(set(re.findall(r"<b>town\.h\d</b>: (\w[^<]+)", page))) == len(fates)
+    assert f"out until {console.day + timedelta(days=7)}" in page
+    [session, _] = console.auditor.get(f"/console.json?day={console.day}").json["market"]["sessions"]
+    assert [each["fate"] for each in session["uncounted"]] == fates
 
 
 def test_the_overview_begins_with_the_checks_that_fail(console):

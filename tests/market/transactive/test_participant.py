@@ -35,8 +35,8 @@ def home_of(name, seed=0):
 
 
 class Day(Street):
-    def __init__(self, agents=3):
-        super().__init__(NAMES, agents=agents, time_s=SLOTS.start - 43_200)
+    def __init__(self, agents=3, **ledger):
+        super().__init__(NAMES, agents=agents, time_s=SLOTS.start - 43_200, **ledger)
         self.session_id = self.open_day(SLOTS, TARIFF, np.full(24, 0.13))
 
     def view(self):
@@ -204,7 +204,7 @@ async def test_a_gateway_that_shows_fewer_participants_in_a_later_round_gets_no_
     class Lying(dying(sent, in_round=None)):
         async def evaluate(self, function, argument, result):
             view = await super().evaluate(function, argument, result)
-            if view.round < 2:
+            if function.endswith("read_circle") or view.round < 2:
                 return view
             if not isinstance(view, MaskedView):  # another phase makes the agent read the participants again
                 return replace(view, progress=replace(view.progress, phase=Phase.JOINING))
@@ -244,7 +244,7 @@ def test_a_copy_of_a_neighbours_key_does_not_make_masks_cancel():
     [({"ann": b"a" * 32}, "fewer than 3"), ({"ann": b"a" * 32, "cleo": bytes(32)}, "not a usable")],
 )
 def test_an_agent_masks_nothing_for_too_few_or_for_a_key_that_hides_nothing(keys, reason):
-    day, private_key = Day(), bytes(range(32))
+    day, private_key = Day(rules_version=2), bytes(range(32))
     view = roster_of(day, keys | {"bob": session_key(day.session_id, private_key).public_key})
     with pytest.raises(RosterRefused, match=reason):
         Masks("town.bob", private_key, view)

@@ -20,8 +20,10 @@ from market.agents.store import Reading, Source
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.flows import FlowSolver
+from market.portal.console import market_day
 from market.service.duties import masked_session, sessions
 from market.service.duties.opening import prepare, usual_mandate
+from market.service.health.checks import town_checks
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run
@@ -30,7 +32,9 @@ from market.town.ledger import running_ledger
 from market.transactive import masking
 from market.transactive.participant import Participant, Standing
 from market.transactive.waiting import await_session, read_masked
+from network.client import Client
 from tests.market.replay.days import settled_by
+from tests.market.service.duties.test_settlement_mode import changed
 from tests.market.service.town import FIRST, OPENS, ZONE, make_town, start_s
 from tests.market.transactive.wiretap import relay
 from wattloom import DAY_S
@@ -48,11 +52,12 @@ def energy_wh(name):
 
 
 @asynccontextmanager
-async def overheard(tmp_path, monkeypatch, settlement="metered"):
+async def overheard(tmp_path, monkeypatch, settlement="metered", *, in_circles=True):
     """Yield a market just before noon, all of whose traffic passes a wiretap, and that."""
     monkeypatch.setattr(masked_session, "PATIENCE_S", 3_600)
     homes = [Household(home=name, meter=name) for name in NAMES]
     town = settled_by(make_town(tmp_path / "town", homes), settlement)
+    town = town if in_circles else changed(town, "mask_in_circles = true", "")
     clock, records = ReplayClock(NOON_S - 600), town.records()
     before = {
         name: Reading(net_wh=[0] * 24, load_wh=load.tolist(), sun_wh=sun.tolist())
@@ -65,6 +70,7 @@ async def overheard(tmp_path, monkeypatch, settlement="metered"):
         running_ledger(town, clock) as direct,
         relay(direct.addresses[0], direct.ca_certificate, tls) as (tap, address),
     ):
+        tap.address, tap.root = address, direct.ca_certificate
         market = Market(town, records, replace(direct, addresses=[address]), clock, SilentHouses())
         try:
             await prepare(market)
@@ -145,11 +151,13 @@ def _unit(rows):
     return centred / np.linalg.norm(centred, axis=1, keepdims=True)
 
 
-@pytest.mark.parametrize("has_masks", [True, pytest.param(False, marks=pytest.mark.long)])
-async def test_all_traffic_and_blocks_hold_no_plan_unless_masks_are_off(tmp_path, monkeypatch, has_masks):
+@pytest.mark.parametrize(("has_masks", "in_circles"), [(True, True), (True, False), (False, True)])
+async def test_all_traffic_and_blocks_hold_no_plan_unless_masks_are_off(
+    tmp_path, monkeypatch, has_masks, in_circles
+):
     if not has_masks:
         monkeypatch.setattr(masking, "pair_masks", lambda _, __, count: np.zeros(count, dtype=np.uint64))
-    async with overheard(tmp_path, monkeypatch) as (market, tap):
+    async with overheard(tmp_path, monkeypatch, in_circles=in_circles) as (market, tap):
         clients = {name: await move_home(market, name) for name in NAMES[:3]}
         found, note = await noon(market, clients)
         hosted_wh = await market.plans(FIRST)
@@ -161,6 +169,7 @@ async def test_all_traffic_and_blocks_hold_no_plan_unless_masks_are_off(tmp_path
         handed = np.array((await market.period(FIRST)).plan_nano_per_wh.values) / 10**6
         assert handed == pytest.approx(found[0].prices_per_kwh, abs=1e-6)
         assert market.records.session_memory() is None
+        assert any(b"transactive:submit_circle" in each.message for each in tap.sent) == in_circles
         series, flows_wh = await everything(market, tap), np.concatenate([each.flows_wh for each in found])
         assert exposed(series, plans_wh) == exposed(series, flows_wh) == ([] if has_masks else [0, 1, 2])
 
@@ -203,6 +212,39 @@ async def test_a_town_beyond_the_limits_of_its_session_is_told_so(tmp_path, monk
     async with overheard(tmp_path / "firm", monkeypatch, "firm") as (market, _):
         _, note = await noon(market, {})
         assert note.startswith("no session: firm trades are for at most 4 homes, and 6 would trade")
+
+
+async def test_hosted_homes_plan_on_beside_noise_and_the_operator_sees_who_fell_out(tmp_path, monkeypatch):
+    cover, town = masking.Masks.cover, ["town.ann", "town.bob", "town.cleo"]
+    noise = iter([np.arange(75) * 2**50])  # for the first agent that answers
+
+    def noisy(masks, numbers, view):
+        is_agent = len(view.masking.public_keys) > 1
+        return cover(masks, np.add(numbers, next(noise, 0) if is_agent else 0), view)
+
+    monkeypatch.setattr(masking.Masks, "cover", noisy)
+    async with overheard(tmp_path, monkeypatch) as (market, tap):
+        found, note = await noon(market, {name: await move_home(market, name) for name in NAMES[:3]})
+        assert [each.standing for each in found] == [Standing.CIRCLE_OUT] * 3
+        assert re.match(r"3 homes plan to share [1-9]", note)
+        assert (await market.period(FIRST)).plan_nano_per_wh
+        [check] = [each for each in town_checks(market.town) if each.key == "market.session"]
+        assert (check.state, check.sentence) == ("warning", f"for {FIRST}: {note.split('; ')[1]}")
+        assert check.sentence.endswith(f"by whose fault is not known: {', '.join(town)}")
+
+        def on_the_console():
+            with Client(
+                [tap.address],
+                ca_certificate=tap.root,
+                identity=market.town.member("auditor"),
+                clock=market.clock.seconds,
+            ) as client:
+                return market_day._uncounted(client, market.town.session_of(FIRST))
+
+        listed = await asyncio.to_thread(on_the_console)
+        assert [(each.party_id, each.fate, each.round) for each in listed] == [
+            (each, "impossible-sum", 1) for each in town
+        ]
 
 
 async def test_two_agents_at_home_follow_the_price_and_nobody_waits_for_them(tmp_path, monkeypatch):

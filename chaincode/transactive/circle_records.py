@@ -1,0 +1,135 @@
+"""Records of masked sessions in circles (rules 3): masks cancel within each circle of a few agents."""
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta, field
+
+from chaincode.api import Int64Array, Record
+from chaincode.api.records import PartyId
+from chaincode.transactive.masked_records import MIN_AGENTS, MaskedView, OpenMasked
+from chaincode.transactive.terms import MAX_HOMES
+
+CIRCLE_SIZE = 4
+"""Agents in a new circle. A larger one hides a home better, and is more likely to hold one that fails."""
+
+MAX_CIRCLE_AGENTS = MAX_HOMES
+"""One transaction names them all."""
+
+
+class OpenCircles(OpenMasked, frozen=True, kw_only=True):
+    """A new masked session in circles; the fields are those of `OpenMasked`, with room for more agents."""
+
+    agents: Annotated[list[PartyId], Meta(min_length=MIN_AGENTS, max_length=MAX_CIRCLE_AGENTS)]
+
+
+class Fate(StrEnum):
+    """What has become of an invited participant; only `silent` and `kept-out` are its own fault."""
+
+    ABSENT = "absent"
+    COUNTED = "counted"
+    TOO_FEW = "too-few"
+    KEPT_OUT = "kept-out"
+    SILENT = "silent"
+    BESIDE_SILENT = "beside-silent"
+    IMPOSSIBLE_SUM = "impossible-sum"
+
+
+class CircleSeat(Record, frozen=True, kw_only=True):
+    """An invited agent, or the coordinator for the hosted homes.
+
+    Fields
+    ------
+    limit_wh : what its connection carries in a slot
+    groups : the places in `Masking.groups` of the groups that it is in
+    circle : its circle's number, once it has one; the coordinator is alone in circle 0
+    round : in which its circle has fallen out; else 0
+    kept_out_until_s : if this session has refused it, or made it a repeated offender; else 0
+    """
+
+    party_id: str
+    fate: Fate
+    limit_wh: int
+    groups: list[int]
+    public_key: bytes = b""
+    circle: int | None = None
+    round: int = 0
+    kept_out_until_s: int = 0
+
+
+class Circle(Record, frozen=True, kw_only=True):
+    """Participants whose masks cancel in their sum; they count together or not at all.
+
+    Fields
+    ------
+    homes, limit_wh : how many homes they answer for, and what those can trade in a slot
+    groups : as in `CircleSeat`, and the same for all
+    alone_nano_kwh : under the peak rule, the summed flow of their plans alone, from the first iteration on
+    """
+
+    number: int
+    public_keys: dict[str, bytes]
+    homes: int
+    limit_wh: int
+    groups: list[int]
+    alone_nano_kwh: Int64Array = field(default_factory=lambda: Int64Array(()))
+    is_out: bool = False
+
+
+class Circling(Record, frozen=True, kw_only=True):
+    """Marks a masked session as one in circles.
+
+    Fields
+    ------
+    extensions : how many deadlines it has put off although no answers were coming in
+    answered_s : when the last answer came
+    """
+
+    extensions: int = 0
+    answered_s: int = 0
+
+
+class CircleView(Record, frozen=True, kw_only=True):
+    """A session as the caller takes part in it, in a size that no number of homes changes.
+
+    Fields
+    ------
+    view : names nobody but the caller's circle; null if the session is not in circles
+    seat : null if the caller is not invited
+    """
+
+    view: MaskedView | None = None
+    seat: CircleSeat | None = None
+
+
+class FellOut(Record, frozen=True, kw_only=True):
+    """Event: the agents whose circles have left a session in a round."""
+
+    session_id: str
+    seats: list[CircleSeat]
+
+
+class Mark(Record, frozen=True, kw_only=True):
+    """An agent's circle had an impossible sum; `others` were in it too, and any of them may be the cause."""
+
+    at_s: int
+    others: list[str]
+
+
+class Conduct(Record, frozen=True, kw_only=True):
+    """What the ledger remembers of an agent from one session to the next.
+
+    Fields
+    ------
+    circle : a name that it shares with the others of its circle
+    seen_s : when it last took part
+    is_spoiled : its last circle had an impossible sum, and is to be split up
+    silent_s : when it alone, or with few others, has missed a deadline
+    """
+
+    circle: str = ""
+    seen_s: int = 0
+    is_spoiled: bool = False
+    silent_s: list[int] = field(default_factory=list)
+    marks: list[Mark] = field(default_factory=list)
+    kept_out_until_s: int = 0

@@ -1,0 +1,240 @@
+"""The steps of a session in circles: who is seated with whom, and which circles a round leaves behind.
+
+When a circle falls out, the others' anchors no longer sum to zero. Each iteration multiplies what they sum to
+by 1 - fifths / 5, so the session converges to the optimum of those that are left.
+"""
+
+from collections.abc import Collection, Sequence
+
+from msgspec.structs import replace
+
+from chaincode.api import Context, Int64Array
+from chaincode.api.records import organisation_of
+from chaincode.transactive import conduct, congestion, hosted, keys, masked, sessions
+from chaincode.transactive.circle_records import Circle, CircleSeat, Circling, Fate, FellOut
+from chaincode.transactive.grid_records import Congestion, Limited
+from chaincode.transactive.masked_records import EXTRA_NUMBERS, MIN_AGENTS, MOST_MOVED, Masking, Tally
+from chaincode.transactive.messages import SessionId, Started, StepDeadline
+from chaincode.transactive.records import Phase, Progress, Roster, Session
+from chaincode.transactive.terms import MIN_HOMES
+
+TIMER = "end_circle_round"
+HOST_CIRCLE = 0
+
+MOST_EXTENSIONS = 3
+"""How often a session waits once more for the coordinator, or for half of its circles.
+
+No deadline is put off later than so many rounds after the session should have ended.
+"""
+
+
+def end_circle_round(ctx: Context, due: StepDeadline) -> None:
+    """End a step of a session in circles at its deadline: start, or go on without those that are late."""
+    session_id = due.session_id
+    progress = ctx.state.find(keys.progress(session_id), Progress)
+    if progress is None or progress.phase is not due.phase or not ctx.state.exists(keys.circling(session_id)):
+        ctx.take_work(1)
+        return
+    if ctx.block_time_s <= progress.deadline_s:
+        ctx.take_work(1)
+    else:
+        session, _, masking = masked.load(ctx, session_id)
+        agents, groups = session.numbers // session.terms.slots, len(masking.groups)
+        ctx.take_work(20 + 5 * agents + (10 + agents // 4 + masking.hosted // 20) * groups)
+        progress = (start if progress.phase is Phase.JOINING else close)(ctx, session_id)
+    if progress.phase is due.phase:
+        masked.await_deadline(ctx, session_id, progress, TIMER)
+
+
+def start(ctx: Context, session_id: str) -> Progress:
+    """Seat those that have joined in circles, and open the first round."""
+    # READ
+    session, progress, masking = masked.load(ctx, session_id)
+    invited = {seat.party_id: seat for _, seat in ctx.state.range(CircleSeat, "circle_seat", session_id)}
+    joined = {party_id: seat for party_id, seat in invited.items() if seat.public_key}
+    host = joined.get(session.coordinator)
+    cells: dict[tuple[int, ...], list[str]] = {}
+    for party_id, seat in joined.items():
+        if seat is not host:
+            cells.setdefault(tuple(seat.groups), []).append(party_id)
+    # WRITE
+    conduct.forget_old(ctx, organisation_of(session.coordinator))
+    hiding = [cell for cell in cells.values() if len(cell) >= MIN_AGENTS]
+    drawn = [circle for cell in hiding for circle in conduct.seat_in_circles(ctx, cell)]
+    circles = [_circle(number, [joined[each] for each in circle]) for number, circle in enumerate(drawn, 1)]
+    # The hosted homes' sum has no mask, so beside agents it must hide a home as well as a circle does.
+    count = masking.hosted if host is not None and (masking.hosted >= MIN_AGENTS or not drawn) else 0
+    if host is not None and count:
+        circles.append(replace(_circle(HOST_CIRCLE, [host]), homes=count))
+    numbers = {party_id: circle.number for circle in circles for party_id in circle.public_keys}
+    for circle in circles:
+        ctx.state.put(keys.circle(session_id, circle.number), circle)
+    for party_id, seat in joined.items():
+        fate = Fate.COUNTED if party_id in numbers else Fate.TOO_FEW
+        seated = replace(seat, fate=fate, circle=numbers.get(party_id))
+        ctx.state.put(keys.circle_seat(session_id, party_id), seated)
+    agents, groups = (
+        sorted(each for circle in drawn for each in circle),
+        hosted.load(ctx, session_id, masking.groups),
+    )
+    own = {home for group in groups for home in group.homes if count and home not in invited}
+    groups = _with_only(groups, {*agents, *congestion.hidden(own, groups)})
+    masking = replace(
+        masking,
+        too_few_agents=not agents,
+        groups=hosted.store(ctx, session_id, groups, ()),
+        depth=congestion.depth(groups),
+    )
+    ctx.state.put(keys.masking(session_id), masking)
+    _wake(ctx, session_id)
+    if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
+        return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
+    if count + len(agents) < MIN_HOMES:
+        return sessions.void_session(ctx, session, progress, reason="too-few-homes")
+    ctx.state.put(keys.roster(session_id), Roster(homes=agents))
+    first = Progress(
+        phase=Phase.ITERATING, awaited=len(numbers), participants=count + len(agents), iteration=1
+    )
+    progress = masked.open_round(ctx, session, first, masking, 1)
+    masked.await_deadline(ctx, session_id, progress, TIMER)
+    ctx.emit(
+        "started", Started(session_id=session_id, homes=agents, hosted=count, deadline_s=progress.deadline_s)
+    )
+    return progress
+
+
+def close(ctx: Context, session_id: str) -> Progress:
+    """Update the prices by the circles whose sums are whole and possible; the others fall out for good."""
+    # READ
+    session, progress, masking = masked.load(ctx, session_id)
+    empty, slots = ctx.state.get(keys.tally(session_id), Tally), session.terms.slots
+    circles = [each for _, each in ctx.state.range(Circle, "circle", session_id) if not each.is_out]
+    tallies = {each.number: tally_of(ctx, session_id, each.number, empty) for each in circles}
+    circling, round_s = ctx.state.get(keys.circling(session_id), Circling), session.terms.round_s
+    # CHECK
+    late = {each.number for each in circles if len(tallies[each.number].answered) < len(each.public_keys)}
+    out = [
+        each
+        for each in circles
+        if each.number in late or not _is_possible(tallies[each.number].total.values, each, masking, slots)
+    ]
+    gone = {each.number for each in out}
+    left = [each for each in circles if each.number not in gone]
+    # While answers keep coming in, the ledger may be what is slow.
+    is_busy = 2 * circling.answered_s > 2 * progress.deadline_s - round_s
+    may_wait = circling.extensions < MOST_EXTENSIONS and (
+        HOST_CIRCLE in late or 2 * len(late) >= len(circles)
+    )
+    # WRITE
+    _wake(ctx, session_id)
+    if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
+        return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
+    if late and (is_busy or may_wait) and ctx.block_time_s < masking.ends_s + MOST_EXTENSIONS * round_s:
+        progress = replace(progress, deadline_s=ctx.block_time_s + round_s)
+        ctx.state.put(
+            keys.circling(session_id), replace(circling, extensions=circling.extensions + (not is_busy))
+        )
+        ctx.state.put(keys.progress(session_id), progress)
+        return progress
+    if out:
+        is_outage = is_busy or HOST_CIRCLE in late or 2 * progress.present <= progress.awaited
+        seats = [
+            seat for each in out for seat in _fall_out(ctx, session_id, each, tallies[each.number], is_outage)
+        ]
+        ctx.emit("fell_out", FellOut(session_id=session_id, seats=seats))
+        senders, homes = sum(len(each.public_keys) for each in left), sum(each.homes for each in left)
+        if HOST_CIRCLE in gone or homes < MIN_HOMES:
+            reason = "participants-missing" if late else "impossible-sums"
+            return sessions.void_session(ctx, session, progress, reason=reason)
+        progress = replace(progress, awaited=senders, participants=homes)
+        masking = _go_on_without(ctx, session, masking, {seat.party_id for seat in seats}, left)
+    if masking.keeps_peak and progress.iteration == 1:
+        for circle in left:
+            alone = Int64Array(tallies[circle.number].total.values[2 * slots : 3 * slots])
+            ctx.state.put(keys.circle(session_id, circle.number), replace(circle, alone_nano_kwh=alone))
+    tally = replace(empty, total=_sum([tallies[each.number].total for each in left]))
+    ctx.state.put(keys.tally(session_id), tally)
+    return masked.update(ctx, session, progress, masking, tally)
+
+
+def tally_of(ctx: Context, session_id: str, number: int, empty: Tally) -> Tally:
+    """Return a circle's sum of the open round; `empty` is the session's tally, which no answer enters."""
+    found = ctx.state.find(keys.circle_tally(session_id, number), Tally)
+    return found if found is not None and found.round == empty.round else empty
+
+
+def _circle(number: int, seats: Sequence[CircleSeat]) -> Circle:
+    return Circle(
+        number=number,
+        public_keys={seat.party_id: seat.public_key for seat in seats},
+        homes=len(seats),
+        limit_wh=sum(seat.limit_wh + 1 for seat in seats),  # limits are rounded down, and decisions are not
+        groups=seats[0].groups,
+    )
+
+
+def _is_possible(total: Sequence[int], circle: Circle, masking: Masking, slots: int) -> bool:
+    """Tell whether the circle's own connections could carry its sums, which are all in its own groups."""
+    foreign = [1 + at for at in range(len(masking.groups)) if at not in circle.groups]
+    return (
+        masked.is_possible(total, limit_wh=circle.limit_wh, homes=circle.homes, slots=slots)
+        and total[-EXTRA_NUMBERS] <= circle.homes * MOST_MOVED
+        and not any(any(total[row * slots : (row + 1) * slots]) for row in foreign)
+    )
+
+
+def _fall_out(
+    ctx: Context, session_id: str, circle: Circle, tally: Tally, is_outage: bool
+) -> list[CircleSeat]:
+    """Take a circle out, and return its seats. Silence in an outage counts against nobody."""
+    parties = sorted(circle.public_keys)
+    silent = [each for each in parties if each not in tally.answered]
+    if silent:
+        until_s = {} if is_outage else {each: conduct.note_silence(ctx, each) for each in silent}
+    else:
+        until_s = {} if circle.number == HOST_CIRCLE else conduct.note_impossible_sum(ctx, parties)
+    others, seats = Fate.BESIDE_SILENT if silent else Fate.IMPOSSIBLE_SUM, []
+    for party_id in parties:
+        key = keys.circle_seat(session_id, party_id)
+        seat = replace(
+            ctx.state.get(key, CircleSeat),
+            fate=Fate.SILENT if party_id in silent else others,
+            round=tally.round,
+            kept_out_until_s=until_s.get(party_id, 0),
+        )
+        ctx.state.put(key, seat)
+        seats.append(seat)
+    ctx.state.put(keys.circle(session_id, circle.number), replace(circle, is_out=True))
+    return seats
+
+
+def _go_on_without(
+    ctx: Context, session: Session, masking: Masking, gone: Collection[str], left: Sequence[Circle]
+) -> Masking:
+    """Take agents off the roster and out of the groups, so that the rest keep to their share of limits."""
+    session_id = session.session_id
+    agents = [each for each in ctx.state.get(keys.roster(session_id), Roster).homes if each not in gone]
+    groups = hosted.load(ctx, session_id, masking.groups)
+    groups = _with_only(groups, {home for group in groups for home in group.homes if home not in gone})
+    masking = replace(masking, groups=hosted.store(ctx, session_id, groups, ()))
+    ctx.state.put(keys.roster(session_id), Roster(homes=agents))
+    ctx.state.put(keys.masking(session_id), masking)
+    known = ctx.state.find(keys.congestion(session_id), Congestion)
+    if known is not None and known.peak_wh is not None:
+        alone = _sum([each.alone_nano_kwh for each in left]).values
+        peak_wh = congestion.peak_wh(alone, homes=masking.groups[0].hosted)
+        ctx.state.put(keys.congestion(session_id), replace(known, peak_wh=peak_wh))
+    return masking
+
+
+def _with_only(groups: Sequence[Limited], homes: Collection[str]) -> list[Limited]:
+    return [replace(group, homes=[home for home in group.homes if home in homes]) for group in groups]
+
+
+def _sum(rows: Sequence[Int64Array]) -> Int64Array:
+    return Int64Array(map(sum, zip(*(row.values for row in rows), strict=True)))
+
+
+def _wake(ctx: Context, session_id: str) -> None:
+    """Emit the one event that participants follow; the others grow with the session."""
+    ctx.emit("circles_stepped", SessionId(session_id=session_id))

@@ -1,0 +1,119 @@
+"""The real participants in circles, beside agents that fail."""
+
+import asyncio
+
+import numpy as np
+import pytest
+
+from benchmarks import faulty_agents, large_session
+from benchmarks.masked_session import HOST, Kept, MemoryClient, Street, example_tariff
+from chaincode.api import InvalidArgument
+from chaincode.testing import caller
+from chaincode.transactive.masked_records import JoinMasked
+from market.homes.community_solver import solve_central
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
+from market.homes.home import Home
+from market.homes.many_homes import ManyHomes
+from market.service.duties.masked_session import _describe
+from market.studies.day.ledgers import EngineName
+from market.transactive.participant import Participant, Standing
+from market.transactive.sessions import circle_seats
+from market.transactive.waiting import read_masked
+from tests.market.transactive.test_participant import SLOTS, TARIFF, Day
+
+NAMES = [f"h{number:02d}" for number in range(19)]
+AGENTS = 16
+
+
+def home_of(name):
+    chance = np.random.default_rng(NAMES.index(name))
+    sun_kwh = chance.uniform(0.0, 3.0, 24) * (NAMES.index(name) % 3 == 0)
+    devices = MustRun(chance.uniform(0.1, 1.0, 24)), Renewable("pv", sun_kwh)
+    return Home(name, 24, 3_600, TARIFF, devices, trade_limit_kwh=14.0)
+
+
+def opened(agents=AGENTS):
+    street = Street(NAMES, agents=agents, time_s=SLOTS.start - 43_200)
+    return street, street.open_day(SLOTS, TARIFF, np.full(24, 0.13), keeps_peak=True, in_circles=True)
+
+
+async def test_those_that_are_left_find_their_optimum_and_the_journal_blames_no_honest_home():
+    street, session_id = opened()
+    groups = {f"town.{name}": ManyHomes([home_of(name)]) for name in NAMES[1:AGENTS]}  # the first stays away
+    groups[HOST.party_id] = ManyHomes(list(map(home_of, NAMES[AGENTS:])))
+    noisy, silent = "town.h01", "town.h03"
+    plans = await faulty_agents.hold(
+        street, session_id, groups, noisy_from={noisy: 2}, silent_from={silent: 4}
+    )
+    client = MemoryClient(street, HOST)
+    view, seats = await read_masked(client, session_id), await circle_seats(client, session_id)
+    circle = {each.party_id: each.circle for each in seats}
+    spoiled, beside = ([each for each in plans if circle[each] == circle[of]] for of in (noisy, silent))
+    left = [each for each in plans if plans[each].standing is Standing.PLANNED]
+    assert {plans[each].standing for each in spoiled + beside} == {Standing.CIRCLE_OUT}
+    assert all(plans[each].plans_wh.any() for each in spoiled + beside)  # they follow the price
+    assert (view.progress.converged, view.progress.participants, len(left)) == (True, 8, 6)
+    plans_kwh = np.concatenate([plans[each].plans_wh for each in left]) / 1_000
+    best = solve_central([home for each in left for home in groups[each].homes])
+    assert np.linalg.norm(plans_kwh.sum(axis=0)) < 0.1 < 1 < np.abs(plans_kwh).max()
+    assert np.median(np.abs(plans[left[0]].prices_per_kwh - best.price_per_kwh)) < 0.001
+    assert _describe(view, seats)[2:] == [
+        f"fell out, because no answer came in time: {silent}",
+        f"fell out through no fault of their own, in a circle with a silent agent: {', '.join(beside)}",
+        f"fell out with an impossible sum of their circle, by whose fault is not known: {', '.join(spoiled)}",
+        "did not join: town.h00",
+    ]
+
+
+async def test_an_agent_that_comes_back_after_its_circle_has_fallen_out_sends_nothing_and_says_why():
+    street, session_id = opened()
+    groups = {f"town.{name}": ManyHomes([home_of(name)]) for name in NAMES[1:AGENTS]}
+    grown, memory, who = asyncio.Event(), Kept(), caller("town.h00", "home")
+    dying = faulty_agents.FaultyClient(street, who, grown, silent_from=2)
+    group = ManyHomes([home_of("h00")])
+    first = asyncio.ensure_future(Participant(dying, who.party_id, memory).run(session_id, group))
+    while not memory.state:
+        await asyncio.sleep(0)
+    await faulty_agents.hold(street, session_id, groups, noisy_from={}, silent_from={})
+    first.cancel()
+    plan = await Participant(dying, who.party_id, memory).run(session_id, group)
+    assert (plan.standing, plan.plans_wh.any()) == (Standing.TOO_LATE, True)
+
+
+async def test_without_circles_a_key_of_zeros_is_refused_and_the_others_plan():
+    day, zeros = Day(agents=4), caller("town.dan", "home")
+    honest = list(map(day.start, ("ann", "bob", "cleo", "host")))
+    with pytest.raises(InvalidArgument, match="low order"):
+        day.submit(
+            zeros, "transactive:join_masked", JoinMasked(session_id=day.session_id, public_key=bytes(32))
+        )
+    await day.pass_deadline(present=4)
+    assert {each.standing for each in await asyncio.gather(*honest)} == {Standing.PLANNED}
+
+
+async def test_rules_2_take_a_key_of_zeros_and_the_journal_names_its_sender_alone():
+    day, zeros = Day(agents=4, rules_version=2), caller("town.dan", "home")
+    honest = list(map(day.start, ("ann", "bob", "cleo", "host")))
+    day.submit(zeros, "transactive:join_masked", JoinMasked(session_id=day.session_id, public_key=bytes(32)))
+    while not day.view().round:
+        await asyncio.sleep(0)
+    for _ in range(4):
+        await day.pass_deadline(present=0)
+    assert {each.standing for each in await asyncio.gather(*honest)} == {Standing.BROKEN_OFF}
+    assert _describe(day.view())[0].startswith("no joint plan (an unusable key from town.dan):")
+
+
+@pytest.mark.long
+def test_the_benchmark_of_faulty_agents_counts_its_sessions():
+    [found] = faulty_agents.run(sessions=2, agents=24)
+    assert (found["with_a_price"], found["honest_named_silent"]) == (2, 0)
+    assert 0 < found["least_counted_percent"] < 100
+
+
+@pytest.mark.long
+def test_the_benchmark_of_large_sessions_holds_one_in_circles_on_a_real_ledger():
+    found, _, plans_kwh = large_session.hold(
+        example_tariff(900), agents=8, hosted=0, feeders=0, engine=EngineName.SOLO, circles=True
+    )
+    assert (found["phase"], found["planned"], found["converged"]) == ("settled", 8, True)
+    assert np.abs(plans_kwh.sum(axis=0)).max() < 0.05 < np.abs(plans_kwh).max()
