@@ -65,6 +65,7 @@ async def test_those_that_are_left_find_their_optimum_and_the_journal_blames_no_
     ]
 
 
+@pytest.mark.long
 async def test_an_agent_that_comes_back_after_its_circle_has_fallen_out_sends_nothing_and_says_why():
     street, session_id = opened()
     groups = {f"town.{name}": ManyHomes([home_of(name)]) for name in NAMES[1:AGENTS]}
