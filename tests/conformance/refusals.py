@@ -28,6 +28,7 @@ NOT_MET = {
     "TOO_MANY_OFFERS": "needs a hundred offers, tests/chaincode/escrow",
     "SERVICES_FULL": "needs a thousand homes, or many programmes or events, tests/chaincode/services",
     "SESSION_DROPPED": "needs a session that is five weeks old, tests/chaincode/transactive",
+    "KEPT_OUT": "needs three sessions with missed deadlines, tests/chaincode/transactive",
     "BUSY": "the client waits and sends again, tests/network/gateway",
     "LEDGER_BEHIND": "needs a network that has stood still, tests/network/consortium/test_standstill.py",
     "MEMBER_BUSY": "the client waits and sends again, tests/network/gateway",
