@@ -94,7 +94,8 @@ class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    balance_nano : the account's free money less its credit; purses are bought with what is above zero
+    balance_nano : the account's free money less its credit; purses are bought with what is above zero.
+        None: it is not known, or of no use here
     purses_nano, held_nano : in all purses, and the part of it that is held for sellers
     amounts_nano : the sizes of new purses
     is_taking_out : the agent has still to move the purses' money into the account
@@ -162,11 +163,11 @@ def desk_figures(site: DeskSite) -> DeskFigures:
     )
 
 
-def money_figures(site: DeskSite) -> MoneyFigures:
+def money_figures(site: DeskSite, *, asks_ledger: bool = True) -> MoneyFigures:
     """Return the money in a home's account and purses."""
     purses = site.desk.purses()
     return MoneyFigures(
-        balance_nano=site.balance_nano() if site.may_trade else None,
+        balance_nano=site.balance_nano() if site.may_trade and asks_ledger else None,
         purses_nano=purses.total_nano,
         held_nano=purses.held_nano,
         amounts_nano=sorted(site.amounts_nano),
@@ -200,9 +201,9 @@ def trade_figures(trade: DeskTrade, now_s: int) -> TradeFigures:
 
 def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     """Return one trade beside the tariff."""
-    page = TradePage(
-        trade=trade_figures(trade, site.now_s), has_meter=site.has_meter, money=money_figures(site)
-    )
+    may_lack_money = trade.side is Side.BUYER and trade.may_leave(site.now_s)
+    money = money_figures(site, asks_ledger=may_lack_money)
+    page = TradePage(trade=trade_figures(trade, site.now_s), has_meter=site.has_meter, money=money)
     try:
         prices = site.tariff().prices(trade.delivery[:: site.calendar.slot_s])
     except NoPrice:

@@ -67,9 +67,18 @@ class Street:
         """Let the traders work until `find` returns something."""
         async with asyncio.timeout(180):
             while not (found := find()):
-                await self.step()
-                await asyncio.sleep(0.1)
+                before = self._changes()
+                for _ in range(20):  # a page costs far more than a step, so wait for a change
+                    await self.step()
+                    await asyncio.sleep(0.1)
+                    if self._changes() != before:
+                        break
         return found
+
+    def _changes(self):
+        root = self.north.town.path.parent
+        folders = (*root.glob("*/private/*/trades"), *root.glob("home/private/trades"))
+        return [each.stat().st_mtime_ns for each in folders]
 
     async def live_until(self, at_s):
         await run(self.north, until_s=at_s)
