@@ -49,10 +49,11 @@ def unguarded_page(source: PageBackend) -> Flask:
     app.extensions[EXTENSION] = source
     speak(app)
     app.register_blueprint(bp)
-    if source.private is not None:
-        app.extensions[SITE] = app.jinja_env.globals["private_site"] = source.private
-        app.register_blueprint(private)
-        app.register_blueprint(desk_pages.bp)
+    # Asked at each request: in the add-on, the agent starts after its page.
+    app.extensions[SITE] = lambda: (source.private or abort(404))()
+    app.jinja_env.globals["trades_in_private"] = lambda: source.private and source.private().may_trade
+    app.register_blueprint(private)
+    app.register_blueprint(desk_pages.bp)
     app.register_error_handler(HTTPException, _explain)
     return app
 

@@ -11,6 +11,7 @@ from unittest.mock import patch
 from chaincode.accounts.records import Account, Party
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
 from market.agents.household import Household
+from market.agents.private.desk import PRIVATE
 from market.communities.measurements import read_homes
 from market.portal.app import create_app
 from market.portal.context import Portal
@@ -77,7 +78,7 @@ class Street:
 
     def _changes(self):
         root = self.north.town.path.parent
-        folders = (*root.glob("*/private/*/trades"), *root.glob("home/private/trades"))
+        folders = (*root.glob(f"*/{PRIVATE}/*/trades"), *root.glob(f"home/{PRIVATE}/trades"))
         return [each.stat().st_mtime_ns for each in folders]
 
     async def live_until(self, at_s):

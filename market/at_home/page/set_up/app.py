@@ -26,7 +26,7 @@ def create_addon_page(home: AddonHome, supervisor: str) -> Flask:
 
     @app.before_request
     def require_agent() -> ResponseReturnValue | None:
-        if request.blueprint == "today" and home.source is None:
+        if request.blueprint in {"today", "private_trades", "desk"} and home.source is None:
             return redirect(url_for("set_up.show"), code=303)
         return None
 
