@@ -17,6 +17,7 @@ from chaincode.api.records import AmountNano, Name, PartyId, decode, encode, org
 from chaincode.api.state import MAX_VALUE_BYTES, Overlay
 from chaincode.governance import keys as governance_keys
 from chaincode.governance import seats
+from chaincode.governance.keys import CLOCK as CLOCK
 from chaincode.governance.records import (
     ConsensusLimits,
     ContractName,
@@ -104,10 +105,6 @@ class GenesisEntry(Record, frozen=True, kw_only=True):
     contract: ContractName
     key: Annotated[str, Meta(pattern=rf"\A[!-~]{{1,{MAX_KEY_BYTES}}}\Z")]
     value: Annotated[bytes, Meta(max_length=MAX_VALUE_BYTES)]
-
-
-CLOCK = "clock"
-"""Where a test ledger keeps the clock that its contracts go by, beside its other facts."""
 
 
 def clock_entries(clock: MarketClock | None) -> list[GenesisEntry]:

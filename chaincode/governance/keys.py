@@ -12,6 +12,9 @@ CONSENSUS = "parameters/consensus"
 MARKET = "parameters/market"
 EXISTENCE = "parameters/existence"
 
+CLOCK = "clock"
+"""Where a test ledger keeps the clock that its contracts go by: among the ledger's own facts."""
+
 
 def seat(node: str) -> str:
     """`seat/<node>`: a validator."""

@@ -1,12 +1,17 @@
 """A local network of four validators whose contract time follows the replayed days."""
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from chaincode.api.context import MarketClock
+from chaincode.governance.clock import MoveClock
+from market.town.clock import LedgerClock
 from market.town.folder import SIMULATED
+from network.client import AsyncClient
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
@@ -33,11 +38,13 @@ def network_of(town: Path) -> Path:
     return town.with_name(f"{town.name}-network")
 
 
-def make_network(path: Path, *, start: datetime, speed: int) -> NetworkFolder:
+def make_network(
+    path: Path, *, start: datetime, speed: int, members: Sequence[str] = MEMBERS
+) -> NetworkFolder:
     """Make a network whose contracts' time begins now at `start`."""
     spec = NetworkSpec(
         chain_id=SIMULATED,
-        organisations=list(MEMBERS),
+        organisations=list(members),
         parameters=Parameters(heartbeat_s=1),
         market_clock=ClockSpec(start=start, speed=speed),
     )
@@ -56,3 +63,69 @@ def running_network(path: Path, tell: Callable[[str], None]) -> Iterator[None]:
         yield
     finally:
         processes.stop(nodes)
+
+
+class JumpingClock(LedgerClock):
+    """A test network's clock, shared by its markets: it jumps whenever all of them wait, until `run_at`.
+
+    Between jumps it runs in real time, so a slow machine misses no deadline.
+
+    Parameters
+    ----------
+    clock : the ledger's, which has begun at the start of a slot
+    admin : the client of a member's administrator, who moves the ledger's clock
+    slot_s : jumps go to the end of a slot, because each costs a block; the ledger stops for its timers itself
+    """
+
+    def __init__(self, clock: MarketClock, admin: AsyncClient, *, slot_s: int) -> None:
+        super().__init__(clock)
+        self._admin, self._slot_s, self._slot_start_s = admin, slot_s, clock.start_s
+        self._jumps, self._markets, self._wanted_s = True, 0, list[int]()
+        self._moved = asyncio.Condition()
+
+    @asynccontextmanager
+    async def working(self) -> AsyncIterator[None]:
+        """Keep the clock from jumping while the context lasts, except during its `wait_until`."""
+        self._markets += 1
+        try:
+            await asyncio.sleep(0)  # markets that begin together are all counted before one waits
+            yield
+        finally:
+            self._markets -= 1
+            async with self._moved:
+                self._moved.notify_all()
+
+    async def wait_until(self, time_s: int) -> None:
+        """Return once it is `time_s`; jump to the earliest time that a market waits for."""
+        if not self._jumps or time_s <= self.seconds():
+            await super().wait_until(time_s)
+            return
+        self._wanted_s.append(time_s)
+        try:
+            async with self._moved:
+                self._moved.notify_all()  # if this is the last to wait, another may now go on
+                while self.seconds() < time_s:
+                    if len(self._wanted_s) < self._markets or time_s > min(self._wanted_s):
+                        await self._moved.wait()
+                    else:
+                        await self._move(time_s + (self._slot_start_s - time_s) % self._slot_s, speed=1)
+                self._moved.notify_all()
+        finally:
+            self._wanted_s.remove(time_s)
+
+    async def run_at(self, speed: int) -> None:
+        """Jump no more, and run at a multiple of real time; no market may be waiting."""
+        await self._move(0, speed=speed)
+        self._jumps, self.pace = False, speed
+
+    def seconds(self) -> float:
+        """Return Unix seconds; at least the last jump's, because a block's time may be ahead of ours."""
+        return max(super().seconds(), self.rule.start_s)
+
+    async def _move(self, to_s: int, *, speed: int) -> None:
+        request = MoveClock(to_s=to_s, speed=speed)
+        while True:
+            moved = (await self._admin.submit("governance:move_clock", request, MarketClock)).result
+            if moved.start_s >= to_s:
+                self.rule = moved
+                return

@@ -1,12 +1,13 @@
 """Run the market service through measured days, as fast as possible or at a set speed."""
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager, closing, nullcontext
 from dataclasses import dataclass
 
 from market.agents.store import Source
 from market.endpoint import Endpoint
 from market.replay.grid import GridScript
+from market.replay.network import JumpingClock
 from market.replay.own_agents import own_agents
 from market.replay.query_cache import QueryCache
 from market.replay.result import TownResult, result_of
@@ -19,7 +20,7 @@ from market.service.run import Told, run
 from market.service.views import keeping_views
 from market.store.keeper import Keeper
 from market.town.agenda import Event
-from market.town.clock import Clock, ReplayClock
+from market.town.clock import Clock, LedgerClock, ReplayClock
 from market.town.folder import Town
 from market.town.heartbeat import Heartbeat, beating
 from market.town.ledger import HEARTBEAT_S, clock_of, running_ledger
@@ -45,27 +46,42 @@ class Simulation:
 
         def tell(event: Event, note: str) -> None:
             self._beat.simulated_s = int(clock.seconds()) if is_ours else None
+            self._beat.clock = clock.rule if isinstance(clock, LedgerClock) else None
             told(event, note)
 
-        from_s = self._start_s if is_ours else None  # it may have jumped already
-        await run(self.market, from_s=from_s, until_s=until_s, told=tell, only=only)
+        jumps = isinstance(clock, JumpingClock)
+        from_s = self._start_s if is_ours or jumps else None  # it may have jumped already
+        async with clock.working() if isinstance(clock, JumpingClock) else nullcontext():
+            await run(self.market, from_s=from_s, until_s=until_s, told=tell, only=only)
         await self._keeper.caught_up()
 
 
 @asynccontextmanager
 async def simulating(
-    town: Town, houses: Houses, *, start_s: int, speed: float = 0.0, slow_from_s: int = 0, rest_s: int = 0
+    town: Town,
+    houses: Houses,
+    *,
+    start_s: int,
+    speed: float = 0.0,
+    slow_from_s: int = 0,
+    rest_s: int = 0,
+    shared_clock: Clock | None = None,
 ) -> AsyncIterator[Simulation]:
-    """Start ledger and service where the town was stopped, or at `start_s`; see `ReplayClock`."""
+    """Start ledger and service where the town was stopped, or at `start_s`; see `ReplayClock`.
+
+    A town on a network goes by `shared_clock`, or else by the network's own.
+    """
     async with AsyncExitStack() as stack:
         records = stack.enter_context(closing(town.records()))
         last = records.last_entry()
         clock: Clock = ReplayClock(
             start_s if last is None else last.at_s, speed=speed, slow_from_s=slow_from_s, rest_s=rest_s
         )
-        endpoint = await stack.enter_async_context(running_ledger(town, clock))
+        endpoint = await stack.enter_async_context(
+            running_ledger(town, clock, asks_directly=bool(slow_from_s))  # somebody waits for that time
+        )
         if town.settings.ledger.gateways:
-            clock = await clock_of(town, endpoint)
+            clock = shared_clock or await clock_of(town, endpoint)
         market = Market(town, records, endpoint, clock, houses)
         stack.push_async_callback(market.close)
         if isinstance(clock, ReplayClock):
@@ -76,6 +92,34 @@ async def simulating(
         keeper = await stack.enter_async_context(keeping_views(market))
         await stack.enter_async_context(running(keep_trading(market)))
         yield Simulation(market, endpoint, start_s, beat, keeper)
+
+
+@asynccontextmanager
+async def replaying(
+    replayed: Replayed,
+    *,
+    speed: float = 0.0,
+    slow_from_s: int = 0,
+    grid: GridScript | None = None,
+    shared_clock: Clock | None = None,
+) -> AsyncIterator[Simulation]:
+    """Start a replayed town's simulation, with its homes' own agents and the grid operator's script."""
+    async with simulating(
+        replayed.town,
+        replayed.houses,
+        start_s=replayed.start_s,
+        speed=speed,
+        slow_from_s=slow_from_s,
+        rest_s=2 * HEARTBEAT_S - 1,  # catching up takes two blocks: as many as a live ledger's heartbeats
+        shared_clock=shared_clock,
+    ) as simulation:
+        market = simulation.market
+        if grid is not None:
+            last = market.records.last_entry()
+            grid.attach(market, done_s=0 if last is None else last.at_s - market.settings.slot_s)
+        async with own_agents(market, replayed.houses):
+            await _live_passed_slots(market, replayed)
+            yield simulation
 
 
 async def replay(
@@ -91,28 +135,12 @@ async def replay(
 
     `reached` is called with the ledger's endpoint; `grid` is the grid operator's script.
     """
-    # Catching up takes two blocks, so these are as many as a live ledger's heartbeats. At a speed, agents
-    # at home may follow, and they take their time from the blocks.
-    rest_s = 0 if speed else 2 * HEARTBEAT_S - 1
-    async with simulating(
-        replayed.town,
-        replayed.houses,
-        start_s=replayed.start_s,
-        speed=speed,
-        slow_from_s=slow_from_s,
-        rest_s=rest_s,
-    ) as simulation:
+    async with replaying(replayed, speed=speed, slow_from_s=slow_from_s, grid=grid) as simulation:
         reached(simulation.endpoint)
-        market = simulation.market
-        if grid is not None:
-            last = market.records.last_entry()
-            grid.attach(market, done_s=0 if last is None else last.at_s - market.settings.slot_s)
-        async with own_agents(market, replayed.houses):
-            await _live_passed_slots(market, replayed)
-            if slow_from_s:  # from then on people look at pages and checks: the read model catches up first
-                await simulation.run_until(slow_from_s - 1, told)
-            await simulation.run_until(replayed.end_s, told)
-        return await result_of(market, replayed.first, replayed.days)
+        if slow_from_s:  # from then on people look at pages and checks: the read model catches up first
+            await simulation.run_until(slow_from_s - 1, told)
+        await simulation.run_until(replayed.end_s, told)
+        return await result_of(simulation.market, replayed.first, replayed.days)
 
 
 async def _live_passed_slots(market: Market, replayed: Replayed) -> None:

@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
@@ -90,12 +90,17 @@ def open_town(
     network_speed: int | None = None,
     live_balance: bool = False,
     signed_meters: int = 0,
+    join: Callable[[datetime], Membership] | None = None,
+    picked: slice = slice(None),
 ) -> Replayed:
     """Open the replay town at `path`, or create it from the measured homes in `data`.
 
     With a `network_speed` it gets a network whose contracts live so much faster; 0: as fast as they can.
     With `live_balance` the homes of a new town consent to follow it. Its first `signed_meters` homes
     get certified meters.
+
+    A new town that shares a network is given its place there by `join`, for the time at which it opens;
+    it has the homes `picked` from all.
 
     Raises
     ------
@@ -105,7 +110,7 @@ def open_town(
     if file is None:
         raise SettingsError(f"{data}: holds no homes.csv; make one with `wattloom readings convert`")
     whole = read_homes(file, days=LOAD_DAYS + 1 + days, leave_out_gaps=True)
-    homes = whole.homes[:most_homes]
+    homes = whole.homes[:most_homes][picked]
     if len(homes) < 2:
         problem = f"fewer than two homes are complete from {whole.day} on"
         raise NotMeasured(file=file, problem=problem, remedy="ask for fewer days")
@@ -122,7 +127,8 @@ def open_town(
         return Replayed(town, houses, whole, first, days)
     # Before anything is written:
     _require_spot_prices(read_tariff(tariff), tariff_file(tariff).parent, traded, whole.zone)
-    place = None
+    opens = datetime.combine(first - timedelta(days=1), datetime.min.time(), whole.zone)
+    place = None if join is None else join(opens.replace(hour=START_HOUR))
     if network_speed is not None:
         place = _join_network(path, whole, first, network_speed or fitting_speed(whole.slot_s, len(homes)))
     digits = max(4, len(str(len(homes))))  # so that names sort as their numbers do
@@ -217,7 +223,7 @@ def _join_network(path: Path, measured: MeasuredDays, first: date, speed: int) -
 
 def _make(path: Path, measured: MeasuredDays, tariff: str, first: date, place: Membership | None) -> Town:
     settings = TEMPLATE.substitute(
-        organisation="town",
+        organisation="town" if place is None else place.authority.organisation,
         chain_id=SIMULATED,
         time_zone=str(measured.zone).removeprefix("UTC"),
         tariff="tariff.yaml",

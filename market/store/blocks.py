@@ -137,13 +137,14 @@ def _read(client: Client, ledger: Description, first: int, last: int) -> list[Re
     events = defaultdict[int, list[Event]](list)
     for event in client.events(first, to_height=found[-1].height):
         events[event.height].append(event)
-    clock = ledger.market_clock
-    return [
-        read_block(
-            each, events[each.height], clock.market_s(each.block_time_s) if clock else each.block_time_s
-        )
-        for each in found
-    ]
+
+    def time_s(block: LedgerBlock) -> int:
+        if (clock := ledger.market_clock) is None:
+            return block.block_time_s
+        # The clock may have been moved since; events have the time that contracts saw.
+        return next((each.block_time_s for each in events[block.height]), clock.market_s(block.block_time_s))
+
+    return [read_block(each, events[each.height], time_s(each)) for each in found]
 
 
 def read_block(stored: LedgerBlock, events: Iterable[Event], time_s: int) -> ReadBlock:

@@ -80,7 +80,8 @@ class ReplayClock:
     ----------
     speed : multiple of real time; 0: as fast as possible
     slow_from_s : before this time it runs as fast as possible in any case
-    rest_s : a jump makes no block unless a timer is due, or the newest block would be older than this
+    rest_s : a jump makes no block unless a timer is due, or the newest block would be older than this.
+        At a speed each jump makes one: agents at home may follow, and they take their time from the blocks
     """
 
     pace = 1
@@ -122,8 +123,9 @@ class ReplayClock:
                 await asyncio.sleep(ahead_s / self._speed)
             self._now_ns = time_s * NS
         engine, again_s = self._engine, 0.0
+        rest_s = 0 if self._speed and time_s >= self._slow_from_s else self._rest_s
         # The ledger's time follows a jump only if it rests, and no timer is due on the way.
-        if engine is None or (engine.time_s() >= time_s and engine.latest()[1] >= time_s - self._rest_s):
+        if engine is None or (engine.time_s() >= time_s and engine.latest()[1] >= time_s - rest_s):
             await asyncio.sleep(0)
             return
         while engine.latest()[1] < time_s:

@@ -3,17 +3,20 @@
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from typing import Final
 
 from chaincode.governance.errors import UpgradePlanned
-from identity.credentials import load_roots
+from identity.credentials import ClientIdentity, load_roots
 from identity.errors import IdentityError
 from identity.tls import TlsFolder, extend_tls
 from market.endpoint import Endpoint
 from market.town.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.town.folder import Town
 from market.town.heartbeat import read_heartbeat
+from network.client import AsyncClient
 from network.gateway.server import GatewayThread
+from network.solo.local_client import LocalClient
 from network.solo.sequencer import SoloEngine, present_ns
 from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT
@@ -22,9 +25,24 @@ HEARTBEAT_S: Final = 3_600
 """Interval of idle blocks on a market's own ledger, s; five minutes would cost the disk of 100 homes."""
 
 
+@dataclass(frozen=True, slots=True)
+class _LocalEndpoint(Endpoint):
+    engine: SoloEngine = field(kw_only=True)
+
+    def client(self, identity: ClientIdentity, *, number: int = 0) -> AsyncClient:  # noqa: ARG002 - one gateway
+        client = LocalClient(
+            self.addresses, ca_certificate=self.ca_certificate, identity=identity, clock=self.clock
+        )
+        client.engine = self.engine
+        return client
+
+
 @asynccontextmanager
-async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
-    """Start the market's own ledger, unless it uses a network; yield the endpoint."""
+async def running_ledger(town: Town, clock: Clock, *, asks_directly: bool = False) -> AsyncIterator[Endpoint]:
+    """Start the market's own ledger, unless it uses a network; yield the endpoint.
+
+    With `asks_directly` its clients' queries to the own ledger pass by the gateway, which saves CPU time.
+    """
     settings = town.settings.ledger
     if settings.gateways:
         yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
@@ -46,7 +64,8 @@ async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
         tls = TlsFolder(folder.tls_path)
         address = settings.address if replayed is None else ANY_PORT
         with GatewayThread(engine, tls=tls, address=address) as gateway:
-            yield Endpoint([gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock=clock.seconds)
+            place = [gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock.seconds
+            yield _LocalEndpoint(*place, engine=engine) if asks_directly else Endpoint(*place)
 
 
 def extend_certificate(town: Town) -> None:

@@ -293,6 +293,7 @@ class Application:
                 validator_updates=_updates(seats, consensus.active_validators(overlay)),
                 limits=limits_after if limits_after != limits else None,
             )
+            clock = clock and _clock(overlay)  # a transaction may have moved it
             due_s = _due_s(overlay, block.height, block.time_s, clock)
             facts = _CommittedFacts(chain_id, block.time_s, rules_after, clock, due_s)
             self._pending = _Pending(facts, prepared, executed, REGISTRY in overlay.changes, overlay.dropped)

@@ -1,10 +1,12 @@
 """The example: homes that trade, with accounts to sign in to the portal as one of them, and as staff."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 import numpy as np
 
@@ -19,14 +21,17 @@ from market.data.curves.quality import Quality
 from market.data.tables.table import NotMeasured
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
-from market.replay.generated import generated_homes
+from market.replay.generated import SLOT_S, generated_homes
 from market.replay.grid import GridScript, HomeOptIn, ScriptStep
+from market.replay.network import fitting_speed
 from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.replay.utilities import HOST, open_utilities
 from market.town.folder import SETTINGS, Town
 from market.town.records import Records
 from market.town.settings import SettingsError
 from market.units import NANO
+from network.engine_binary import find_engine
 
 DAYS: Final = (14, 7, 4, 2)
 """Run lengths to try, days; the longest that the data allow is used. 14 take 5.5 hours at speed 60."""
@@ -38,6 +43,11 @@ NO_BOOKS: Final = '# market = "north"'
 """Some agents place orders in each slot's book, so that users' orders find a partner."""
 
 ENOUGH_HOMES: Final = 6
+
+FEWEST_SHARED: Final = 4
+"""Each of two utilities needs two homes."""
+
+T = TypeVar("T")
 
 PROGRAMMES: Final = {
     "evening": Terms(service=Service.DEMAND_RESPONSE, price_nano_per_wh=500_000, penalty_nano_per_wh=500_000),
@@ -51,7 +61,10 @@ PROGRAMMES: Final = {
 OPT_IN_W: Final = 2_000
 FUNDS_NANO: Final = 100_000 * NANO
 
-NAME, STAFF = "anna", "staff"
+NAMES: Final = ("anna", "ben")
+"""The accounts of the shown homes, one for each utility."""
+
+NAME, STAFF = NAMES[0], "staff"
 PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
 
 
@@ -60,28 +73,46 @@ def open_example(path: Path, *, homes: int, data: Path | None = None) -> Replaye
 
     Raises as `open_town` does.
     """
-    made = _longest(path, data or generated_homes(path, homes=homes, days=DAYS[0]), homes)
-    settings = path / SETTINGS
-    text = settings.read_text(encoding="utf-8")
-    if NO_BOOKS not in text:
-        return made
-    _equip(made)
-    text = text.replace(NO_BOOKS, 'market = "town"').replace("# co2_g_per_kwh", "co2_g_per_kwh")
-    settings.write_text(text, encoding="utf-8")
-    return replace(made, town=Town(path))
+    tariff = str(EXAMPLE_TARIFF)
+    opening = partial(open_town, path, tariff=tariff, most_homes=homes, live_balance=True)
+    return _furnished(_longest(opening, data or generated_homes(path, homes=homes, days=DAYS[0])), "town")
 
 
-def _longest(path: Path, data: Path, homes: int) -> Replayed:
-    """Open a town for as many days as the data allow; a folder may be one for `make demo`."""
+def open_two_examples(path: Path, *, homes: int, data: Path | None, speed: int) -> list[Replayed]:
+    """Make two utilities on a network in a new folder; raises as `open_town` does, and `EngineMissing`."""
+    if path.exists() and (not path.is_dir() or any(path.iterdir())):
+        raise SettingsError(f"--to {path}: is not empty, and a network is not resumed; name a new folder")
+    if homes < FEWEST_SHARED:
+        raise SettingsError(f"--homes {homes}: two utilities need {FEWEST_SHARED} homes or more")
+    if speed > (fastest := fitting_speed(SLOT_S, homes)):
+        raise SettingsError(f"--speed {speed}: four validators on one machine keep up with {fastest} at most")
+    find_engine()
+    opening = partial(open_utilities, path, most_homes=homes, speed=speed)
+    made = _longest(opening, data or generated_homes(path / "all", homes=homes, days=DAYS[0]))
+    return [_furnished(each, HOST) for each in made]
+
+
+def _longest(opening: Callable[..., T], data: Path) -> T:
+    """Open towns for as many days as the data allow; a folder may be one for `make demo`."""
     has_pairs = data.is_dir() and not any(data.glob("homes.csv*"))
     files = [file for file, _ in find_pairs(data)] if has_pairs else [data]
     for days in DAYS:
         for file in files:
             with suppress(NotMeasured):
-                return open_town(
-                    path, file, days=days, tariff=str(EXAMPLE_TARIFF), most_homes=homes, live_balance=True
-                )
+                return opening(file, days=days)
     raise SettingsError(f"{data}: has too few days; a market needs {LOAD_DAYS + 1 + DAYS[-1]} in a row")
+
+
+def _furnished(made: Replayed, books_of: str) -> Replayed:
+    """Give a new town its devices and the demo's settings; its homes order in the books of a utility."""
+    settings = made.town.path / SETTINGS
+    text = settings.read_text(encoding="utf-8")
+    if NO_BOOKS not in text:
+        return made
+    _equip(made)
+    text = text.replace(NO_BOOKS, f'market = "{books_of}"').replace("# co2_g_per_kwh", "co2_g_per_kwh")
+    settings.write_text(text, encoding="utf-8")
+    return replace(made, town=Town(made.town.path))
 
 
 def _equip(example: Replayed) -> None:
@@ -148,11 +179,11 @@ def shown_from_s(example: Replayed) -> int:
     return day_start_s(example.first + timedelta(days=1), zone) + SHOWN_FROM_H * 3600
 
 
-def let_in(example: Replayed) -> None:
+def let_in(example: Replayed, home_account: str = NAME) -> None:
     """Make the example's accounts: for the home with the most sun to spare, and for the utility's staff."""
     records, accounts = example.town.records(), Accounts(example.town.accounts_url)
     home = _sunny_first(example, records)[0]
-    for name, role, own in ((NAME, Role.HOME, home), (STAFF, Role.STAFF, "")):
+    for name, role, own in ((home_account, Role.HOME, home), (STAFF, Role.STAFF, "")):
         if accounts.account(name) is None:
             accounts.accept(accounts.invite(role, own, now_s=0), name, PASSWORD, now_s=0)
     records.close()

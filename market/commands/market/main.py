@@ -23,6 +23,7 @@ from market.commands.market import practice as practice_commands
 from market.commands.market import users as user_commands
 from market.commands.market.bank_files import bank_files, bookkeeping
 from market.commands.market.changes import changes
+from market.commands.market.demo import demo
 from market.commands.market.homes import change_home, readings, require_connection
 from market.commands.market.invoices import invoices
 from market.commands.market.letters import mail, remind
@@ -92,6 +93,7 @@ app = Commands(
 )
 
 portal_commands.add_to(app)
+app.command()(demo)
 customer_commands.add_to(app)
 user_commands.add_to(app)
 practice_commands.add_to(app)

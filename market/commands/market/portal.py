@@ -1,22 +1,19 @@
-"""`wattloom market portal`, `invite` and `demo`: serve the portal, and let people in."""
+"""`wattloom market portal` and `invite`: serve the portal, and let people in."""
 
 import gc
 import socket
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import Future
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import typer
 
-from market.town.agenda import Event
 from market.town.folder import Town
-from wattloom.processes import run_until_stopped, until_stopped
-from wattloom.terminal import Commands, fail, host_and_port, show_progress, tell, warn
+from wattloom.processes import until_stopped
+from wattloom.terminal import Commands, fail, host_and_port, tell, warn
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -47,7 +44,7 @@ Url = Annotated[
 
 def add_to(app: Commands) -> None:
     """Add these commands to `wattloom market`."""
-    for command in (portal, invite, demo):
+    for command in (portal, invite):
         app.command()(command)
 
 
@@ -157,72 +154,6 @@ def invite(
         with closing(town.records()) as records:
             log_invitations(records, command_user(), [home], "command")
     typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
-
-
-def demo(
-    address: Address = ADDRESS,
-    to: Annotated[
-        Path | None,
-        typer.Option(
-            help="Folder in which to keep the market and resume it next time, such as town. Default: a "
-            "temporary folder."
-        ),
-    ] = None,
-    data: Annotated[
-        Path | None,
-        typer.Option(
-            help="Meter file of ten days or more, such as homes.csv, or a folder with a homes.csv. "
-            "Default: synthetic homes."
-        ),
-    ] = None,
-    homes: Annotated[int, typer.Option(min=2, max=50, help="Number of homes.")] = 10,
-    speed: Annotated[float, typer.Option(min=1, help="Speed, as a multiple of real time.")] = 60.0,
-) -> None:
-    """Simulate a small market, and show it in the web portal. Start here.
-
-    It prints the portal's URL and how to sign in as a home and as staff, and runs until you press Ctrl-C.
-    Batteries and other devices are simulated too.
-    """
-    from market.commands.market import example
-    from market.homes.community_solver import compile_solvers
-    from market.replay.run import replay
-
-    with until_stopped(), tempfile.TemporaryDirectory(prefix="wattloom-") as scratch, ExitStack() as ending:
-        replayed = example.open_example(to or Path(scratch) / "town", homes=homes, data=data)
-        town, from_s = replayed.town, example.shown_from_s(replayed)
-        reached: Future[Endpoint] = Future()
-        ending.enter_context(town.take_duties(tell))
-        example.let_in(replayed)
-        server = ending.enter_context(portal_beside(town, address, ledger=reached.result))
-        with show_progress() as shown:
-            shown.begin("the home solver is loaded")
-            compile_solvers()
-            shown.begin("homes trade their first day")
-            is_open = False
-
-            def on_duty(event: Event, _: str) -> None:
-                nonlocal is_open
-                if event.at_s < from_s:
-                    shown.show(f"{100 * (event.at_s - replayed.start_s) // (from_s - replayed.start_s)} %")
-                elif not server.started:
-                    fail(f"--address {address}: cannot listen there; is the port in use?", exit_code=1)
-                elif not is_open:
-                    is_open = True
-                    tell(f"open http://localhost:{address.rpartition(':')[2]}")
-                    tell(f"sign in as {example.NAME}, with the password: {example.PASSWORD}")
-                    tell(f"for the operators' console, sign in as {example.STAFF}, with the same password")
-                    shown.show("the market runs until you press Ctrl-C")
-
-            run_until_stopped(
-                replay(
-                    replayed,
-                    speed=speed,
-                    slow_from_s=from_s,
-                    told=on_duty,
-                    reached=reached.set_result,
-                    grid=example.grid_script(replayed),
-                )
-            )
 
 
 @contextmanager

@@ -25,6 +25,7 @@ class Bench:
         rules: RuleBook = WITH_TRIALS,
         plugins: dict[str, int] | None = None,
         carried: list[GenesisEntry] | None = None,
+        **genesis,
     ) -> None:
         self.community = community
         self.path = path
@@ -38,7 +39,11 @@ class Bench:
             GenesisAccount(party_id=community.party(name), free_nano=1_000) for name in ("ann", "bob")
         ]
         state = GenesisState(
-            organisations=[organisation], accounts=accounts, plugins=plugins or {}, carried=carried or []
+            organisations=[organisation],
+            accounts=accounts,
+            plugins=plugins or {},
+            carried=carried or [],
+            **genesis,
         )
         with self.store.batch() as batch:
             self.application.init_chain(chain_id=CHAIN_ID, time_s=self.time_s, app_state=state, batch=batch)

@@ -1,0 +1,32 @@
+"""A client that hands its queries straight to a solo ledger in the same process.
+
+A simulated slot asks some thirty queries, and gRPC costs several times as much as answering one.
+"""
+
+import asyncio
+
+from chaincode.api.errors import ChaincodeError, NotFound
+from network.client import AsyncClient, Refused
+from network.client._steps import Call, Pause
+from network.solo.sequencer import SoloEngine
+from network.wire.gateway_pb2 import EvaluateRequest, EvaluateResponse
+
+
+class LocalClient(AsyncClient):
+    """An `AsyncClient` of the gateway of `engine`, which must be set before the first query."""
+
+    engine: SoloEngine
+
+    async def _perform(self, step: Call | Pause) -> object:
+        """Run a query, with its signature checked; leave all else, and rare refusals, to the gateway."""
+        if isinstance(step, Call) and isinstance(step.request, EvaluateRequest):
+            await asyncio.sleep(0)  # callers count on a query to let other tasks run
+            try:
+                data, height = self.engine.admit_query(step.request.transaction).run()
+            except NotFound as refusal:
+                raise Refused(refusal.code, refusal.details, str(refusal)) from None
+            except ChaincodeError:
+                pass
+            else:
+                return EvaluateResponse(data=data, height=height)
+        return await super()._perform(step)
