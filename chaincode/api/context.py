@@ -90,9 +90,9 @@ class MarketClock(Record, frozen=True, kw_only=True):
 
     Fields
     ------
-    start_s : what the clock showed when the ledger began
+    start_s : what the clock showed when the ledger began, or when it was last moved
     speed : seconds that pass for contracts in one second of the machines
-    since_s : when the ledger began, by the machines' time
+    since_s : when that was, by the machines' time
     """
 
     start_s: TimeS

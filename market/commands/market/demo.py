@@ -20,6 +20,7 @@ from wattloom.terminal import fail, show_progress, tell
 
 if TYPE_CHECKING:
     from market.commands.market import showing
+    from market.endpoint import Endpoint
     from market.replay.town import Replayed
 
 MEMORY: Final = Path("/dev/shm")  # noqa: S108 - `tempfile` makes the folder there
@@ -79,7 +80,8 @@ def demo(
             examples = example.open_two_examples(path, homes=homes, data=data, speed=round(speed))
             network = path / NETWORK
         addresses = [address, *(_beside(address) for _ in examples[1:])]
-        ledgers, servers = [Future["Endpoint"]() for _ in examples], []
+        ledgers: list[Future[Endpoint]] = [Future() for _ in examples]
+        servers = []
         for each, name, at, ledger in zip(examples, example.NAMES, addresses, ledgers, strict=False):
             ending.enter_context(each.town.take_duties(tell))
             example.let_in(each, name)
