@@ -1,7 +1,7 @@
 """Two simulated utilities on four validators. North hosts the order books, and east's homes trade there."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import datetime
@@ -9,13 +9,15 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from market.replay.meters import certify_homes, example_manufacturer
 from market.replay.network import JumpingClock, make_network
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
-from market.town.folder import Town
+from market.town.folder import SETTINGS, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import Membership, membership
 from network.consortium.governance import administrator
 from network.consortium.layout import NetworkFolder
+from wattloom.ports import free_address
 
 HOST: Final = "north"
 
@@ -52,6 +54,24 @@ def open_utilities(path: Path, data: Path, *, days: int, most_homes: int, speed:
         )
         for number, (name, tariff) in enumerate(TARIFFS.items())
     ]
+
+
+def certify_meters(homes: Mapping[Town, Sequence[str]], *, now_s: int) -> None:
+    """Give some homes of a ledger's new towns meters of one manufacturer; open the towns again then.
+
+    Witnesses are drawn among all meters, so each town's identity service is named to the others.
+    """
+    manufacturer, addresses = example_manufacturer(now_s=now_s), {town: free_address() for town in homes}
+    for town, names in homes.items():
+        certify_homes(town, names, now_s=now_s, manufacturer=manufacturer)
+        peers = ", ".join(
+            f'{{ address = "{address}", ca = "../{other.path.name}/identity/tls/tls-ca.pem" }}'
+            for other, address in addresses.items()
+            if other is not town
+        )
+        if peers:
+            with (town.path / SETTINGS).open("a", encoding="utf-8") as settings:
+                settings.write(f'\n[meters]\naddress = "{addresses[town]}"\npeers = [{peers}]\n')
 
 
 @asynccontextmanager

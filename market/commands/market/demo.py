@@ -63,6 +63,7 @@ def demo(
     collect_garbage_rarely()
     from market.commands.market import example, showing
     from market.homes.community_solver import compile_solvers
+    from market.replay.meters import admit_manufacturers
     from market.replay.network import running_network
     from market.replay.utilities import NETWORK
 
@@ -79,6 +80,7 @@ def demo(
         else:
             examples = example.open_two_examples(path, homes=homes, data=data, speed=round(speed))
             network = path / NETWORK
+        examples = example.connect(examples)
         addresses = [address, *(_beside(address) for _ in examples[1:])]
         ledgers: list[Future[Endpoint]] = [Future() for _ in examples]
         servers = []
@@ -91,6 +93,7 @@ def demo(
                 shown.begin("four validators start")
                 end_children_with_this_process()
                 ending.enter_context(running_network(network, shown.show))
+                admit_manufacturers(network, examples[0].town)
             shown.begin("the home solver is loaded")
             compile_solvers()
             shown.begin("homes trade their first day")

@@ -1,7 +1,9 @@
 """The example: homes that trade, with accounts to sign in to the portal as one of them, and as staff."""
 
-from collections.abc import Callable
-from contextlib import suppress
+import math
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -26,8 +28,9 @@ from market.replay.grid import GridScript, HomeOptIn, ScriptStep
 from market.replay.network import fitting_speed
 from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
-from market.replay.utilities import HOST, open_utilities
+from market.replay.utilities import HOST, certify_meters, open_utilities
 from market.town.folder import SETTINGS, Town
+from market.town.meters import has_identity_service
 from market.town.records import Records
 from market.town.settings import SettingsError
 from market.units import NANO
@@ -46,6 +49,9 @@ ENOUGH_HOMES: Final = 6
 
 FEWEST_SHARED: Final = 4
 """Each of two utilities needs two homes."""
+
+WITNESSES: Final = 3
+"""Certified meters that a certificate of existence needs by the default rules."""
 
 T = TypeVar("T")
 
@@ -128,6 +134,29 @@ def _equip(example: Replayed) -> None:
             move_home(example.town, records, each)
     _measure_history(example, records)
     records.close()
+
+
+def connect(examples: Sequence[Replayed]) -> list[Replayed]:
+    """Give new examples certified meters: the shown homes, their neighbours, and enough to witness.
+
+    The other homes' readings come unsigned, as from files.
+    """
+    first = examples[0]
+    with closing(first.town.records()) as records:
+        if records.last_entry() is not None or has_identity_service(first.town):
+            return list(examples)
+    count = math.ceil(WITNESSES / len(examples))
+    now_s = int(time.time()) if first.town.settings.ledger.gateways else first.start_s
+    certify_meters({each.town: cast_of(each)[:count] for each in examples}, now_s=now_s)
+    return [replace(each, town=Town(each.town.path)) for each in examples]
+
+
+def cast_of(example: Replayed) -> list[str]:
+    """Return the shown home, and then the hosted ones that lack most; the first of these is its neighbour."""
+    with closing(example.town.records()) as records:
+        shown, *others = _sunny_first(example, records)
+        hosted = {each.home for each in records.households() if each.is_hosted}
+    return [shown, *(each for each in reversed(others) if each in hosted)]
 
 
 def _measure_history(example: Replayed, records: Records) -> None:
