@@ -1,17 +1,23 @@
 """Two simulated utilities on four validators. North hosts the order books, and east's homes trade there."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager
-from dataclasses import replace
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Final
 
+from market.replay.grid import GridScript
 from market.replay.meters import certify_homes, example_manufacturer
 from market.replay.network import JumpingClock, make_network
+from market.replay.run import Simulation, replaying
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.service.duties.opening import prepare
+from market.service.market import Market
+from market.service.run import Told
+from market.town.agenda import Event
 from market.town.folder import SETTINGS, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import Membership, membership
@@ -29,7 +35,9 @@ NETWORK: Final = "network"
 """The network's folder, beside one for each utility."""
 
 
-def open_utilities(path: Path, data: Path, *, days: int, most_homes: int, speed: int) -> list[Replayed]:
+def open_utilities(
+    path: Path, data: Path, *, days: int, most_homes: int, speed: int, tariffs: Mapping[str, Path] = TARIFFS
+) -> list[Replayed]:
     """Make a network and two towns in a new folder; the homes of `data` go to them by turns.
 
     `speed` is the highest at which the clock will run. Raises as `open_town` does.
@@ -50,9 +58,9 @@ def open_utilities(path: Path, data: Path, *, days: int, most_homes: int, speed:
             most_homes=most_homes,
             live_balance=True,
             join=partial(join, name),
-            picked=slice(number, None, len(TARIFFS)),
+            picked=slice(number, None, len(tariffs)),
         )
-        for number, (name, tariff) in enumerate(TARIFFS.items())
+        for number, (name, tariff) in enumerate(tariffs.items())
     ]
 
 
@@ -74,11 +82,53 @@ def certify_meters(homes: Mapping[Town, Sequence[str]], *, now_s: int) -> None:
                 settings.write(f'\n[meters]\naddress = "{addresses[town]}"\npeers = [{peers}]\n')
 
 
+@dataclass(frozen=True, slots=True)
+class Together:
+    """The simulations of one ledger's towns; `clock` is None for a town with its own ledger."""
+
+    simulations: Sequence[Simulation]
+    clock: JumpingClock | None
+
+    @property
+    def markets(self) -> list[Market]:
+        """Each town's running market."""
+        return [each.market for each in self.simulations]
+
+    async def run_until(
+        self, until_s: int, told: Told = lambda *_: None, *, only: Callable[[Event], bool] | None = None
+    ) -> None:
+        """Let all towns do their duties up to a time, side by side."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                for each in self.simulations:
+                    group.create_task(each.run_until(until_s, told, only=only))
+        except ExceptionGroup as failures:  # commands explain an error, and not a group
+            raise failures.exceptions[0] from None
+
+
 @asynccontextmanager
-async def jumping_clock(network: Path, towns: Sequence[Town]) -> AsyncIterator[JumpingClock]:
-    """Yield the clock that the markets of a running network share."""
-    folder = await asyncio.to_thread(NetworkFolder.open, network)
-    async with endpoint_of(towns[0]).client(administrator(folder, HOST)) as admin:
-        clock = (await admin.describe()).market_clock
-        assert clock is not None  # noqa: S101 - `open_utilities` has made it
-        yield JumpingClock(clock, admin, slot_s=towns[0].settings.slot_s)
+async def replaying_together(
+    towns: Sequence[Replayed],
+    network: Path | None,
+    *,
+    speed: float = 0.0,
+    slow_from_s: int = 0,
+    grid: GridScript | None = None,
+) -> AsyncIterator[Together]:
+    """Start the towns of a running network, or one that has its own ledger; `grid` is the first one's."""
+    async with AsyncExitStack() as stack:
+        clock, town = None, towns[0].town
+        if network is not None:
+            folder = NetworkFolder.open(network)
+            admin = await stack.enter_async_context(endpoint_of(town).client(administrator(folder, HOST)))
+            rule = folder.market_clock()
+            assert rule is not None  # noqa: S101 - `open_utilities` has made a test ledger
+            clock = JumpingClock(rule, admin, slot_s=town.settings.slot_s)
+        simulations: list[Simulation] = []
+        for each in towns:
+            script = None if simulations else grid
+            started = replaying(each, speed=speed, slow_from_s=slow_from_s, grid=script, shared_clock=clock)
+            simulations.append(await stack.enter_async_context(started))
+            if network is not None:  # the host's books must be there before its guest begins
+                await prepare(simulations[-1].market)
+        yield Together(simulations, clock)

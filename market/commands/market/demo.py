@@ -97,6 +97,15 @@ def demo(
             shown.begin("the home solver is loaded")
             compile_solvers()
             shown.begin("homes trade their first day")
+            is_watched = False
+
+            def progress(share: float) -> None:
+                nonlocal is_watched
+                if not is_watched and servers[0].started:
+                    is_watched = True
+                    url = f"http://localhost:{address.rpartition(':')[2]}"
+                    tell(f"watch them at {url}: name {example.NAME}, password {example.PASSWORD}")
+                shown.show(f"{share:.0%}")
 
             def invite(notes: "showing.Notes") -> None:
                 for at, server in zip(addresses, servers, strict=True):
@@ -111,7 +120,7 @@ def demo(
                     network,
                     speed=speed,
                     ledgers=ledgers,
-                    progress=lambda share: shown.show(f"{share:.0%}"),
+                    progress=progress,
                     is_open=invite,
                 )
             )

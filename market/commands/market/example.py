@@ -25,6 +25,7 @@ from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay.generated import SLOT_S, generated_homes
 from market.replay.grid import GridScript, HomeOptIn, ScriptStep
+from market.replay.holds import prepare_private_trades
 from market.replay.network import fitting_speed
 from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
@@ -137,9 +138,9 @@ def _equip(example: Replayed) -> None:
 
 
 def connect(examples: Sequence[Replayed]) -> list[Replayed]:
-    """Give new examples certified meters: the shown homes, their neighbours, and enough to witness.
+    """Give new examples their hold nodes, and certified meters.
 
-    The other homes' readings come unsigned, as from files.
+    The shown homes get one, their neighbours, and enough to witness. Other readings come unsigned.
     """
     first = examples[0]
     with closing(first.town.records()) as records:
@@ -148,6 +149,7 @@ def connect(examples: Sequence[Replayed]) -> list[Replayed]:
     count = math.ceil(WITNESSES / len(examples))
     now_s = int(time.time()) if first.town.settings.ledger.gateways else first.start_s
     certify_meters({each.town: cast_of(each)[:count] for each in examples}, now_s=now_s)
+    prepare_private_trades([each.town for each in examples])
     return [replace(each, town=Town(each.town.path)) for each in examples]
 
 
