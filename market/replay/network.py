@@ -52,14 +52,16 @@ def make_network(
 
 
 @contextmanager
-def running_network(path: Path, tell: Callable[[str], None]) -> Iterator[None]:
+def running_network(
+    path: Path, tell: Callable[[str], None], *, ready_s: float = processes.READY_S
+) -> Iterator[None]:
     """Run the nodes of a town's network, if it has one, and stop them at the end."""
     if not path.exists():
         yield
         return
     nodes = NetworkFolder.open(path).nodes()
     try:
-        processes.start(nodes, tell=tell)
+        processes.start(nodes, ready_s=ready_s, tell=tell)
         yield
     finally:
         processes.stop(nodes)

@@ -16,7 +16,7 @@ from market.service.market import Market
 from market.service.private_trading import desk_of, offers_private_trades
 from market.town.agenda import Duty, Event
 from market.town.meters import has_identity_service
-from market.units import NANO, money
+from market.units import NANO
 from network.client import list_all_async
 from wattloom.supervision import running
 
@@ -94,12 +94,14 @@ async def _meet_neighbour(
 
 async def _debts(market: Market) -> Notes:
     """Say what the utilities owe each other for their homes' trades."""
-    debts = list_all_async(market.utility, "accounts:list_debts", PageOfOrganisations(), Debt)
-    return [
-        (
-            f"the utilities' homes have traded, so {each.debtor} owes {each.creditor} "
-            f"{money(each.amount_nano)}; its statement is for {example.STAFF}",
-            "/console/utilities",
+    notes = Notes()
+    async for debt in list_all_async(market.utility, "accounts:list_debts", PageOfOrganisations(), Debt):
+        debtor, creditor = (debt.debtor, debt.creditor)[:: 1 if debt.amount_nano >= 0 else -1]
+        owes = f"{debtor} owes {creditor} {abs(debt.amount_nano) / NANO:.2f} {market.tariff.currency}"
+        notes.append(
+            (
+                f"the two utilities' homes have traded, so {owes}; {example.STAFF} sees why",
+                "/console/utilities",
+            )
         )
-        async for each in debts
-    ]
+    return notes

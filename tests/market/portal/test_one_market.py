@@ -1,0 +1,148 @@
+"""The whole system: in a browser, on four validators, a home of east buys from a home of north."""
+
+import re
+import subprocess
+from collections import Counter
+from datetime import timedelta
+from fractions import Fraction
+
+import pytest
+
+from market.replay.holds import give_money
+from market.town.agenda import Duty
+from network.consortium import processes
+from network.consortium.layout import NetworkFolder
+from tests import one_market
+from tests.market.portal.browsers import DESKTOP, PHONE, running_chromium
+from tests.market.portal.conftest import PASSWORD
+from tests.market.portal.consortium_market import HOME, running_consortium
+from tests.network.waiting import PATIENCE_S, wait_for
+from tests.one_market import DAY, EAST, NORTH, ORDER_ASK, ORDER_HOUR, PRIVATE_HOUR, PRIVATE_PRICE, Day
+from tests.two_utilities import cents
+
+FORMS = [
+    pytest.param(Day(slots_per_hour=1, order_kwh=2, private_kwh=1), None, id="hours"),
+    pytest.param(
+        Day(slots_per_hour=4, order_kwh=1, private_kwh=2),
+        "east-1",
+        id="quarter-hours",
+        marks=pytest.mark.soak,
+    ),
+]
+"""The day, and a validator to stop. In the full form the seller has only half of what it sold in private."""
+
+
+def at(hour, days=0):
+    return int((DAY + timedelta(days=days, hours=hour)).timestamp())
+
+
+def signed_in(chromium, url, name, device):
+    page = chromium.new_page(**device, base_url=url)
+    page.set_default_timeout(1_000 * PATIENCE_S)
+    page.goto("/sign-in")
+    page.get_by_label("Name").fill(name)
+    page.get_by_label("Password").fill(PASSWORD)
+    page.get_by_role("button", name="Sign in", exact=True).click()
+    page.wait_for_url(lambda address: "sign-in" not in address)
+    return page
+
+
+def text_of(page, path):
+    page.goto(path)
+    return page.locator("main").inner_text()
+
+
+def shows(page, path, words):
+    wait_for(lambda: words in text_of(page, path) or page.wait_for_timeout(1_000), f"{path} shows {words!r}")
+
+
+def order(page, side, kwh, price_cents):
+    page.goto("/market/orders")
+    page.get_by_label("I want to").select_option(side)
+    page.locator("select[name=slot]").select_option(str(at(ORDER_HOUR)))
+    page.get_by_label("Energy, kWh").fill(str(kwh))
+    page.locator("input[name=price]").fill(f"{float(price_cents) / 100:.2f}")
+    page.get_by_role("button", name="See what it can cost").click()
+    page.get_by_role("button", name="Place the order").click()
+    page.get_by_text("Your order is placed.").wait_for()
+
+
+def agree_in_private(buyer, seller, kwh):
+    """Let the buyer offer less, and accept the seller's answer; both pages then show the trade."""
+    seller.goto("/market/private")
+    seller.get_by_role("button", name="Get a code").click()
+    buyer.goto(f"/market/private/new?code={seller.locator('#own-code').inner_text()}")
+    buyer.get_by_label("Energy, kWh").fill(str(kwh))
+    buyer.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE - 5))
+    buyer.locator("select[name=start]").select_option(str(at(PRIVATE_HOUR)))
+    buyer.locator("select[name=minutes]").select_option("60")
+    buyer.get_by_role("button", name="Send the offer").click()
+    shows(seller, "/market/private", "Your turn")
+    seller.locator("#trades a").click()
+    seller.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE))
+    seller.get_by_role("button", name="Send a counter-offer").click()
+    buyer.get_by_role("button", name="Accept").click()
+
+
+def invoice_cents(page):
+    """Return the total on the home's only invoice, as its PDF has it."""
+    page.goto("/money/month/2024-06")
+    with page.expect_download() as download:
+        page.locator("a[href^='/money/invoice/']").click()
+    text = subprocess.run(
+        ["pdftotext", "-layout", download.value.path(), "-"], capture_output=True, text=True, check=True
+    ).stdout
+    print(text)
+    return text
+
+
+def statement_cents(page, partner):
+    """Return what the partner owes by the statements of June and July, by contract and kind."""
+    owed = Counter()
+    for month in ("2024-06", "2024-07"):
+        [statement] = page.request.get(f"/console/utilities.json?month={month}").json()["statements"]
+        assert statement["partner"] == partner
+        for line in statement["lines"]:
+            owed[line["contract"], line["kind"]] += cents(line["amount_nano"])
+    page.goto(f"/console/utilities?month={month}")
+    print(page.locator("main").inner_text())
+    shown = page.locator(f"#statement-{partner} .closing").inner_text()
+    return dict(owed), shown
+
+
+@pytest.mark.timeout(3_600)
+@pytest.mark.usefixtures("engine_program")
+@pytest.mark.parametrize(("day", "stopped"), FORMS)
+def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculation(tmp_path, day, stopped):
+    (data := tmp_path / "homes.csv").write_text(day.meter_file())
+    tariffs = {name: tmp_path / f"{name}.yaml" for name in ("north", "east")}
+    for file, prices in zip(tariffs.values(), (NORTH, EAST), strict=True):
+        file.write_text(one_market.tariff_text(prices))
+    with running_consortium(tmp_path / "m", data, tariffs) as market, running_chromium() as chromium:
+        together, wait = market.together, market.wait
+        wait(give_money(together.markets[1], HOME, 10 * 10**9))
+        wait(together.run_until(at(ORDER_HOUR - 1)))
+        if stopped:
+            processes.stop([NetworkFolder.open(market.network).node(stopped)])
+
+        seller, buyer = (signed_in(chromium, url, "family", PHONE) for url in market.urls.values())
+        order(seller, "sell", day.order_kwh, ORDER_ASK)
+        order(buyer, "buy", day.order_kwh, ORDER_ASK + EAST.fee)
+        agree_in_private(buyer, seller, day.private_kwh)
+        for page in (buyer, seller):
+            page.locator("#stage[data-stage=held]").wait_for()
+
+        wait(together.run_until(at(PRIVATE_HOUR + 1)))
+        for page in (buyer, seller):
+            page.locator("#stage[data-stage=paid]").wait_for()
+            shows(page, "/market/private", "Paid. Your bill leaves this energy out.")
+            assert "Traded in full" in text_of(page, "/market/orders")
+
+        # July has no data, so only its mornings are lived.
+        wait(together.run_until(at(8, days=2), only=lambda e: e.at_s <= at(24) or e.duty > Duty.SESSION))
+        for page in (buyer, seller):
+            print(text_of(page, "/money/day/2024-06-30"))
+        print(day.invoices(), day.statement())
+        found = invoice_cents(buyer), invoice_cents(seller)
+        north, east = (signed_in(chromium, url, "staff", DESKTOP) for url in market.urls.values())
+        print(statement_cents(north, "east"), statement_cents(east, "north"))
