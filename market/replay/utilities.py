@@ -7,9 +7,15 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
+from identity.certificates import Authority
+from identity.parsing import parse
+from market.holds.folder import HoldFolder, HoldSettings
+from market.holds.ledger import LedgerTime
+from market.holds.server import HoldServer
 from market.replay.grid import GridScript
+from market.replay.holds import NODE, serving_private_trades
 from market.replay.meters import certify_homes, example_manufacturer
 from market.replay.network import JumpingClock, make_network
 from market.replay.run import Simulation, replaying
@@ -132,3 +138,38 @@ async def replaying_together(
             if network is not None:  # the host's books must be there before its guest begins
                 await prepare(simulations[-1].market)
         yield Together(simulations, clock)
+
+
+@asynccontextmanager
+async def serving_hold_nodes(together: Together, network: Path | None) -> AsyncIterator[None]:
+    """Run what private trades need. A term needs most members' nodes, so those without homes run one too."""
+    endpoint, markets = together.simulations[0].endpoint, together.markets
+    async with AsyncExitStack() as stack:
+        for name in VALIDATORS[len(markets) :] if network is not None else ():
+            folder = NetworkFolder.open(cast("Path", network))
+            node = _make_hold_node(folder.path.parent / name, folder, markets[0].town)
+            admin = markets[0].utility.acting_as(administrator(folder, name))
+            await admin.submit("escrow:register_hold_node", node.registration())
+            clock = LedgerTime(markets[0].clock.seconds, endpoint.clock)
+            server = HoldServer(
+                node, address=node.settings.address, client=endpoint.client(node.member()), clock=clock
+            )
+            await server.start()
+            stack.push_async_callback(server.stop)
+        await stack.enter_async_context(serving_private_trades(markets, endpoint))
+        yield
+
+
+def _make_hold_node(path: Path, network: NetworkFolder, town: Town) -> HoldFolder:
+    """Make the node of the member that `path` is named after; it reaches the ledger as `town` does."""
+    authority, ledger = Authority.load(network.organisation_path(path.name)), town.settings.ledger
+    since_s = parse(authority.certificate).not_before_s
+    authority.issue_client("relay", role="relayer", not_before_s=since_s).save(path / "relay")
+    settings = HoldSettings(
+        chain_id=town.settings.chain_id,
+        gateways=list(ledger.gateways),
+        gateway_ca=f"../../{town.path.name}/{ledger.gateway_ca}",
+        member="../relay",
+        address=free_address(),
+    )
+    return HoldFolder.create(path / NODE, settings)

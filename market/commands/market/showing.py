@@ -9,9 +9,9 @@ from typing import Final
 from chaincode.accounts.records import Debt, PageOfOrganisations
 from market.commands.market import example
 from market.endpoint import Endpoint
-from market.replay.holds import give_money, play_neighbour, serving_private_trades
+from market.replay.holds import give_money, play_neighbour
 from market.replay.town import Replayed
-from market.replay.utilities import replaying_together
+from market.replay.utilities import replaying_together, serving_hold_nodes
 from market.service.market import Market
 from market.service.private_trading import desk_of, offers_private_trades
 from market.town.agenda import Duty, Event
@@ -65,7 +65,7 @@ async def show(
         if has_identity_service(first.town):
             notes.append((f"{example.NAME}'s meter has signed its readings", f"/money/day/{first.first}"))
         if offers_private_trades(first.town):  # a market that an earlier release has kept does not
-            await stack.enter_async_context(serving_private_trades(markets, together.simulations[0].endpoint))
+            await stack.enter_async_context(serving_hold_nodes(together, network))
             notes.append(await _meet_neighbour(examples, markets, stack))
         notes += await _debts(markets[0])
         if together.clock is not None:

@@ -8,11 +8,10 @@ from dataclasses import dataclass, replace
 from market.commands.market import example
 from market.commands.market.portal import portal_beside
 from market.portal.people.accounts import Accounts, Role
-from market.replay.holds import serving_private_trades
 from market.replay.meters import admit_manufacturers
 from market.replay.network import running_network
-from market.replay.practice.customers import UTILITY, iban_of
-from market.replay.utilities import NETWORK, Together, open_utilities, replaying_together
+from market.replay.practice.customers import UTILITY
+from market.replay.utilities import NETWORK, Together, open_utilities, replaying_together, serving_hold_nodes
 from market.town.folder import SETTINGS, Town
 from tests.market.portal.conftest import PASSWORD, patient_portal
 from tests.network.waiting import PATIENCE_S, wait_for
@@ -72,8 +71,8 @@ def running_consortium(path, data, tariffs):
         stack.callback(loop.call_soon_threadsafe, loop.stop)
         stack.callback(lambda: wait(services.aclose()))
         together = wait(services.enter_async_context(replaying_together(towns, network)))
-        endpoint, urls = together.simulations[0].endpoint, {}
-        wait(services.enter_async_context(serving_private_trades(together.markets, endpoint)))
+        urls = {}
+        wait(services.enter_async_context(serving_hold_nodes(together, network)))
         for each, simulation in zip(towns, together.simulations, strict=True):
             address = free_address()
             server = stack.enter_context(
