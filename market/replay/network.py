@@ -39,13 +39,13 @@ def network_of(town: Path) -> Path:
 
 
 def make_network(
-    path: Path, *, start: datetime, speed: int, members: Sequence[str] = MEMBERS
+    path: Path, *, start: datetime, speed: int, members: Sequence[str] = MEMBERS, heartbeat_s: int = 1
 ) -> NetworkFolder:
     """Make a network whose contracts' time begins now at `start`."""
     spec = NetworkSpec(
         chain_id=SIMULATED,
         organisations=list(members),
-        parameters=Parameters(heartbeat_s=1),
+        parameters=Parameters(heartbeat_s=heartbeat_s),
         market_clock=ClockSpec(start=start, speed=speed),
     )
     return create_network(with_free_ports(spec), path)

@@ -37,6 +37,9 @@ TARIFFS: Final = {HOST: EXAMPLE_TARIFF, "east": EXAMPLE_TARIFF.with_name("second
 
 VALIDATORS: Final = (*TARIFFS, "south", "west")
 
+IDLE_S: Final = 120
+"""Market time between the blocks of an idle network, s; they show which validators sign."""
+
 NETWORK: Final = "network"
 """The network's folder, beside one for each utility."""
 
@@ -51,7 +54,8 @@ def open_utilities(
 
     def join(name: str, opens: datetime) -> Membership:
         if not (path / NETWORK).exists():
-            make_network(path / NETWORK, start=opens, speed=1, members=VALIDATORS)
+            heartbeat_s = max(1, IDLE_S // speed)
+            make_network(path / NETWORK, start=opens, speed=1, members=VALIDATORS, heartbeat_s=heartbeat_s)
         # Books close earlier for a higher pace. A stopped validator misses its turns, so blocks take longer.
         return replace(membership(path / NETWORK, name), pace=2 * speed)
 

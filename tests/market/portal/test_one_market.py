@@ -1,6 +1,5 @@
 """The whole system: in a browser, on four validators, a home of east buys from a home of north."""
 
-import subprocess
 from collections import Counter
 from datetime import timedelta
 
@@ -11,6 +10,7 @@ from market.town.agenda import Duty
 from network.consortium import processes
 from network.consortium.layout import NetworkFolder
 from tests import one_market
+from tests.market.billing.papers import read_pdf
 from tests.market.portal.browsers import DESKTOP, PHONE, running_chromium
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.consortium_market import HOME, running_consortium
@@ -83,15 +83,15 @@ def agree_in_private(buyer, seller, kwh):
 
 
 def invoice_cents(page):
-    """Return the total on the home's only invoice, as its PDF has it."""
-    page.goto("/money/month/2024-06")
+    """Return the total of the home's only invoice; its PDF must have the same."""
+    [invoice] = page.request.get("/money.json").json()["invoices"]
+    page.goto("/money")
     with page.expect_download() as download:
         page.locator("a[href^='/money/invoice/']").click()
-    text = subprocess.run(
-        ["pdftotext", "-layout", download.value.path(), "-"], capture_output=True, text=True, check=True
-    ).stdout
-    print(text)
-    return text
+    text, total_cents = read_pdf(download.value.path().read_bytes()), invoice["total_cents"]
+    assert f"{abs(total_cents) / 100:.2f}" in text
+    assert ("To pay" if total_cents > 0 else "You get") in text
+    return total_cents
 
 
 def statement_cents(page, partner):
@@ -102,10 +102,14 @@ def statement_cents(page, partner):
         assert statement["partner"] == partner
         for line in statement["lines"]:
             owed[line["contract"], line["kind"]] += cents(line["amount_nano"])
-    page.goto(f"/console/utilities?month={month}")
-    print(page.locator("main").inner_text())
+    return dict(owed)
+
+
+def balance_cents(page, partner):
+    """Return the size of the balance that July's page shows."""
+    page.goto("/console/utilities?month=2024-07")
     shown = page.locator(f"#statement-{partner} .closing").inner_text()
-    return dict(owed), shown
+    return 100 * Fraction(re.search(r"\d+\.\d+", shown)[0])
 
 
 @pytest.mark.timeout(3_600)
@@ -118,8 +122,16 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
         file.write_text(one_market.tariff_text(prices))
     with running_consortium(tmp_path / "m", data, tariffs) as market, running_chromium() as chromium:
         together, wait = market.together, market.wait
+
+        def live_until(until_s, only=None):
+            """Let time pass; the short form jumps first, and the markets catch up, which needs few blocks."""
+            if not stopped:
+                wait(together.clock.wait_until(until_s))
+            wait(together.run_until(until_s, only=only))
+
         wait(give_money(together.markets[1], HOME, 10 * 10**9))
-        wait(together.run_until(at(ORDER_HOUR - 1)))
+        wait(together.run_until(at(15, days=-1)))  # the meters get their certificates of existence
+        live_until(at(ORDER_HOUR - 1))
         if stopped:
             processes.stop([NetworkFolder.open(market.network).node(stopped)])
 
@@ -135,12 +147,17 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
             page.locator("#stage[data-stage=paid]").wait_for()
             shows(page, "/market/private", "Paid. Your bill leaves this energy out.")
             assert "Traded in full" in text_of(page, "/market/orders")
-
-        # July has no data, so only its mornings are lived.
-        wait(together.run_until(at(8, days=2), only=lambda e: e.at_s <= at(24) or e.duty > Duty.SESSION))
-        for page in (buyer, seller):
-            print(text_of(page, "/money/day/2024-06-30"))
-        print(day.invoices(), day.statement())
-        found = invoice_cents(buyer), invoice_cents(seller)
         north, east = (signed_in(chromium, url, "staff", DESKTOP) for url in market.urls.values())
-        print(statement_cents(north, "east"), statement_cents(east, "north"))
+
+        live_until(at(24))
+        for days in (1, 2):  # July has no data, so only its mornings are lived
+            live_until(at(8, days), only=lambda event: event.duty in (Duty.BILL, Duty.INVOICES))
+        for page in (buyer, seller):
+            page.goto("/money/day/2024-06-30")
+            assert "your meter, signed" in page.locator("#billed").text_content()
+        assert (invoice_cents(buyer), invoice_cents(seller)) == day.invoices()
+        wait_for(lambda: ("escrow", "energy") in statement_cents(north, "east"), "the hold nodes agree")
+        owed = day.statement()
+        assert statement_cents(north, "east") == owed
+        assert statement_cents(east, "north") == {line: -each for line, each in owed.items()}
+        assert balance_cents(north, "east") == balance_cents(east, "north") == abs(sum(owed.values()))
