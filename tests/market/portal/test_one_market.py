@@ -1,7 +1,9 @@
 """The whole system: in a browser, on four validators, a home of east buys from a home of north."""
 
+import re
 from collections import Counter
 from datetime import timedelta
+from fractions import Fraction
 
 import pytest
 
