@@ -9,6 +9,7 @@ from urllib.request import urlopen
 import pytest
 
 from market.town.folder import Town
+from tests.market.portal.visitor import signed_in
 from tests.releases.shell import attempt
 from wattloom.ports import free_ports
 
@@ -72,6 +73,9 @@ def test_the_demo_prints_where_to_sign_in_and_leaves_nothing_when_stopped(tmp_pa
     with subprocess.Popen(program, stderr=subprocess.PIPE, text=True, env=environment) as demo:
         try:
             said = []
+            assert any(said.append(line) or "watch them at" in line for line in demo.stderr)
+            anna = signed_in(f"http://localhost:{port}", "anna", said[-1].partition("password ")[2].strip())
+            assert "What comes next, and why" in anna("/today")
             assert any(said.append(line) or "sign in as anna" in line for line in demo.stderr)
             assert not [line for line in said if line.startswith("{")]
             assert any("sign in as staff" in line for line in demo.stderr)

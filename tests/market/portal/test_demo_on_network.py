@@ -1,6 +1,5 @@
 """`make serve ENGINE=cometbft`, as a visitor uses it."""
 
-import json
 import os
 import re
 import shlex
@@ -8,33 +7,17 @@ import signal
 import subprocess
 import sys
 from contextlib import closing
-from http.cookiejar import CookieJar
-from urllib.parse import urlencode
-from urllib.request import HTTPCookieProcessor, build_opener
 
 import psutil
 import pytest
 
 from market.town.agenda import WAITS
 from market.town.folder import Town
+from tests.market.portal.visitor import sell_in_private, signed_in
 from tests.market.replay.days import write_days
-from tests.network.waiting import PATIENCE_S, wait_for
+from tests.network.waiting import wait_for
 from tests.releases.shell import attempt
 from wattloom.ports import free_ports
-
-
-def signed_in(url, name, password):
-    """Return a function that reads a portal's JSON."""
-    browser = build_opener(HTTPCookieProcessor(CookieJar()))
-    browser.open(
-        f"{url}/sign-in", urlencode({"name": name, "password": password}).encode(), PATIENCE_S
-    ).close()
-
-    def read(page):
-        with browser.open(f"{url}{page}", timeout=PATIENCE_S) as answer:
-            return json.load(answer)
-
-    return read
 
 
 @pytest.mark.timeout(1_200)
@@ -55,7 +38,16 @@ def test_two_utilities_go_on_without_a_validator_and_ctrl_c_ends_every_process(t
                 re.search(r"open (\S+)", said)[1],
                 re.search(r"east has its portal at (\S+),", said)[1],
             )
-            assert signed_in(north, "anna", password)("/money.json")["months"]
+            anna = signed_in(north, "anna", password)
+            assert (
+                anna(re.search(r"signed its readings: .*?(/money\S+)", said)[1] + ".json")["quality"]
+                == "signed"
+            )
+            assert re.search(r"have traded, so (north owes east|east owes north) \d+\.\d\d EUR", said)
+            stage = sell_in_private(anna, said)
+            wait_for(
+                lambda: stage() in ("held", "delivered", "paid"), "east's neighbour has put the money aside"
+            )
             assert signed_in(east, "ben", password)("/money.json")["months"]
             assert [each.name() for each in started].count("cometbft") == 4
 

@@ -1,0 +1,41 @@
+"""What a visitor of `make serve` does, by plain HTTP."""
+
+import json
+import re
+import time
+from http.cookiejar import CookieJar
+from urllib.parse import urlencode
+from urllib.request import HTTPCookieProcessor, build_opener
+
+from tests.network.waiting import PATIENCE_S
+
+
+def signed_in(url, name, password):
+    """Return a function that gets a portal's page or JSON, or posts a form."""
+    browser = build_opener(HTTPCookieProcessor(CookieJar()))
+
+    def visit(page, **form):
+        with browser.open(f"{url}{page}", urlencode(form).encode() or None, PATIENCE_S) as answer:
+            return json.load(answer) if page.endswith(".json") else answer.read().decode()
+
+    visit("/sign-in", name=name, password=password)
+    return visit
+
+
+def sell_in_private(visit, said, *, choice=-1):
+    """Follow the printed link, and offer energy for one of the form's times; return a reader of the stage."""
+    link, code = re.search(r"(/market/private/new\?code=(\S+))", said).groups()
+    form = visit(link)
+    nonce, start = (
+        re.search('name="nonce" value="(.+?)"', form)[1],
+        re.findall(r'value="(\d{10})"', form)[choice],
+    )
+    terms = {"side": "sell", "energy_kwh": "0.2", "price_ct": "15", "start": start, "minutes": "60"}
+    visit("/market/private/new", code=code, nonce=nonce, **terms)
+
+    def stage():
+        time.sleep(0.5)  # a page a moment would slow the market down
+        [trade] = visit("/market/private.json")["desk"]["trades"]
+        return trade["stage"]
+
+    return stage
