@@ -63,7 +63,7 @@ def prepare_private_trades(towns: Sequence[Town], *, amounts_nano: Sequence[int]
             amounts_nano=tuple(amounts_nano),
             record_s=1,
         )
-        HoldFolder.create(town.path / NODE, settings)
+        HoldFolder.create(town.path / NODE, settings).database().close()  # bills may read it before it serves
         file, section = town.path / SETTINGS, "[trading]\n"
         before, _, after = f"{file.read_text()}\n".partition(f"\n{section}")
         named = f'hold_node = "{NODE}"\nbackbone = "{BACKBONE}/backbone.yaml"\n'
