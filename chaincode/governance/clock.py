@@ -4,7 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from chaincode.api import Context, InvalidArgument, Record
+from chaincode.api import Context, Forbidden, Record
 from chaincode.api.context import FASTEST, MarketClock
 from chaincode.api.execution import LEDGER, earliest_timer_s
 from chaincode.api.records import TimeS
@@ -33,11 +33,11 @@ def move_clock(ctx: Context, request: MoveClock) -> MarketClock:
 
     Raises
     ------
-    InvalidArgument : this is no test ledger
+    Forbidden : this is no test ledger
     TooFarAhead : the time lies beyond the market's horizon
     """
     if ctx.block.clock is None:
-        raise InvalidArgument(reason="this ledger runs in real time; only a test ledger's clock can be moved")
+        raise Forbidden(needed="a test ledger, and this one runs in real time")
     require_within_horizon(ctx, request.to_s)
     timer_s = earliest_timer_s(ctx.overlay)
     to_s = request.to_s if timer_s is None else min(request.to_s, timer_s + 1)

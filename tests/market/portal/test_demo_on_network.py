@@ -23,7 +23,7 @@ from wattloom.ports import free_ports
 @pytest.mark.timeout(1_200)
 @pytest.mark.usefixtures("engine_program")
 def test_two_utilities_go_on_without_a_validator_and_ctrl_c_ends_every_process(tmp_path, tmp_path_factory):
-    [port], data = free_ports(1), write_days(tmp_path / "data", days=10, homes=4)
+    [port], data = free_ports(1), write_days(tmp_path / "data", days=12, homes=4)
     scratch = tmp_path_factory.mktemp("t")
     program = [sys.executable, "-m", "wattloom", "market", "demo", "--engine", "cometbft", "--data", data]
     program += ["--address", f"127.0.0.1:{port}", "--homes", "4", "--speed", "150"]

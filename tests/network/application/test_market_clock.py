@@ -113,6 +113,6 @@ def test_the_clock_is_moved_neither_by_others_nor_beyond_the_horizon(bench):
 
 def test_nobody_moves_the_time_of_an_ordinary_ledger(tmp_path, community):
     bench = Bench(tmp_path, community, rules_version=3)
-    assert move(bench, bench.time_s + 7_200) == "INVALID_ARGUMENT"
+    assert move(bench, bench.time_s + 7_200) == "FORBIDDEN"
     assert bench.block().time_s == bench.time_s
     bench.store.close()
