@@ -88,9 +88,8 @@ def invoice_cents(page):
     """Return the total of the home's only invoice; its PDF must have the same."""
     [invoice] = page.request.get("/money.json").json()["invoices"]
     page.goto("/money")
-    with page.expect_download() as download:
-        page.locator("a[href^='/money/invoice/']").click()
-    text, total_cents = read_pdf(download.value.path().read_bytes()), invoice["total_cents"]
+    pdf = page.request.get(page.locator("a[href^='/money/invoice/']").get_attribute("href")).body()
+    text, total_cents = read_pdf(pdf), invoice["total_cents"]
     assert f"{abs(total_cents) / 100:.2f}" in text
     assert ("To pay" if total_cents > 0 else "You get") in text
     return total_cents
