@@ -19,7 +19,14 @@ from chaincode.escrow.records import Order
 from identity import files
 from market.agents.private.codes import code_of, key_of
 from market.agents.private.trade import SETTLE_WITHIN_S, DeskTrade, TradeStage, is_usual
-from market.negotiation.errors import BadAddress, Ended, OutOfTurn, TermsRefused, Unreadable
+from market.negotiation.errors import (
+    BadAddress,
+    Ended,
+    OutOfTurn,
+    TermsRefused,
+    TooManyNegotiations,
+    Unreadable,
+)
 from market.negotiation.negotiation import Negotiation
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Message, MessageKind, Side, Terms
@@ -31,6 +38,12 @@ PRIVATE: Final = "private"
 """Name of the folder in a home's own folder, and of the one in a market that has a folder for each home."""
 
 CODE, PURSES, ORDER, TAKE_OUT = "code.json", "purses.json", "order.json", "take-out.json"
+
+MOST_OWN_OFFERS, MOST_SPARE_KEYS = 50, 10
+"""Limits of a home's offers until their holds would expire, and of its codes until `forget`.
+
+Each takes a key on the backbone, where the hosted homes share one limit.
+"""
 
 T = TypeVar("T")
 
@@ -79,8 +92,15 @@ class TradeDesk:
         return None if name is None else code_of(self.key(name).public_key)
 
     def new_code(self) -> str:
-        """Make a code, and end the last one; trades that have begun go on."""
+        """Make a code, and end the last one; trades that have begun go on.
+
+        Raises
+        ------
+        TooManyNegotiations : the home has made too many codes lately
+        """
         with self.locked():
+            if len(self._spare_keys()) >= MOST_SPARE_KEYS:
+                raise TooManyNegotiations(f"the home has {MOST_SPARE_KEYS} unused codes")
             name = self._new_key()
             self._write(CODE, name)
         return code_of(self.key(name).public_key)
@@ -121,6 +141,7 @@ class TradeDesk:
         ------
         BadAddress : the code is none, or the home's own
         MessageRefused : the terms are beyond the limits, or delivery has begun
+        TooManyNegotiations : the home has made too many offers lately
         """
         theirs, trade_id = key_of(code), trade_id or secrets.token_hex(8)
         if code_of(theirs) == self.code():
@@ -134,6 +155,9 @@ class TradeDesk:
         with self.locked():
             if (known := self.trade(trade_id)) is not None:
                 return known
+            own = (each for each in self.trades() if each.messages[0].message.sender is each.side)
+            if sum(at_s < each.terms.expires_at_s for each in own) >= MOST_OWN_OFFERS:
+                raise TooManyNegotiations(f"the home has made {MOST_OWN_OFFERS} offers")
             key = NegotiationKey.generate()
             seller, buyer = (key.public_key, theirs)[:: 1 if side is Side.SELLER else -1]
             first = Message(
@@ -186,18 +210,18 @@ class TradeDesk:
         """Store a trade, under the lock."""
         self._write(f"trades/{trade.trade_id}.json", trade)
 
+    def drop(self, trade: DeskTrade) -> None:
+        """Delete a trade, under the lock."""
+        (self.path / "trades" / f"{trade.trade_id}.json").unlink()
+
     def forget(self, before_s: int) -> None:
         """Delete the closed trades that were to begin before a time, and the keys that nothing needs."""
         with self.locked():
-            needed = {self.code_key()}
             for each in self.trades():
                 if each.is_closed and each.delivery.start < before_s:
-                    (self.path / "trades" / f"{each.trade_id}.json").unlink()
-                else:
-                    needed.add(each.key)
-            for folder in self.path.glob("keys/*"):
-                if folder.name not in needed:
-                    shutil.rmtree(folder)
+                    self.drop(each)
+            for folder in self._spare_keys():
+                shutil.rmtree(folder)
 
     def purses(self) -> PurseSums:
         """Return the money in the home's purses."""
@@ -248,6 +272,10 @@ class TradeDesk:
             return replace(trade, messages=list(said.messages))
 
         return self.change(trade_id, answer)
+
+    def _spare_keys(self) -> list[Path]:
+        needed = {self.code_key(), *(each.key for each in self.trades())}
+        return [each for each in self.path.glob("keys/*") if each.name not in needed]
 
     def _new_key(self, key: NegotiationKey | None = None) -> str:
         """Store a key under a new name; a half of one is named by nothing, and goes with `forget`."""

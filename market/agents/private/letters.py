@@ -21,7 +21,7 @@ from identity.digests import with_lengths
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents.private.desk import TradeDesk
-from market.agents.private.trade import DeskTrade, PayeePurse, ShownName, TradeStage, is_usual
+from market.agents.private.trade import DeskTrade, PayeePurse, ShownName, is_usual
 from market.holds.home import Payment
 from market.negotiation.errors import MessageRefused, NegotiationError
 from market.negotiation.mailbox import Mailbox
@@ -34,8 +34,12 @@ from wattloom.supervision import running
 
 _LABEL: Final = b"wattloom/private/letter/v1"
 
-MOST_UNANSWERED, MOST_TRADES = 20, 500
-"""New offers are dropped while so many wait for the family's answer, or the home keeps so many trades."""
+MOST_UNANSWERED: Final = 20
+"""A code drops new offers while it has so many for the future, withdrawn ones too, that the family has
+neither agreed to nor declined. A new code begins anew."""
+
+MOST_LAPSED: Final = 200
+"""Offers that a home keeps after they came to nothing; the oldest give way."""
 
 LINGER_S: Final = 600
 """How long a key still listens after its trade, to confirm the other side's last word, s."""
@@ -141,6 +145,10 @@ def take_letter(
         trade = known or (_offered(name, key, letter, trades, at_s) if name == desk.code_key() else None)
         if trade is None:
             return None
+        if known is None:
+            lapsed = [each for each in trades if not each.is_agreed and at_s >= each.delivery.start]
+            for each in lapsed[MOST_LAPSED:]:
+                desk.drop(each)
         trade = with_word(trade, letter.word, at_s)
         if letter.confirms == word_of(trade).digest:
             trade = replace(trade, confirmed=letter.confirms)
@@ -153,8 +161,9 @@ def _offered(
     name: str, key: NegotiationKey, letter: TradeLetter, trades: Sequence[DeskTrade], at_s: int
 ) -> DeskTrade | None:
     first = letter.word.message
-    unanswered = sum(each.stage(at_s) is TradeStage.YOUR_TURN and each.key == name for each in trades)
-    if first is None or unanswered >= MOST_UNANSWERED or len(trades) >= MOST_TRADES:
+    coming = (each for each in trades if each.key == name and at_s < each.delivery.start)
+    unanswered = sum(not each.is_agreed and each.left is not each.side for each in coming)
+    if first is None or unanswered >= MOST_UNANSWERED:
         return None
     offer = first.message
     side = Side.BUYER if offer.sender is Side.SELLER else Side.SELLER

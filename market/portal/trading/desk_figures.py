@@ -32,6 +32,7 @@ class DeskSite:
     may_change : whether the visitor may act for the home
     balance_nano : the account's free money less its credit; None: the ledger does not answer
     portal_url : where links lead, and where the family confirms orders of purses
+    has_mandate : whether the ledger takes the key of the home's agent
     """
 
     desk: TradeDesk
@@ -45,6 +46,7 @@ class DeskSite:
     may_trade: bool
     may_change: bool
     portal_url: str
+    has_mandate: Callable[[], bool] = lambda: True
 
     def starts(self) -> list[int]:
         """Return the times at which a delivery may begin."""

@@ -12,7 +12,7 @@ from flask.typing import ResponseReturnValue
 
 from market.agents.private.facts import CENT_NANO_PER_WH
 from market.agents.private.trade import MOST_NANO_PER_WH, MOST_WH, NAME_LETTERS, DeskTrade
-from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages
+from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages, TooManyNegotiations
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show
 from market.portal.form_fields import KWH, FormError, Units, read_number
@@ -45,7 +45,10 @@ for word in desk_wording.WORDS:
 def new_code() -> ResponseReturnValue:
     """Make the code by which neighbours reach the home; the last one takes no more offers."""
     if (site := the_site()).may_trade:
-        site.desk.new_code()
+        try:
+            site.desk.new_code()
+        except TooManyNegotiations:
+            return redirect(url_for("private_trades.show", codes="many", _anchor="code"), code=303)
     return redirect(url_for("private_trades.show", _anchor="code"), code=303)
 
 
@@ -131,6 +134,9 @@ def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
     except BadAddress:
         problem = gettext("This is not a neighbour's code. Copy all of it, or the link, from their page.")
         raise FormError(problem) from None
+    except TooManyNegotiations:
+        problem = gettext("You have made many offers. Each counts until two days after its delivery.")
+        raise FormError(problem) from None
 
 
 def _answer(site: DeskSite, trade: DeskTrade) -> None:
@@ -174,6 +180,8 @@ def _require_possible(site: DeskSite, side: Side, energy_wh: int, price: int, de
     calendar, household = site.calendar, site.household
     if not site.may_trade or not all(household.takes_part(calendar.day(at_s)) for at_s in delivery[::900]):
         raise FormError(gettext("Your home makes no private trades here at this time."))
+    if not site.has_mandate():
+        raise FormError(gettext("Your agent's key is revoked. Let it trade again under Home, Keys."))
     if any(calendar.start_of(at_s) != at_s for at_s in (delivery.start, delivery.stop)):
         raise FormError(gettext("Your meter counts in longer steps than this time. Choose whole hours."))
     if energy_wh > household.connection_kw * WH_PER_KWH * len(delivery) / 3_600:

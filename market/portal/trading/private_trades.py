@@ -135,6 +135,7 @@ def _site() -> DeskSite:
         may_trade=bool(facts.servers) and household.is_hosted,
         may_change=the_account().role is Role.HOME,
         portal_url=request.url_root.rstrip("/"),
+        has_mandate=lambda: custody.has_mandate(portal, household),
     )
 
 

@@ -176,6 +176,9 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
 async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_money(tmp_path):
     async with street(tmp_path) as town:
         north, bea, ann, carl = town.north, town.family("bea"), town.family("ann"), town.family("carl")
+        for _ in range(12):
+            led_to = carl.post("/code").location
+        assert "You have made many codes" in carl.browser.get(led_to).text
         code = bea.code()
         for wrong, said in (
             ({"code": code[:-3]}, "not a neighbour&#39;s code"),
@@ -188,6 +191,8 @@ async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_
             ({"minutes": 15}, "Choose whole hours"),
         ):
             assert said in ann.offer(**{"code": code, "start": hour(9), "status": 422} | wrong).text
+        with patch("market.portal.home.custody.has_mandate", return_value=False):
+            assert "key is revoked" in ann.offer(code, hour(9), status=422).text
         assert "A certified meter is missing" in ann.text("/new")
         assert "A certified meter is missing" not in bea.text()
         assert "Your utility keeps the keys and the wallet" in bea.text()

@@ -4,12 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from identity.errors import IdentityRejected
+from market.agents.private import desk as desks
 from market.agents.private import letters
 from market.agents.private.codes import code_of, key_of
 from market.agents.private.desk import TradeDesk
 from market.agents.private.letters import is_unconfirmed, letter_of, take_letter
 from market.agents.private.trade import TradeStage
-from market.negotiation.errors import BadAddress, MessageRefused, Unreadable
+from market.negotiation.errors import BadAddress, MessageRefused, TooManyNegotiations, Unreadable
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Side
 
@@ -104,6 +105,43 @@ def test_an_altered_letter_an_old_code_and_a_flood_begin_no_trade(ann, bob, monk
     bob.new_code()
     assert deliver(offers[3], bob) is None
     assert len(bob.trades()) == 2
+
+
+def test_offers_that_are_withdrawn_at_once_neither_pile_up_nor_outlast_the_code(ann, bob, monkeypatch):
+    monkeypatch.setattr(letters, "MOST_UNANSWERED", 2)
+    monkeypatch.setattr(letters, "MOST_LAPSED", 1)
+
+    def offered(at_s):
+        terms = TERMS | {"at_s": at_s, "delivery": range(at_s + 900, at_s + 1_800)}
+        trade = ann.leave(ann.offer(bob.code(), Side.BUYER, **terms).trade_id, at_s=at_s)
+        return (
+            take_letter(bob, bob.code_key(), bob.key(bob.code_key()), written(ann, trade), at_s) is not None
+        )
+
+    assert [offered(NOW_S) for _ in range(3)] == [True, True, False]
+    bob.new_code()
+    assert offered(NOW_S)
+    assert offered(NOW_S + 900)
+    assert len(bob.trades()) == 1 + 1
+
+
+def test_one_home_takes_few_of_the_keys_that_hosted_homes_share_on_the_backbone(ann, bob, monkeypatch):
+    monkeypatch.setattr(desks, "MOST_OWN_OFFERS", 2)
+    monkeypatch.setattr(desks, "MOST_SPARE_KEYS", 1)
+    for _ in range(2):
+        last = ann.leave(ann.offer(bob.code(), Side.BUYER, **TERMS).trade_id, at_s=NOW_S)
+    with pytest.raises(TooManyNegotiations):
+        ann.offer(bob.code(), Side.BUYER, **TERMS)
+    later_s = last.terms.expires_at_s
+    ann.offer(
+        bob.code(), Side.BUYER, **TERMS | {"at_s": later_s, "delivery": range(later_s + 900, later_s + 1_800)}
+    )
+    code = bob.new_code()
+    with pytest.raises(TooManyNegotiations):
+        bob.new_code()
+    assert bob.code() == code
+    bob.forget(0)
+    assert bob.new_code() != code
 
 
 @pytest.mark.parametrize(
