@@ -45,7 +45,8 @@ class MeterFile:
 
     `faults` has the errors of skipped homes. `findings` has the meaning of each column, and the warnings.
     `corrected_s` has each home from MSCONS, with the starts of the intervals that are marked as corrections.
-    `messages` has the series of each home from SDAT and ConsumptionRecord, with their versions.
+    `messages` has the series of each home from SDAT and ConsumptionRecord, with their versions; a home from
+    an EDA report or an undated message is there without any.
     """
 
     file: Path

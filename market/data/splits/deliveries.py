@@ -1,6 +1,8 @@
 """Series as single messages and columns deliver them, and which one counts where they overlap."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC
 from enum import IntEnum
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -16,9 +18,16 @@ from market.local_time import Ints, local_time, time_zone
 
 MOST_VALUES: Final = 100_000_000
 """Most values in one file, gaps included; a year of 500 metering points has 88 million."""
+MOST_UNBACKED: Final = 100_000
+"""Most quarter hours that a file may span however few values it has: nearly three years of one series."""
+MOST_PER_VALUE: Final = 20
+"""Beyond that, the most quarter hours for each value in the file."""
+MOST_AHEAD_S: Final = 3 * 3_600
+"""How far a time of creation may be ahead of our clock; a local time without an offset is read as UTC."""
 MOST_KWH: Final = 250_000
 """1 GW for a quarter of an hour."""
 AGAIN: Final = "ask the grid operator for the file again"
+FEWER_DAYS: Final = "check its dates, or split it into files of fewer days"
 
 
 class MessageRole(IntEnum):
@@ -84,6 +93,15 @@ class Versioned(NamedTuple):
         return rivals
 
 
+def require_past(file: Path, created_s: int, now_s: int) -> None:
+    """Raise `DataError` for a time of creation in the future: it would outrank every correction."""
+    if created_s > now_s + MOST_AHEAD_S:
+        when = f"{local_time(created_s, UTC):%Y-%m-%d %H:%M}"
+        problem = f"was created on {when} UTC, which is in the future"
+        remedy = "check this computer's clock, or ask the grid operator for the file again"
+        raise DataError(file=file, problem=problem, remedy=remedy)
+
+
 class Deliveries:
     """All series of one file, which may be a zip file of many messages.
 
@@ -100,7 +118,7 @@ class Deliveries:
         self.file, self.findings, self.leave_out = file, findings, leave_out
         self.part, self.zone = "", "UTC"
         self.all: list[SeriesDelivery] = []
-        self._count = 0
+        self._count, self._values = 0, Counter[tuple[str, PointDirection]]()
 
     def fail(
         self, problem: str, remedy: str = AGAIN, *, line: int | None = None, column: str | None = None
@@ -114,10 +132,13 @@ class Deliveries:
         """Raise `DataError` if so many more values are too many."""
         if self._count + values > MOST_VALUES:
             problem = f"spans more than {MOST_VALUES:,} values"
-            raise self.fail(problem, "check its dates, or split it into files of fewer days")
+            raise self.fail(problem, FEWER_DAYS)
 
-    def add(self, delivery: SeriesDelivery) -> None:
-        """Keep a series."""
+    def add(self, delivery: SeriesDelivery, *, listed: int = 0) -> None:
+        """Keep a series; `listed` is the number of its values in the file, if some of them do not count."""
+        self._values[delivery.point, delivery.direction] += listed or int(
+            np.count_nonzero(delivery.curve.quality)
+        )
         self.require_room(len(delivery.curve.quality))
         self._count += len(delivery.curve.quality)
         self.all.append(delivery)
@@ -128,6 +149,7 @@ class Deliveries:
         for each in self.all:
             by_point.setdefault((each.point, each.direction), []).append(each)
         self.part, self._count = "", 0
+        self._require_values(by_point)
         for (point, direction), own in sorted(by_point.items()):
             start_s, end_s = min(each.start_s for each in own), max(each.end_s for each in own)
             kinds = dict.fromkeys(each.kind for each in own)
@@ -156,6 +178,18 @@ class Deliveries:
             yield PointCurves(
                 point, direction, start_s, series, own[0].name, community, (*sorted(cancelled),)
             )
+
+    def _require_values(self, by_point: Mapping[tuple[str, PointDirection], list[SeriesDelivery]]) -> None:
+        """Raise `DataError` if a few values span a long time, all of which a market would have to store."""
+        spans, whole = [], 0
+        for key, own in by_point.items():
+            slots = (max(each.end_s for each in own) - min(each.start_s for each in own)) // STEP_S
+            spans.append((slots, self._values[key], key[0]))
+            whole += max(slots * len({each.kind for each in own}), sum(len(it.curve.quality) for it in own))
+        for slots, values, point in (*spans, (whole, self._values.total(), None)):
+            if slots > max(MOST_UNBACKED, MOST_PER_VALUE * values):
+                problem = f"has values for only {values:,} of the {slots:,} quarter hours that it spans"
+                raise self.fail(problem, FEWER_DAYS, column=point)
 
     def _merged(self, own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> EnergyCurve:
         if len(own) == 1 and (own[0].start_s, own[0].end_s) == (start_s, end_s):

@@ -207,7 +207,8 @@ def _read_sdat(found: Deliveries, root: Element) -> bool:
                 role,
                 community=community,
                 is_message=True,
-            )
+            ),
+            listed=len(data.findall("Observation")),
         )
         if role is MessageRole.CANCELLATION:
             since, until = (_text(data, f"Interval/{each}DateTime") for each in ("Start", "End"))

@@ -94,8 +94,9 @@ def record_points(recording: Recording, found: Deliveries) -> None:
         recording.leave_out(point, found.fail(problem, "ask for all its series"))
     undated = {each.point for each in found.all if not (each.is_message and each.created_s)}
     for delivery in found.all:
+        dated = recording.messages.setdefault(delivery.point, [])
         if delivery.point not in undated:
-            recording.messages.setdefault(delivery.point, []).append(delivery)
+            dated.append(delivery)
     for each in found.points():
         (milli_wh, quality), channel = each.measured(), CHANNELS[each.direction]
         starts_s = np.arange(each.start_s, each.end_s, STEP_S)

@@ -21,11 +21,12 @@ from market.data.meter_days import MeterDay, read_days
 from market.data.meter_file import MeteredHome, MeterFile
 from market.data.meter_ids import ByMeter
 from market.data.reader_process import ReaderAway, read_apart
+from market.data.splits.deliveries import require_past
 from market.data.tables.table import DataError, Unclear
 from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
 from market.town.periods import CORRECTION, FOR_EVER_S, METERS, keep_readings, own_meters
-from market.town.readings.messages import keep_messages
+from market.town.readings.messages import KeptMessages, keep_messages
 from market.town.readings.split_import import take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
@@ -93,7 +94,7 @@ def take_file(
 
     Raises
     ------
-    DataError : the file cannot be read, or has none of the market's meters
+    DataError : the file cannot be read, is dated in the future, or has none of the market's meters
     ReaderAway : the process that reads files is not to be had
     """
     if town.settings.is_official:
@@ -112,7 +113,10 @@ def take_file(
         if not each.home or (each.home in by_meter and each.home not in found.faults)
     ]
     ours = [each for each in found.homes if each.home_id in by_meter]
-    messages = {} if uploaded_by else found.messages  # a home must not date or cancel its own readings
+    # A home must not date or cancel its own readings.
+    messages = {meter: own for meter, own in found.messages.items() if own and not uploaded_by}
+    created_s = (each.created_s for meter in messages if meter in by_meter for each in messages[meter])
+    require_past(file, max(created_s, default=0), int(time.time()))
     undated = (each for each in ours if each.home_id not in messages)
     if gaps := [each.home_id for each in undated if _has_gaps(town, each, by_meter)]:
         filled = (
@@ -147,23 +151,30 @@ def take_file(
         if len(unknown) == len(meters):
             raise DataError(file=file, problem=problem, remedy=remedy)
         imported.left_out.append(f"{problem}; {remedy}")
-    one_way = {  # MSCONS may send each direction in a file of its own
+    one_way = {  # grid operators may send each direction in a file of its own
         by_meter.spelling(home.home_id): 1 if home.pv is None else -1
         for home in ours
-        if home.home_id in found.corrected_s and len(home.series) == 1
+        if (home.home_id in found.corrected_s or home.home_id in found.messages) and len(home.series) == 1
     }
     imported.homes, imported.days, halves = _keep(
         town, records, by_day, one_way, uploaded_by=uploaded_by, replaces=replaces
     )
     if dated := [meter for meter in messages if isinstance(days.get(meter), list)]:
+        kept = KeptMessages()
         with records.transaction() as transaction:
             by_meter = homes_by_meter(transaction.households().values())
             for meter in filter(by_meter.__contains__, dated):
                 stored, calendar = by_meter.spelling(meter), town.settings.calendar
-                imported.homes |= keep_messages(
-                    transaction, calendar, stored, by_meter[meter], messages[meter]
-                )
+                keep_messages(transaction, calendar, stored, by_meter[meter], messages[meter], kept)
+        imported.homes |= kept.homes
         imported.days |= transaction.changed_days
+        if named := _named(sorted(kept.passed_over)):
+            imported.warnings.append(
+                f"{file}: some values, such as of {named}, stay: they are newer, or final"
+            )
+        if named := _named(sorted(kept.waiting)):
+            problem = f"has one direction of {named}, and would erase the other on some days"
+            imported.warnings.append(f"{file}: {problem}; the earlier readings count until the other comes")
     if halves:
         problem = f"has one direction of {_named(sorted(halves))}, and would erase the other on some days"
         imported.left_out.append(f"{file}: {problem}; hand in the files of both directions in one zip file")

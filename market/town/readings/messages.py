@@ -6,22 +6,39 @@ energy, so each direction is kept beside it, with the version of each quarter ho
 
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import date, timedelta
 
 import numpy as np
 
 from market.agents.household import Household
-from market.agents.store import Reading
+from market.agents.store import Reading, Source
 from market.data.curves.quality import Quality
 from market.data.splits.deliveries import SeriesDelivery, Versioned
 from market.data.splits.points import STEP_S, EnergyCurve, PointDirection
 from market.data.tables.zones import Bools
 from market.local_time import Ints, SlotCalendar
 from market.town.periods import METERS, keep_readings, own_meters, withdraw_readings
-from market.town.records.changes import Transaction
+from market.town.records.changes import DayRows, Owner, Transaction
 from wattloom.processes import check_stop
 
 SIGNS = {PointDirection.CONSUMPTION: 1, PointDirection.GENERATION: -1}
+
+
+@dataclass(slots=True)
+class KeptMessages:
+    """What a file's messages have brought.
+
+    Attributes
+    ----------
+    homes : the homes that they concern
+    passed_over : the meters of which other values stay, because these are newer or better
+    waiting : the meters of which a direction waits for the other, because a stored reading shows that
+    """
+
+    homes: set[str] = field(default_factory=set)
+    passed_over: set[str] = field(default_factory=set)
+    waiting: set[str] = field(default_factory=set)
 
 
 def keep_messages(
@@ -30,12 +47,14 @@ def keep_messages(
     meter: str,
     homes: Sequence[Household],
     deliveries: Sequence[SeriesDelivery],
-) -> set[str]:
-    """Store a meter's series where they are newer than the known ones; return the homes that they concern.
+    kept: KeptMessages,
+) -> None:
+    """Store a meter's series where they are newer than the known ones, and note the outcome in `kept`.
 
-    A quarter hour that they change replaces the home's reading, whatever its quality.
+    A quarter hour that they change replaces the home's reading, whatever its quality, unless this would
+    erase a direction that another kind of file has brought.
     """
-    found = set[str]()
+    names = [each.home for each in homes]
     for day, of_day in _by_day(deliveries, calendar):
         check_stop()
         slots = calendar.slots_of(day)
@@ -44,7 +63,7 @@ def keep_messages(
             for each in homes
             if any(own.meter == meter for own in own_meters(each, calendar, slots.start, slots.stop))
         ]
-        found.update(owners)
+        kept.homes.update(owners)
         stored = transaction.delivered(meter, slots.start)
         curves = {PointDirection(name): _unpacked(slots.start, packed) for name, packed in stored.items()}
         changed = np.zeros((slots.stop - slots.start) // STEP_S, bool)
@@ -53,17 +72,69 @@ def keep_messages(
             before = _matrix(known)
             known.take(each)
             changed |= np.any(_matrix(known) != before, axis=0)
+        if any(_is_passed_over(known, way, of_day, slots) for way, known in curves.items()):
+            kept.passed_over.add(meter)
         if not changed.any():
             continue
         packed = {way.value: zlib.compress(_matrix(each).tobytes()) for way, each in curves.items()}
         transaction.put_delivered(meter, slots.start, packed, home="".join(owners[:1]))
-        earlier = transaction.delivered(meter, calendar.slots_of(day - timedelta(days=1)).start)
+        day_before = calendar.slots_of(day - timedelta(days=1))
+        earlier = set(map(PointDirection, transaction.delivered(meter, day_before.start)))
+        with transaction.day(day_before.start, names, METERS) as rows:
+            signs = _signs(rows, meter, homes, day_before)
+        earlier.update(way for way, sign in SIGNS.items() if sign in signs)
         changed_slots = np.asarray(changed.reshape(len(slots), -1).any(axis=1))
-        reading = _net(curves, changed_slots, lacks_direction=not earlier.keys() <= packed.keys())
-        with transaction.day(slots.start, [each.home for each in homes], METERS) as rows:
+        with transaction.day(slots.start, names, METERS) as rows:
+            if (waits := changed_slots & _erasing(curves, _signs(rows, meter, homes, slots))).any():
+                kept.waiting.add(meter)
+                changed_slots &= ~waits
+            reading = _net(curves, changed_slots, lacks_direction=not earlier <= curves.keys())
             withdraw_readings(rows, meter, changed_slots.tolist(), homes, day, slots)
             keep_readings(rows, {meter: reading}, homes, day, slots, sets_aside=True)
-    return found
+
+
+def _is_passed_over(
+    known: Versioned, direction: PointDirection, deliveries: Sequence[SeriesDelivery], slots: range
+) -> bool:
+    """Tell whether a file by itself says something else of a day than what counts after it."""
+    own = Versioned.blank(slots.start, slots.stop)
+    for each in deliveries:
+        if each.direction is direction:
+            own.take(each)
+    differs = (own.curve.milli_wh != known.curve.milli_wh) | (
+        (own.curve.quality > 0) != (known.curve.quality > 0)
+    )
+    return bool(differs[own.versions > 0].any())
+
+
+def _signs(rows: DayRows, meter: str, homes: Sequence[Household], slots: range) -> Ints:
+    """Return the sign of a meter's stored net energy in each slot; 0 for estimates, which homes can send."""
+    spans = [(Owner(Source.METER, meter=meter, is_aside=True), slots.start, slots.stop)] + [
+        (Owner(Source.METER, each.home), period.start_s, period.end_s)
+        for each in homes
+        for period in each.meters_between(slots.start, slots.stop)
+        if period.meter == meter and not period.feed_in
+    ]
+    net_wh = np.zeros(len(slots), np.int64)
+    for owner, start_s, end_s in spans:
+        if (known := rows.get(owner)) is not None:
+            for at, (at_s, wh, mark) in enumerate(zip(slots, known.net_wh, known.quality, strict=False)):
+                if mark > Quality.ESTIMATED and start_s <= at_s < end_s:
+                    net_wh[at] = wh
+    return np.sign(net_wh)
+
+
+def _erasing(curves: Mapping[PointDirection, Versioned], signs: Ints) -> Bools:
+    """Return the slots with values of one direction alone, if stored readings show the other in any."""
+    found = np.zeros(signs.size, bool)
+    for way, sign in SIGNS.items():
+        lacks = np.ones(signs.size, bool)
+        if way in curves:
+            lacks = np.asarray((curves[way].versions == 0).reshape(signs.size, -1).any(axis=1))
+        if sign in signs[lacks]:
+            found |= lacks
+    has_values = np.any([each.curve.quality for each in curves.values()], axis=0)  # a cancellation counts
+    return np.asarray(found & has_values.reshape(signs.size, -1).any(axis=1))
 
 
 def _by_day(

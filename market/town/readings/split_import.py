@@ -16,6 +16,7 @@ import numpy as np
 from market.billing.invoicing.months import months_later
 from market.data.curves.quality import Quality
 from market.data.reader_process import read_apart
+from market.data.splits.deliveries import require_past
 from market.data.splits.points import STEP_S, EnergyCurve, SplitFile
 from market.data.splits.reading import read_split_file
 from market.data.tables.table import DataError
@@ -49,7 +50,7 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
 
     Raises
     ------
-    DataError : it cannot be read, has no shared energy, or has impossible values
+    DataError : it cannot be read, has no shared energy, or has impossible values or times
     ReaderAway : the process that reads files is not to be had
     """
     found = read_apart(file, partial(read_split_file, file))
@@ -57,6 +58,7 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
         found.layout, len(found.points), warnings=[f"{file}: {e}" for e in found.warnings]
     )
     _require_shares(file, found)
+    require_past(file, found.created_s or 0, now_s)
     records.change_values(_changes(town, found, min(found.created_s or now_s, now_s), imported))
     keys, known = {(each.point, each.direction) for each in found.points}, set[PointKey]()
     for home, points in records.points().items():
@@ -127,7 +129,8 @@ def _merged(
     wins = is_there & ((new_rank > old_rank) | ((new_rank == old_rank) & (new.created_s >= old.created_s)))
     wins &= (old.quality != Quality.MISSING) | (new.created_s >= old.created_s)  # else it was cancelled since
     wins |= cancelled & (new.created_s > old.created_s)
-    if (is_there & ~wins & differs).any():
+    was_there = old.quality != Quality.MISSING
+    if (~wins & ((is_there & (differs | ~was_there)) | (cancelled & was_there))).any():
         imported.passed_over.add(point)
     changed, calendar = (
         np.flatnonzero(wins & (differs | (new.quality != old.quality))),

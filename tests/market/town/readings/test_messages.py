@@ -1,6 +1,7 @@
 """SDAT files in a market's inbox: replacements, cancellations and directions, in any order."""
 
 import gzip
+import re
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from itertools import permutations
@@ -9,11 +10,13 @@ import pytest
 from sqlalchemy import delete, select
 
 from market.data.curves.quality import Quality
+from market.data.tables.table import DataError
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
 from market.town.readings.inbox import take_inbox
-from market.town.records.tables import delivered_days, due_days, readings
+from market.town.records.tables import delivered_days, due_days, point_values, readings
+from tests.market.data.splits import samples
 from tests.market.data.splits.samples import metering_data, sdat
 from tests.market.service.town import FIRST, make_town, start_s
 
@@ -42,7 +45,7 @@ def forget(records):
 
 def message(kwh, made, status=9, *, hours=range(24), **more):
     series = metering_data("AT1", MIDNIGHT + timedelta(hours=hours.start), [kwh] * 4 * len(hours), **more)
-    return sdat(series, created=f"2026-06-{made:02d}T04:30:00Z", status=status)
+    return sdat(series, created=f"2024-06-{made:02d}T04:30:00Z", status=status)
 
 
 def imported(market, *texts):
@@ -124,3 +127,114 @@ def test_an_erased_home_leaves_no_messages(tmp_path):
         assert records._database.rows(select(delivered_days))
         records.erase("ann")
         assert not records._database.rows(select(delivered_days))
+
+
+SHARE = "2404050010123"
+
+
+@pytest.fixture(scope="module")
+def official(tmp_path_factory):
+    town = official_town(tmp_path_factory.mktemp("leg"))
+    with closing(town.records()) as records:
+        yield town, records
+
+
+def taken(market, text):
+    (file := market[0].path / "file").write_text(text)
+    return take_file(*market, file)
+
+
+def stored(market):
+    return [market[1]._database.rows(select(each)) for each in (delivered_days, readings, point_values)]
+
+
+def consumer(*, last_after_days=0):
+    """Return the metering point AT1 of an Austrian file, with one day's use."""
+    point = samples.community(FIRST, consumers=(100,))[0]
+    point.id, point.starts = "AT1", [MIDNIGHT + timedelta(minutes=15 * at) for at in range(96)]
+    point.starts[-1] += timedelta(days=last_after_days)
+    return point
+
+
+def long_sdat(days, status, points=("AT1",)):
+    series = (
+        metering_data(point, MIDNIGHT, [0], product=product)
+        for point in points
+        for product in ("8716867000030", SHARE)
+    )
+    end = f"{MIDNIGHT + timedelta(days=days):%Y-%m-%dT%H:%M:%SZ}"
+    return re.sub("(?<=<rsm:EndDateTime>)[^<]+", end, sdat(*series, created=MADE, status=status))
+
+
+MADE, FUTURE = "2024-06-05T04:00:00Z", "2100-06-05T04:00:00Z"
+SPARSE = {
+    "cancellation": long_sdat(1_100, 1),
+    "original": long_sdat(1_100, 9),
+    "many points": long_sdat(300, 1, [f"AT{number}" for number in range(1, 5)]),
+    "one point again and again": long_sdat(300, 1, ["AT1"] * 4),
+    "record": samples.consumption_record(consumer(last_after_days=1_100), created=MADE),
+    "report": samples.report_csv([consumer(last_after_days=1_100)]),
+}
+
+
+@pytest.mark.parametrize("form", SPARSE)
+def test_a_small_file_that_spans_years_is_refused(market, official, form):
+    for each in (market, official):
+        before = stored(each)
+        with pytest.raises(DataError, match=r"values for only \d+ of the [\d,]+ quarter hours.*check its"):
+            taken(each, SPARSE[form])
+        assert stored(each) == before
+
+
+def test_a_time_of_creation_in_the_future_is_refused_and_blocks_no_correction(market, official):
+    series = (metering_data("AT1", MIDNIGHT, [2] * 96, product=each) for each in ("8716867000030", SHARE))
+    for text in (sdat(*series, created=FUTURE), samples.consumption_record(consumer(), created=FUTURE)):
+        for each in (market, official):
+            before = stored(each)
+            with pytest.raises(DataError, match="was created on 2100-06-05 04:00 UTC, which is in the fut"):
+                taken(each, text)
+            assert stored(each) == before
+    assert imported(market, message(0.05, 5, 5)) == [(200, MEASURED)] * 3
+
+
+@pytest.mark.parametrize("status", [9, 1])
+def test_a_file_that_is_passed_over_says_so(market, official, status):
+    for each, product in ((market, "8716867000030"), (official, SHARE)):
+        newer, older = message(0.25, 5, product=product), message(0.5, 4, status, product=product)
+        notes = [" ".join(taken(each, text).warnings) for text in (newer, newer, older)]
+        assert ["such as of AT1, stay: they are newer" in note for note in notes] == [False, False, True]
+
+
+def solar_day(market, day=FIRST):
+    """Import a table by which the home draws 300 Wh in each hour, and feeds in 900 Wh in the second."""
+    rows = (f"{day}T{hour:02d}:00+01:00,AT1,0.3,{0.9 * (hour == 1)}\n" for hour in range(24))
+    taken(market, "slot_start,home_id,load_kwh,pv_kwh\n" + "".join(rows))
+    return [(wh, MEASURED) for wh in (300, -600, 300)]
+
+
+ONE_WAY = {
+    "use": message(0.05, 5),
+    "feed-in": message(0.05, 5, direction="Production"),
+    "undated": sdat(metering_data("AT1", MIDNIGHT, [0.05] * 96), created=""),
+    "record": samples.consumption_record(consumer(), created=MADE),
+    "report": samples.report_csv([consumer()]),
+}
+
+
+@pytest.mark.parametrize("form", ONE_WAY)
+def test_one_direction_does_not_erase_the_other_that_a_table_has_brought(market, form):
+    before, found = solar_day(market), taken(market, ONE_WAY[form])
+    assert imported(market) == before
+    assert "has one direction of AT1, and would erase the other" in " ".join(found.left_out + found.warnings)
+
+
+def test_a_direction_that_has_waited_counts_where_the_other_comes(market):
+    before = solar_day(market)
+    first_hour = message(0.1, 5, hours=range(1), direction="Production")
+    assert imported(market, message(0.25, 5), first_hour, message(0.5, 6)) == [(1_600, MEASURED), *before[1:]]
+    assert imported(market, message(0.1, 5, direction="Production")) == [(1_600, MEASURED)] * 3
+
+
+def test_a_day_is_an_estimate_while_it_lacks_a_direction_that_a_table_has_for_the_day_before(market):
+    solar_day(market, FIRST - timedelta(days=1))
+    assert imported(market, message(0.25, 5))[0] == (1_000, Quality.ESTIMATED)
