@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
-from flask import render_template, request
+from flask import current_app, render_template, request
 
 from chaincode.api import Record
 from chaincode.api.records import encode
@@ -27,6 +27,9 @@ from wattloom.errors import WattloomError
 PATIENCE_S: Final = 5.0
 CONFIRM_WITHIN_S: Final = 540
 """A minute less than the ledger allows, because clocks differ."""
+
+RENEWS_FORMS: Final = "RENEWS_FORMS"
+"""Set by the demo, whose minutes are seconds, too few to read a form. A late repeat then counts twice."""
 
 
 class FormRefused(WattloomError):
@@ -119,6 +122,8 @@ def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
     """Sign a call with the form's nonce and expiry; raise `FormRefused` if they are invalid or too old."""
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
     until_s, now_s = request.form.get("valid_until_s", 0, type=int), the_portal().ledger().clock()
+    if current_app.config.get(RENEWS_FORMS) and until_s <= now_s + PATIENCE_S:
+        until_s += CONFIRM_WITHIN_S * (int(now_s + PATIENCE_S - until_s) // CONFIRM_WITHIN_S + 1)
     if len(nonce) != NONCE_BYTES or not now_s + PATIENCE_S < until_s <= now_s + MAX_VALIDITY_S:
         raise FormRefused(gettext("This form is too old. Check below what was done, then start again."))
     return _transaction(call, signer, nonce, until_s)

@@ -201,6 +201,7 @@ def _server(
     from market.portal.people.accounts import Accounts
     from market.portal.proxies import THIS_MACHINE, pin_origin
     from market.portal.server import serve
+    from market.portal.signing import RENEWS_FORMS
     from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
     from market.service.views import open_views
     from market.store.views import Views
@@ -233,6 +234,7 @@ def _server(
         ledger=ledger or (lambda: endpoint_of(town)),
     )
     app = create_app(pages, url=origin)
+    app.config[RENEWS_FORMS] = ledger is not None
     if origin:
         pin_origin(app, origin)
     elif ledger is None:  # not the demo, which answers by any name; a tunnel may bring it to any port

@@ -88,7 +88,7 @@ async def _meet_neighbour(
     whose = "" if len(markets) == 1 else f" of {market.settings.organisation}"
     return (
         f"sell energy in private to a neighbour{whose}, who answers at once",
-        f"/market/private/new?code={code}",
+        f"/market/private/new?side=sell&code={code}",
     )
 
 

@@ -80,7 +80,9 @@ def obstacle_sentence(trade: TradeFigures, funds: MoneyFigures) -> str:
     ):
         return money_sentence(funds, price_nano)
     return {
-        Obstacle.CONTACT: gettext("Your neighbour has not been reached. Is the code still theirs?"),
+        Obstacle.CONTACT: gettext(
+            "Your offer is on its way. If this stays, ask your neighbour whether the code is still theirs."
+        ),
         Obstacle.NEIGHBOUR: gettext("The answer of the other side's agent is missing."),
         Obstacle.METER: gettext("A certified meter that can sign for the energy is missing."),
         Obstacle.MONEY: gettext("Money is missing, and credit buys no purse."),

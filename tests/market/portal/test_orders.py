@@ -83,6 +83,16 @@ def test_an_order_that_cannot_be_is_refused_in_words(sign_in, form):
     assert own(browser) == []
 
 
+def test_the_demo_takes_a_form_that_its_fast_clock_has_outrun(sign_in, form):
+    browser = sign_in("home0002")
+    browser.application.config["RENEWS_FORMS"] = True
+    shown = hidden_fields(browser.post("/market/orders", data=form))
+    late = shown | {"valid_until_s": int(shown["valid_until_s"]) - 2_000}
+    assert [browser.post("/market/orders", data=late).status_code for _ in range(2)] == [303, 303]
+    [order] = own(browser)
+    browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
+
+
 def test_a_home_orders_nothing_for_days_on_which_it_is_not_billed(sign_in, portal, form):
     portal.records.put_households([Household(home="later", meter="later", since=date(2100, 1, 1))])
     answer = sign_in("later").post("/market/orders", data=form)
