@@ -1,15 +1,16 @@
-"""The log of changes: who changed a customer, the utility's details or the tariff, from what to what.
+"""The log of changes: who changed a customer, the utility's details or the tariff, or moved money or access.
 
-A change by portal or command is logged in its own transaction. A file is compared with what it said at the
-last look; the first look is the starting point, and logs nothing.
+A customer's change by portal or command is logged in its own transaction, an action once it is done. A file
+is compared with what it said at the last look; the first look is the starting point, and logs nothing.
 """
 
 import getpass
 import hashlib
 import os
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from datetime import date
 from typing import Final
 
 import msgspec
@@ -36,6 +37,7 @@ from market.town.records.change_log import (
     LoggedChange,
 )
 from market.town.records.changes import Transaction
+from market.units import money
 
 Texts = Mapping[str, str]
 
@@ -88,11 +90,37 @@ def log_home(town: Town, records: Records, before: Household | None, after: Hous
         _log_customers(town, transaction.log, command_user(), changes)
 
 
-def log_invitations(records: Records, by: ChangeAuthor, homes: Iterable[str], way: str) -> None:
-    """Log who has invited homes, and so may have seen their links."""
-    entry = LoggedChange(
-        at_s=int(time.time()), by=by, subject=ChangeSubject.INVITATION, fields=(FieldChange("way", "", way),)
-    )
+def log_points(log: ChangeLog, by: ChangeAuthor, changes: Mapping[str, Sequence[FieldChange]]) -> None:
+    """Log the changed metering points of members, in the transaction that stores them."""
+    entry = LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.POINTS)
+    log.add([replace(entry, home=home, fields=tuple(fields)) for home, fields in changes.items()])
+
+
+def log_action(
+    records: Records, by: ChangeAuthor, subject: ChangeSubject, home: str, before: Texts, after: Texts
+) -> None:
+    """Log what somebody has just done, if texts differ; the entry is erased with its `home`, if any."""
+    with records.transaction() as transaction:
+        _log_whole(transaction.log, by, subject, before, after, home)
+
+
+def log_readings(records: Records, by: ChangeAuthor, name: str, homes: Collection[str], days: int) -> None:
+    """Log a meter file. That of a single home is often named after its meter, so it is that home's entry."""
+    home = next(iter(homes)) if len(homes) == 1 else ""
+    texts = {"meter_file": name.encode(errors="replace").decode(), "changed_days": str(days)}
+    log_action(records, by, ChangeSubject.READINGS, home, {}, texts)
+
+
+def log_statement(records: Records, by: ChangeAuthor, month: date, partner: str, cents: int) -> None:
+    """Log the booking of another utility's payment."""
+    texts = {"paid_by": partner, "month": f"{month:%Y-%m}", "amount": money(cents)}
+    log_action(records, by, ChangeSubject.STATEMENT, "", {}, texts)
+
+
+def log_invitations(records: Records, by: ChangeAuthor, homes: Iterable[str], way: str, **more: str) -> None:
+    """Log who has invited homes, and so may have seen their links; staff and auditors have the home ""."""
+    fields = differences({}, {"way": way, **more})
+    entry = LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.INVITATION, fields=fields)
     with records.transaction() as transaction:
         transaction.log.add([replace(entry, home=home) for home in homes])
 
@@ -222,9 +250,11 @@ def _follow_tariff(town: Town, log: ChangeLog, by: ChangeAuthor | None) -> None:
     log.put_seen(ChangeSubject.TARIFF, {"": after})
 
 
-def _log_whole(log: ChangeLog, by: ChangeAuthor, subject: ChangeSubject, before: Texts, after: Texts) -> None:
+def _log_whole(
+    log: ChangeLog, by: ChangeAuthor, subject: ChangeSubject, before: Texts, after: Texts, home: str = ""
+) -> None:
     if fields := differences(before, after):
-        log.add([LoggedChange(at_s=int(time.time()), by=by, subject=subject, fields=fields)])
+        log.add([LoggedChange(at_s=int(time.time()), by=by, subject=subject, home=home, fields=fields)])
 
 
 def _home_texts(town: Town, home: Household | None) -> dict[str, str]:

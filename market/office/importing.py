@@ -18,7 +18,7 @@ from market.agents.household import Household
 from market.billing.bank.swiss import FRANCS
 from market.billing.customers import Customer
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
-from market.office.change_log import command_user, follow_files, log_homes
+from market.office.change_log import command_user, follow_files, log_homes, log_points
 from market.office.customer_cells import cells_of, customer_from
 from market.office.customers import CUSTOMERS, homes_customers
 from market.office.damage import PADDED
@@ -126,6 +126,7 @@ def import_homes(
             def log(transaction: Transaction, change: PeriodChange) -> None:
                 transaction.put_points(plan.points)
                 log_homes(town, by or command_user(), people, transaction, change)
+                log_points(transaction.log, by or command_user(), plan.point_changes)
 
             town.change_periods(
                 records, plan.homes, today=today, now_s=now_s, customers=plan.customers, log=log
@@ -196,6 +197,7 @@ class _ImportPlan:
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
         self.points: dict[str, list[MeteringPoint]] = {}
+        self.point_changes: dict[str, Sequence[FieldChange]] = {}
         self._points_before, self._members = records.points(), Members(table.rows, {}, {})
         self._is_official = town.settings.is_official
         if table.by_point:
@@ -293,7 +295,7 @@ class _ImportPlan:
         self.result.warnings += self._remarks(line, [*short, *doubts, *self._doubts(row)])
         self._roster.put(home, customer)
         if row.points:
-            self.points[name] = self._members.points[line]
+            self.points[name], self.point_changes[name] = self._members.points[line], row.points
         change = HomeChange(line=line, home=name, name=customer.name if customer else "", fields=fields)
         (self.result.changed if row.before else self.result.new).append(change)
         if row.before is None:

@@ -8,10 +8,13 @@ import msgspec
 
 from identity.credentials import load_pem
 from identity.errors import KeyFileError
+from market.office.change_log import log_action
 from market.office.today import market_now_s
 from market.town.folder import Town
-from market.town.meters import MeterRefused, enrol_meters, homes_of_meters
+from market.town.meters import MeterRefused, enrol_meters, homes_of_meters, revoke_meter
+from market.town.readings.file_import import homes_by_meter
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeSubject
 from market.town.records.meters import CertifiedMeter
 
 
@@ -57,7 +60,7 @@ def meter_rows(town: Town, records: Records) -> list[MeterRow]:
     return list(map(row, reversed(records.certified_meters())))
 
 
-def enrol_from_file(town: Town, records: Records, home: str, file: Path) -> CertifiedMeter:
+def enrol_from_file(town: Town, records: Records, home: str, file: Path, by: ChangeAuthor) -> CertifiedMeter:
     """Enrol a home's newest meter by its certificates, PEM; raise `MeterRefused`."""
     try:
         chain = load_pem(file)
@@ -65,4 +68,23 @@ def enrol_from_file(town: Town, records: Records, home: str, file: Path) -> Cert
         raise MeterRefused(
             f"{file.name}: this is no genuine meter's certificate; use its meter.pem"
         ) from None
-    return enrol_meters(town, records, {home: chain}, now_s=market_now_s(town, records))[0]
+    [meter] = enrol_meters(town, records, {home: chain}, now_s=market_now_s(town, records))
+    log_action(records, by, ChangeSubject.ENROLMENT, home, {}, _texts(meter))
+    return meter
+
+
+def revoke_by_clerk(
+    town: Town, records: Records, meter: CertifiedMeter, distrust_from: date | None, by: ChangeAuthor
+) -> None:
+    """Revoke a meter, and log it for the home that has it, or else had it; raise `MeterRefused`."""
+    now_s, homes = market_now_s(town, records), records.households()
+    present = homes_of_meters(homes, town.settings.calendar.day(now_s)).get(meter.meter)
+    had = homes_by_meter(homes).get(meter.meter, [])
+    owner = present or max(had, key=lambda each: each.until or date.max, default=None)
+    revoke_meter(town, records, meter, now_s=now_s, distrust_from=distrust_from)
+    after = {"distrust_from": str(distrust_from or "")}
+    log_action(records, by, ChangeSubject.REVOCATION, owner.home if owner else "", _texts(meter), after)
+
+
+def _texts(meter: CertifiedMeter) -> dict[str, str]:
+    return {"certified_meter": f"{meter.meter}: {meter.manufacturer} {meter.serial}, LFDI {meter.lfdi}"}

@@ -7,9 +7,11 @@ from chaincode.accounts.records import Account, Amount, Party, PaymentRef
 from market.billing.bank.collection import find_payments
 from market.endpoint import LedgerClient
 from market.office.bank_files import as_bank
+from market.office.change_log import command_user, log_action
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
+from market.town.records.change_log import ChangeSubject
 from market.units import money
 from wattloom.errors import WattloomError
 
@@ -46,4 +48,9 @@ def book_deposit(town: Town, home: str, cents: int, reference: str, *, save: boo
             await client.submit("accounts:mint", paid, Account)
         return to_cents(before.balance_nano + amount_nano)
 
-    return as_bank(town, endpoint_of(town), book)
+    balance_cents = as_bank(town, endpoint_of(town), book)
+    if save:
+        with closing(town.records()) as records:
+            texts = {"amount": money(cents), "transfer": reference}
+            log_action(records, command_user(), ChangeSubject.DEPOSIT, home, {}, texts)
+    return balance_cents

@@ -14,7 +14,7 @@ from market.data.curves.plausibility import LARGEST_CONNECTION_KW
 from market.data.curves.quality import Quality
 from market.data.meter_table.layouts import described_in
 from market.data.tables.table import DataError
-from market.office.change_log import log_home
+from market.office.change_log import command_user, log_home, log_readings
 from market.office.moves import require_invoiced
 from market.office.today import market_today
 from market.town.folder import Town
@@ -162,6 +162,7 @@ def require_connection(connection_kw: float | None) -> None:
 def _import(town: Town, records: Records, file: Path, layout: Path | None) -> None:
     """Import a file and print the result; a layout that was used for it is stored."""
     taken = take_file(town, records, file, layouts=[] if layout is None else [layout])
+    log_readings(records, command_user(), file.name, taken.homes, len(taken.days))
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
     for sentence in (*taken.left_out, *taken.warnings):

@@ -10,8 +10,8 @@ import typer
 
 from identity import files
 from identity.credentials import load_pem, load_roots
-from market.office.meters import enrol_from_file, meter_rows
-from market.office.today import market_now_s
+from market.office.change_log import command_user
+from market.office.meters import enrol_from_file, meter_rows, revoke_by_clerk
 from market.town import meters as enrolment
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
@@ -59,7 +59,7 @@ def enrol_meter(
     if not certificate.is_file():
         fail(f"{certificate}: is no file; name the meter's meter.pem")
     with closing(town.records()) as records:
-        meter = enrol_from_file(town, records, name, certificate)
+        meter = enrol_from_file(town, records, name, certificate, command_user())
     typer.echo(
         f"the meter {meter.meter} of {name} is {meter.serial} of {meter.manufacturer}, LFDI {meter.lfdi}"
     )
@@ -143,8 +143,6 @@ def revoke_meter(
     """Revoke a certified meter for good; its home is billed by files or estimates again."""
     town = Town(folder)
     with closing(town.records()) as records:
-        found, now_s = enrolment.meter_named(records, meter), market_now_s(town, records)
-        enrolment.revoke_meter(
-            town, records, found, now_s=now_s, distrust_from=first.date() if first else None
-        )
+        found = enrolment.meter_named(records, meter)
+        revoke_by_clerk(town, records, found, first.date() if first else None, command_user())
     typer.echo(f"the meter {found.meter} is revoked; bills follow the next morning")

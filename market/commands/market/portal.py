@@ -150,9 +150,8 @@ def invite(
     elif household.wants_erasure:
         fail(f"{home}: has asked for erasure; add the home under a new name")
     code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
-    if home:
-        with closing(town.records()) as records:
-            log_invitations(records, command_user(), [home], "command")
+    with closing(town.records()) as records:
+        log_invitations(records, command_user(), [home], "command", role=becomes.value, lost_account=lost)
     typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
 
 

@@ -1,10 +1,12 @@
 """`wattloom market utilities`: the month's statements with the ledger's other members, and their booking."""
 
+from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from market.office.change_log import command_user, log_statement
 from market.office.utilities import (
     PartnerStatement,
     UtilitiesMonth,
@@ -58,7 +60,10 @@ def utilities(
             clock=endpoint.clock,
         ) as client:
             if first is not None and book is not None and amount is not None:
-                book_payment(client, own, first, book, parse_cents(amount))
+                cents = parse_cents(amount)
+                with closing(town.records()) as records:
+                    book_payment(client, own, first, book, cents)
+                    log_statement(records, command_user(), first, book, cents)
             found = read_month(client, own, first)
     except ClientError as error:
         fail(f"the ledger fails: {error}; try again once it runs, nothing is booked twice", exit_code=1)

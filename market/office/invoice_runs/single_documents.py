@@ -25,10 +25,13 @@ from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import DAY
 from market.billing.invoicing.numbering import issued_numbers, last_number, require_resumed, writing
 from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
+from market.office.change_log import command_user, log_action
 from market.office.customers import customers_of
 from market.office.invoice_runs.report import ask_for_run
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.units import money
 
 PATIENCE_S: Final = 5.0
 MOST_TEXT: Final = 140
@@ -75,6 +78,11 @@ def percent_of(text: str) -> Decimal | None:
     if text.strip() and not re.fullmatch(r"[0-9]{1,2}([.,][0-9]{1,2})?", text.strip()):
         raise DocumentRefused("Write the rate of VAT as a number such as 20, or 0 for none.")
     return Decimal(text.strip().replace(",", ".")) if text.strip() else None
+
+
+def _texts(terms: HomeTerms) -> dict[str, str]:
+    instalment = money(terms.instalment_cents) if terms.instalment_cents else ""
+    return {"invoice_period": terms.period or "", "instalment": instalment}
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,9 +188,18 @@ class DocumentDesk:
         return self._shown(home, self._read_terms().homes.get(home, HomeTerms()))
 
     def set_terms(
-        self, home: str, period: InvoicePeriod | None, instalment_cents: int, *, write: bool = False
+        self,
+        home: str,
+        period: InvoicePeriod | None,
+        instalment_cents: int,
+        *,
+        write: bool = False,
+        by: ChangeAuthor | None = None,
     ) -> TermsOfHome:
-        """Set a home's period, or None for the market's, and its instalment, which begins this month."""
+        """Set a home's period, or None for the market's, and its instalment, which begins this month.
+
+        The log of changes names `by`, or else the user of this process.
+        """
         with self._turn(write) as customers:
             self._customer(customers, home)
             terms = self._read_terms()
@@ -190,7 +207,8 @@ class DocumentDesk:
                 raise DocumentRefused(
                     "Instalments need invoices by quarter or year. Choose one, or an instalment of 0."
                 )
-            first = terms.homes.get(home, HomeTerms()).instalments_from or self.today.replace(day=1)
+            old = terms.homes.get(home, HomeTerms())
+            first = old.instalments_from or self.today.replace(day=1)
             own = HomeTerms(
                 period=period,
                 instalment_cents=instalment_cents,
@@ -198,6 +216,9 @@ class DocumentDesk:
             )
             if write:
                 stored_terms.write_terms(self.town.invoices, {**terms.homes, home: own})
+                log_action(
+                    self.records, by or command_user(), ChangeSubject.TERMS, home, _texts(old), _texts(own)
+                )
             return self._shown(home, own)
 
     def _read_terms(self) -> stored_terms.InvoiceTerms:

@@ -6,12 +6,13 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office import utilities as office
+from market.office.change_log import log_statement
 from market.office.utilities import UtilitiesError, UtilitiesMonth
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.people.access import guests_too, require_staff
 from network.client import ClientError
 from wattloom.logs import log
@@ -40,6 +41,7 @@ def book() -> ResponseReturnValue:
     except UtilitiesError as error:
         found = _read(month)
         return render_template("utilities.html", figures=found, refusal=str(error), **_words(found)), 422
+    log_statement(the_portal().records, the_author(), first, partner, cents)
     log.info("statement booked", partner=partner, month=month, cents=cents, by=the_account().name)
     return redirect(url_for(".show", month=month, done="booked"), 303)
 

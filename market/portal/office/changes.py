@@ -82,6 +82,13 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.APPROVAL: gettext("IBAN approved"),
         ChangeSubject.KEY: gettext("Key replaced"),
         ChangeSubject.ACCESS: gettext("Access ended"),
+        ChangeSubject.READINGS: gettext("Meter file handed in"),
+        ChangeSubject.ENROLMENT: gettext("Meter enrolled"),
+        ChangeSubject.REVOCATION: gettext("Meter revoked"),
+        ChangeSubject.TERMS: gettext("Invoice terms changed"),
+        ChangeSubject.DEPOSIT: gettext("Deposit booked"),
+        ChangeSubject.STATEMENT: gettext("Another utility's payment booked"),
+        ChangeSubject.POINTS: gettext("Metering points changed"),
     }
 
 

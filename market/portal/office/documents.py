@@ -21,7 +21,7 @@ from market.office.invoice_runs.single_documents import (
 )
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import day_of_text
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
@@ -52,7 +52,8 @@ def terms(name: str) -> ResponseReturnValue:
     if period is None and request.form.get("period") != "market":
         abort(400)
     try:
-        _desk().set_terms(name, period, cents_of(request.form.get("instalment") or "0"), write=True)
+        cents = cents_of(request.form.get("instalment") or "0")
+        _desk().set_terms(name, period, cents, write=True, by=the_author())
     except (DocumentRefused, InvoicesBusy) as error:
         return _refused(name, error)
     return redirect(url_for(".show", name=name, saved=1), 303)

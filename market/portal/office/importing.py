@@ -133,6 +133,18 @@ def column_name(column: str) -> str:
         "way": gettext("Sent by"),
         "user": gettext("Account"),
         "link": gettext("Open link"),
+        "meter_file": gettext("Meter file"),
+        "changed_days": gettext("Days changed"),
+        "certified_meter": gettext("Certified meter"),
+        "distrust_from": gettext("Signed readings are void from"),
+        "invoice_period": gettext("Invoice period"),
+        "instalment": gettext("Monthly instalment, with VAT"),
+        "amount": gettext("Amount"),
+        "transfer": gettext("ID of the transfer"),
+        "paid_by": gettext("Paid by"),
+        "month": gettext("Month"),
+        "role": gettext("Role"),
+        "lost_account": gettext("The link resets the account"),
     }
     return names.get(column, column)
 

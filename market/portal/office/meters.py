@@ -7,16 +7,15 @@ import msgspec
 from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.office.meters import MeterRow, enrol_from_file, meter_rows
-from market.office.today import market_now_s
+from market.office.meters import MeterRow, enrol_from_file, meter_rows, revoke_by_clerk
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
-from market.portal.context import the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.uploads import uploaded
 from market.portal.people.access import require_staff
 from market.portal.refusals import translated
-from market.town.meters import MeterRefused, manufacturers_of, meter_named, revoke_meter
+from market.town.meters import MeterRefused, manufacturers_of, meter_named
 from market.town.records.meters import CertifiedMeter
 
 bp = Blueprint("meters", __name__)
@@ -44,8 +43,8 @@ def enrol() -> ResponseReturnValue:
 
     def enter() -> CertifiedMeter:
         with uploaded().as_file() as file:
-            portal = the_portal()
-            return enrol_from_file(portal.town, portal.records, request.form.get("home", "").strip(), file)
+            portal, home = the_portal(), request.form.get("home", "").strip()
+            return enrol_from_file(portal.town, portal.records, home, file, the_author())
 
     return _answer(enter, "enrolled")
 
@@ -62,8 +61,7 @@ def revoke() -> ResponseReturnValue:
         )
         if "sure" not in form:
             raise ConsoleError(gettext("Confirm that the meter can never sign here again."))
-        now_s = market_now_s(portal.town, portal.records)
-        revoke_meter(portal.town, portal.records, meter, now_s=now_s, distrust_from=first)
+        revoke_by_clerk(portal.town, portal.records, meter, first, the_author())
         return meter
 
     return _answer(enter, "revoked")

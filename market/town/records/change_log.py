@@ -35,6 +35,13 @@ class ChangeSubject(StrEnum):
     APPROVAL = "approval"
     KEY = "key"
     ACCESS = "access"
+    READINGS = "readings"
+    ENROLMENT = "enrolment"
+    REVOCATION = "revocation"
+    TERMS = "terms"
+    DEPOSIT = "deposit"
+    STATEMENT = "statement"
+    POINTS = "points"
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):

@@ -15,6 +15,8 @@ from unittest.mock import patch
 import pytest
 from msgspec import structs
 
+from identity.credentials import to_pem
+from market.agents.household import FormerMeter
 from market.billing.bank.orders import read_orders
 from market.billing.bills.key import BillingError
 from market.office import bank_files, second_person
@@ -24,12 +26,15 @@ from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
 from market.portal.people.accounts import Accounts, Role
+from market.replay.meters import example_manufacturer
 from market.service.mailing import keep_logging
 from market.town.agenda import events_of
 from market.town.folder import Town
 from market.town.mail import NoMailServer
+from market.town.meters import trust_manufacturer
 from market.town.records.change_log import ChangeAuthor, ChangeWay, NoticeState
 from tests.market.backup.towns import june_town, live
+from tests.market.office.official import import_members, make_community, point_id
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.test_customers import confirm
 from tests.market.portal.test_home_data import exported, files_with
@@ -144,6 +149,104 @@ def test_a_tariff_is_logged_line_by_line_and_a_file_with_a_mistake_waits(staff, 
     assert by_carl[:3] == ("portal", "carl", "tariff")
     assert (line, before.replace("35", "36")) == ("charges Energy 16:00-21:00", after)
     assert "DE00" in found["problem"]
+
+
+@pytest.mark.long
+def test_a_meter_file_is_logged_once_also_if_it_only_counts_later(staff, portal, town, tmp_path):
+    def content(*meters):
+        rows = (f"{OPENS}T{hour:02d}:00+02:00,{meter},0.7\n" for meter in meters for hour in range(6, 18))
+        return "".join(["slot_start,home_id,load_kwh\n", *rows]).encode()
+
+    def upload(name, data):
+        return carl.post("/office/readings", data={"file": (io.BytesIO(data), name)}).status_code
+
+    carl, file = staff("carl"), tmp_path / "all.csv"
+    sent = {"AT1.csv": content("AT1"), "early.csv": content("NEW"), "wrong.csv": b"name\nAnn\n"}
+    assert [upload(*each) for each in sent.items()] == [200, 422, 422]
+    file.write_bytes(content("AT1", "AT2"))
+    assert [attempt("market readings", town.path, file).exit_code for _ in range(2)] == [0, 0]
+    assert [(*each[:4], *(it[2] for it in each[4])) for each in logged(carl.get(f"{PAGE}.json").json)] == [
+        ("portal", "carl", "readings", "ann", "AT1.csv", "1"),
+        ("portal", "carl", "readings", "", "early.csv", "0"),
+        ("command", "olga", "readings", "", "all.csv", "1"),
+        ("command", "olga", "readings", "", "all.csv", "0"),
+    ]
+    assert "Geänderte Tage" in carl.get(PAGE, headers={"Accept-Language": "de"}).text
+    portal.records.erase("ann")
+    assert "AT1" not in carl.get(f"{PAGE}.json").text
+
+
+@pytest.mark.long
+def test_meters_instalments_and_links_are_logged_and_erased_with_their_home(staff, portal, town, tmp_path):
+    def run(command, *words):
+        done = attempt(f"market {command}", town.path, *words)
+        assert done.exit_code == 0, done.output
+        return done.stdout.strip()
+
+    carl, maker = staff("carl"), example_manufacturer(now_s=1_700_000_000, name="acme")
+    trust_manufacturer(town, maker.chain[-1])
+    anns, bobs = (to_pem(maker.issue_meter(each, manufactured_at_s=1_700_000_000).chain) for each in "ab")
+    (tmp_path / "meter.pem").write_bytes(bobs)
+    for home in ("ann", "bob"):  # the second is refused
+        carl.post("/office/meters", data={"home": home, "file": (io.BytesIO(anns), "meter.pem")})
+    run("enrol-meter", "bob", tmp_path / "meter.pem")
+    carl.post("/office/meters/revoke", data={"meter": "AT1", "sure": 1})
+    with patch("market.office.meters.market_now_s", return_value=town.settings.slots_of(OPENS).start):
+        portal.records.change_household(
+            "bob", meter="AT9", former_meters=(FormerMeter(meter="AT2", until_s=1),)
+        )
+        run("revoke-meter", "AT2", "--from", str(OPENS))
+    for _ in range(2):  # the second changes nothing
+        carl.post("/office/homes/ann/invoices/terms", data={"period": "year", "instalment": "40"})
+    for write in ((), ("--write",)):
+        run("invoice-terms", "ann", "--instalment", "55,50", *write)
+    portal.accounts.accept(portal.accounts.invite(Role.HOME, "ann", now_s=0), "eva", PASSWORD, now_s=0)
+    asked = [("--role", "staff"), ("--role", "auditor"), ("--lost", "carl"), ("--lost", "eva")]
+    codes = [run("invite", *each, "--url", "http://localhost").split("/")[-1] for each in asked]
+
+    lfdi = {each.serial: each.lfdi for each in portal.records.certified_meters()}
+    a, b, way = f"AT1: acme a, LFDI {lfdi['a']}", f"AT2: acme b, LFDI {lfdi['b']}", ("way", "", "command")
+    found = carl.get(f"{PAGE}.json")
+    assert logged(found.json) == [
+        ("portal", "carl", "enrolment", "ann", [("certified_meter", "", a)]),
+        ("command", "olga", "enrolment", "bob", [("certified_meter", "", b)]),
+        ("portal", "carl", "revocation", "ann", [("certified_meter", a, "")]),
+        (
+            "command",
+            "olga",
+            "revocation",
+            "bob",
+            [("certified_meter", b, ""), ("distrust_from", "", str(OPENS))],
+        ),
+        ("portal", "carl", "terms", "ann", [("invoice_period", "", "year"), ("instalment", "", "40.00")]),
+        ("command", "olga", "terms", "ann", [("instalment", "40.00", "55.50")]),
+        ("command", "olga", "invitation", "", [way, ("role", "", "staff")]),
+        ("command", "olga", "invitation", "", [way, ("role", "", "auditor")]),
+        ("command", "olga", "invitation", "", [way, ("role", "", "staff"), ("lost_account", "", "carl")]),
+        ("command", "olga", "invitation", "ann", [way, ("role", "", "home"), ("lost_account", "", "eva")]),
+    ]
+    assert not any(each in found.text for each in codes)
+    assert "Zähler gesperrt" in carl.get(PAGE, headers={"Accept-Language": "de"}).text
+    portal.records.erase("ann")
+    assert logged(carl.get(f"{PAGE}.json").json) == [each for each in logged(found.json) if each[3] != "ann"]
+
+
+def test_a_metering_points_new_price_is_logged_and_erased_with_its_member(tmp_path):
+    town, point = make_community(tmp_path / "eeg"), point_id(2)
+    bernd = import_members(town).new[1].home
+    for _ in range(2):  # the second changes nothing
+        import_members(
+            town, f"home;meter;direction;since;cents_per_kwh\n{bernd};{point};consumption;2025-01-01;5\n"
+        )
+    old, new = (f"{point} consumption 2025-01-01.. {each} ct/kWh" for each in ("9.99", "5"))
+    found = logged(ask("market changes", town.path, "--home", bernd))
+    assert [(each[0], each[4]) for each in found if each[2] == "points"] == [
+        ("command", [("metering_point", "", old)]),
+        ("command", [("metering_point", old, new)]),
+    ]
+    with closing(town.records()) as records:
+        records.erase(bernd)
+    assert point not in str(ask("market changes", town.path))
 
 
 def test_a_change_that_cannot_be_logged_is_not_made(portal, town):

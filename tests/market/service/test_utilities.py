@@ -222,6 +222,13 @@ def test_a_guests_form_suggests_the_ledgers_price_within_its_own_tariff_and_with
     records.change_household("ann", until=FIRST)
 
 
+def booked(market):
+    """Return the way and the texts of each booking in the log of changes."""
+    with market.records.change_log() as log:
+        found = [each for each in log.entries() if each.subject == "statement"]
+    return [(each.by.way, *(field.after for field in each.fields)) for each in found]
+
+
 def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_utility_that_is_paid(
     valley, monkeypatch
 ):
@@ -263,6 +270,7 @@ def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_ut
         assert "is booked" in browser.post("/console/utilities", data=form, follow_redirects=True).text
         assert browser.post("/console/utilities", data=form).status_code == 422
     assert "booked already" in refusal(north, "east", "0.05")
+    assert booked(north) == [("portal", "east", "2024-06", "0.05")]
     assert owed_by_east(valley) == total - 5
     july = statement(east)
     assert [cents(july[name]) for name in ("opening_nano", "closing_nano")] == [-total, 5 - total]
