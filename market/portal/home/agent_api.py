@@ -114,7 +114,7 @@ def start() -> Response:
 @public
 def leave() -> Response:
     """Let the utility host the home's agent again, with the model that the home hands over."""
-    portal, (household, model) = the_portal(), _signed_by_agent(HomeEquipment)  # the ledger is asked next
+    portal, household, model = the_portal(), _agents_home(), _read(HomeEquipment)  # the ledger is asked next
     try:
         require_bounds(model)
     except WrongField as wrong:
@@ -236,11 +236,11 @@ def explain(error: ClientError) -> Response:
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
     """Return the home whose agent signed the request, and the request's record; otherwise refuse it."""
-    household, record = _signed_by_agent(kind)
+    household = _agents_home()
     if not custody.has_mandate(the_portal(), household):
         # Not final: the agent goes on steering its home, which can give the mandate again.
         abort(answer(PortalProblem(error=NO_MANDATE), 403))
-    return household, record
+    return household, _read(kind)
 
 
 def answer(record: msgspec.Struct, status: int = 200) -> Response:
@@ -248,11 +248,11 @@ def answer(record: msgspec.Struct, status: int = 200) -> Response:
     return Response(msgspec.json.encode(record), status, mimetype="application/json")
 
 
-def _signed_by_agent(kind: type[RecordT]) -> tuple[Household, RecordT]:
+def _agents_home() -> Household:
     household = _named_home()
     if not _has_signed(household.own_agent):
         _refuse(403, UNKNOWN_KEY)
-    return household, _read(kind)
+    return household
 
 
 def _named_home() -> Household:
