@@ -150,10 +150,11 @@ class Watched:
         promtool("test", "rules", file)
 
     def _console(self, states):
-        if self.page("/console.json")[0] == 401:  # also when the clock was set back
-            self.page("/sign-in", STAFF)
         (code, report), (_, shown) = self.page("/console.json"), self.page("/console")
-        assert code == 200, self.log("portal")
+        if code == 401:  # also when the clock was set back, which reaches the portal at any moment
+            self.page("/sign-in", STAFF)
+            return False
+        assert code == 200, (code, self.log("portal"))
         checks = _by_key(json.loads(report)["checks"])
         cards = [f'{state}" id="{key}"' for key, state in states.items() if state != "ok"]
         return _has(checks, states) and all(each in shown for each in cards)
