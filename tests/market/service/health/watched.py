@@ -87,7 +87,7 @@ class Watched:
 
         def seen():
             for name, process in self._servers.items():
-                assert process.poll() is None, self.log(name)
+                assert process.poll() is None, (process.returncode, self.log(name))
             if not (found := look()):
                 time.sleep(0.2)
             return found
