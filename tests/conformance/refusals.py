@@ -55,6 +55,7 @@ NOT_CALLED = {
     "governance:add_manufacturer": "as the one above",
     "governance:take_seat": "needs recorded validators, test_governance on a network",
     "governance:lapse": "as the one above, tests/chaincode/governance",
+    "governance:move_clock": "needs a test ledger, tests/network/application/test_market_clock.py",
     "accounts:book_debt_statement": "needs the debt of a day that is over, tests/chaincode/accounts",
     "auction:count_paid": "runs when the trades of a book are paid days later, tests/chaincode/auction",
     "auction:drop_day": "runs eight days after delivery, tests/chaincode/auction",
