@@ -3,6 +3,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from queue import Queue
 
 import pytest
 
@@ -213,8 +214,13 @@ def test_all_who_ask_for_a_far_height_share_one_rate_of_wake_ups(ledger, client,
         assert woken <= 2 + (time.monotonic() - began_s) / 0.05
 
 
-def test_the_votes_for_a_block_to_come_bring_it(ledger, client):
-    with suppress(Refused):  # unless the woken ledger is quicker than the answer
-        client.commit(ledger.height + 1)
+def test_the_votes_for_a_block_to_come_bring_it(ledger, client, monkeypatch):
+    asked = Queue()
+    with monkeypatch.context() as patched:  # else the woken ledger can be quicker than the refusal
+        patched.setattr(ledger.engine, "wake_for", lambda *given, **named: asked.put((given, named)))
+        with pytest.raises(Refused):
+            client.commit(ledger.height + 1)
+        given, named = asked.get(timeout=30)
+    ledger.engine.wake_for(*given, **named)
     ledger.follower.block_where(lambda block: block.height > ledger.height)
     assert client.commit(ledger.height + 1).height == ledger.height + 1
