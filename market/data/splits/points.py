@@ -102,6 +102,14 @@ class PointCurves:
         """Return all that the meter has counted."""
         return self._curve(SeriesKind.MEASURED)
 
+    def participating(self) -> EnergyCurve:
+        """Return the part of that which takes part in the community; all of it where no factor is stated."""
+        whole, part = self.measured(), self._curve(SeriesKind.PARTICIPATING)
+        has = part.quality != Quality.MISSING
+        return EnergyCurve(
+            np.where(has, part.milli_wh, whole.milli_wh), np.where(has, part.quality, whole.quality)
+        )
+
     def shared(self) -> EnergyCurve:
         """Return what the point got from the community or gave to it; the participation factor is in it."""
         if self.direction is PointDirection.CONSUMPTION or SeriesKind.SHARED in self.series:

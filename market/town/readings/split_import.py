@@ -5,26 +5,27 @@ that it cancels are missing, and no older file brings them back. Values of meter
 member has are kept too, so files and members can come in any order.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
+from numpy.typing import NDArray
 
 from market.billing.invoicing.months import months_later
 from market.data.curves.quality import Quality
 from market.data.reader_process import read_apart
 from market.data.splits.deliveries import require_past
-from market.data.splits.points import STEP_S, EnergyCurve, SplitFile
+from market.data.splits.points import STEP_S, SplitFile
 from market.data.splits.reading import read_split_file
 from market.data.tables.table import DataError
 from market.data.tables.zones import Bools
 from market.town.folder import Town
 from market.town.readings.split_months import month_slots, some_points
 from market.town.records import Records
-from market.town.records.points import PointKey, PointValues
+from market.town.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
 from wattloom.processes import check_stop
 
 MOST_MILLI_WH: Final = 10**10
@@ -92,22 +93,22 @@ def _changes(
     calendar = town.settings.calendar
     for each in found.points:
         check_stop()
-        curves, month = (each.shared(), each.measured()), calendar.day(each.start_s).replace(day=1)
+        shared, wholes = each.shared(), (each.measured(), each.participating())
+        rows = (*shared, *(np.where(one.quality, one.milli_wh, UNKNOWN_MILLI_WH) for one in wholes))
+        month = calendar.day(each.start_s).replace(day=1)
         while (slots := month_slots(calendar, month)).start < each.end_s:
             offset = (each.start_s - slots.start) // STEP_S
-            new = _in_month(*curves, offset, len(slots), created_s)
+            new = _in_month(rows, offset, len(slots), created_s)
             cancelled = np.isin(np.arange(len(slots)) - offset, each.cancelled)
             merge = partial(_merged, town, imported, each.point, slots, new, cancelled=cancelled)
             yield slots.start, (each.point, each.direction), merge
             month = months_later(month, 1)
 
 
-def _in_month(
-    shared: EnergyCurve, measured: EnergyCurve, offset: int, slots: int, created_s: int
-) -> PointValues:
-    """Return the part of curves that lies in a month; they begin at its slot `offset`, or before it."""
-    month, first, stop = PointValues.blank(slots), max(offset, 0), min(offset + len(shared.quality), slots)
-    for row, values in zip(month, (shared.milli_wh, shared.quality, measured.milli_wh), strict=False):
+def _in_month(rows: Sequence[NDArray[Any]], offset: int, slots: int, created_s: int) -> PointValues:
+    """Return the part of some rows that lies in a month; they begin at its slot `offset`, or before it."""
+    month, first, stop = PointValues.blank(slots), max(offset, 0), min(offset + len(rows[0]), slots)
+    for row, values in zip(month, rows, strict=False):
         row[first:stop] = values[first - offset : stop - offset]
     month.created_s[:] = created_s
     return month
@@ -141,4 +142,8 @@ def _merged(
         day = calendar.slots_of(calendar.day(slots[changed[at]]))
         imported.days.add(day.start)
         at = int(np.searchsorted(changed, (day.stop - slots.start) // STEP_S))
-    return PointValues(*np.where(wins, new, old))
+    merged = PointValues(*np.where(wins, new, old))
+    for name in ("measured_milli_wh", "participating_milli_wh"):  # a file may bring the shares alone
+        row = getattr(merged, name)
+        np.copyto(row, np.maximum(getattr(new, name), getattr(old, name)), where=row == UNKNOWN_MILLI_WH)
+    return merged

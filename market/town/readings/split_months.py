@@ -1,6 +1,6 @@
 """A month by the official split: which member has which metering point when, and what is still missing."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final, NamedTuple
@@ -16,12 +16,9 @@ from market.data.splits.points import STEP_S, PointDirection
 from market.local_time import Ints, SlotCalendar
 from market.town.folder import Town
 from market.town.records import Records
-from market.town.records.points import MeteringPoint, PointKey, PointValues
+from market.town.records.points import ROUNDING_MILLI_WH, MeteringPoint, PointKey, PointValues
 
 MOST_NAMED: Final = 5
-
-ROUNDING_MILLI_WH: Final = 1_000
-"""Difference of a slot's received and given energy, for each metering point, that counts as rounding."""
 
 
 class OwnValues(NamedTuple):
@@ -150,8 +147,21 @@ def read_split_month(
     town: Town, records: Records, first: date, stays: Mapping[str, Household | Customer]
 ) -> SplitMonth:
     """Return a month's values; a metering point counts only within its member's stay."""
-    calendar, owners = town.settings.calendar, dict[PointKey, list[tuple[str, MeteringPoint]]]()
-    for home, points in records.points().items():
+    calendar = town.settings.calendar
+    stored = records.point_values(month_slots(calendar, first).start)
+    return assign_month(calendar, first, stays, records.points(), stored)
+
+
+def assign_month(
+    calendar: SlotCalendar,
+    first: date,
+    stays: Mapping[str, Household | Customer],
+    members: Mapping[str, Sequence[MeteringPoint]],
+    stored: Iterable[tuple[PointKey, PointValues]],
+) -> SplitMonth:
+    """Give a month's stored values to the members that have their metering points."""
+    owners = dict[PointKey, list[tuple[str, MeteringPoint]]]()
+    for home, points in members.items():
         for each in points if home in stays else ():
             owners.setdefault(each.key, []).append((home, each))
     slots, found, unassigned = month_slots(calendar, first), list[OwnValues](), list[PointKey]()
@@ -170,7 +180,7 @@ def read_split_month(
         if rest.any():
             unassigned.append(key)
 
-    for key, values in records.point_values(slots.start):
+    for key, values in stored:
         found += assign(key, values)
     for key in list(owners):
         found += assign(key, PointValues.blank(len(slots)))

@@ -1,10 +1,10 @@
 """The records of a market that bills by the official split: metering points, values and statements."""
 
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 import numpy as np
@@ -22,10 +22,16 @@ from market.town.records.tables import (
     put_rows,
     split_statements,
     split_tariffs,
+    surplus_counts,
 )
 
 PointKey = tuple[str, PointDirection]
 """A metering point's ID and direction; Swiss points have one ID for both."""
+
+UNKNOWN_MILLI_WH: Final = -1
+
+ROUNDING_MILLI_WH: Final = 1_000
+"""Difference in a slot, for each metering point, that counts as rounding."""
 
 
 class MeteringPoint(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -54,19 +60,23 @@ class PointValues(NamedTuple):
     Attributes
     ----------
     shared_milli_wh, quality : what it got from the community or gave to it, and the `Quality` of that
-    measured_milli_wh : all that its meter has counted
+    measured_milli_wh : all that its meter has counted; `UNKNOWN_MILLI_WH` if no file has said so
+    participating_milli_wh : that, times the participation factor
     created_s : when the file with the slot's value was made, or else imported
     """
 
     shared_milli_wh: Ints
     quality: Ints
     measured_milli_wh: Ints
+    participating_milli_wh: Ints
     created_s: Ints
 
     @classmethod
     def blank(cls, slots: int) -> "PointValues":
         """Return a month in which all values are missing."""
-        return cls(*np.zeros((len(cls._fields), slots), dtype=np.int64))
+        blank = cls(*np.zeros((len(cls._fields), slots), dtype=np.int64))
+        blank.measured_milli_wh[:] = blank.participating_milli_wh[:] = UNKNOWN_MILLI_WH
+        return blank
 
     @classmethod
     def unpack(cls, packed: bytes) -> "PointValues":
@@ -77,6 +87,12 @@ class PointValues(NamedTuple):
         """Return the stored form."""
         return zlib.compress(np.array(self, dtype="<i8").tobytes(), level=1)
 
+    def surplus(self) -> Ints:
+        """Return, as 0 or 1, where it is known whether a producer had energy left, and where so, (2, T)."""
+        is_known = (self.quality > 0) & (self.participating_milli_wh != UNKNOWN_MILLI_WH)
+        is_left = self.participating_milli_wh - self.shared_milli_wh > ROUNDING_MILLI_WH
+        return np.array([is_known, is_known & is_left], dtype=np.int64)
+
 
 class PointRecords(RecordsPart):
     """The part of `Records` behind bills by the official split; a month is given by its first second."""
@@ -86,29 +102,49 @@ class PointRecords(RecordsPart):
         with self._database.reading() as connection:
             return read_points(connection)
 
+    def points_of(self, home: str) -> list[MeteringPoint]:
+        """Return one member's metering points."""
+        rows = self._database.rows(select(metering_points).filter_by(home=home))
+        return msgspec.json.decode(rows[0].points, type=list[MeteringPoint]) if rows else []
+
     def value_months(self) -> list[int]:
         """Return the months of which any metering point has values, in order."""
         asked = select(point_values.c.month_start_s).distinct()
         return sorted(row[0] for row in self._database.rows(asked))
 
-    def point_values(self, month_start_s: int) -> Iterator[tuple[PointKey, PointValues]]:
-        """Yield a month's values, one metering point at a time; also of those that no member has."""
-        for row in self._database.rows(
-            select(point_values).where(point_values.c.month_start_s == month_start_s)
-        ):
+    def point_values(
+        self, month_start_s: int, points: Collection[str] | None = None
+    ) -> Iterator[tuple[PointKey, PointValues]]:
+        """Yield a month's values of some metering points, or else of all, even those that no member has."""
+        asked = select(point_values).filter_by(month_start_s=month_start_s)
+        asked = asked if points is None else asked.where(point_values.c.point.in_(sorted(points)))
+        for row in self._database.rows(asked):
             yield (row.point, PointDirection(row.direction)), PointValues.unpack(row.curves)
+
+    def surplus_counts(self, month_start_s: int) -> Ints | None:
+        """Return the sum of all producers' `PointValues.surplus`; imports keep it, so pages need no scan."""
+        with self._database.reading() as connection:
+            return _read_surplus(connection, month_start_s)
 
     def change_values(
         self, changes: Iterable[tuple[int, PointKey, Callable[[PointValues | None], PointValues]]]
     ) -> None:
         """Replace the values of months and metering points by functions of them, in one transaction."""
+        added: dict[int, Ints] = {}
         with self._database.writing() as connection:
             for month_start_s, (point, direction), change in changes:
                 row = {"month_start_s": month_start_s, "point": point, "direction": direction.value}
                 stored = connection.scalar(select(point_values.c.curves).filter_by(**row))
-                after = change(None if stored is None else PointValues.unpack(stored))
+                after = change(before := None if stored is None else PointValues.unpack(stored))
                 if after.created_s.any():  # also if all its values are cancelled
                     put_rows(connection, point_values, [row | {"curves": after.pack()}])
+                    if direction is PointDirection.GENERATION:
+                        more = after.surplus() - (0 if before is None else before.surplus())
+                        added[month_start_s] = more + added.get(month_start_s, 0)
+            for month_start_s, more in added.items():
+                known = _read_surplus(connection, month_start_s)
+                counts = zlib.compress((more if known is None else more + known).astype("<i8").tobytes())
+                put_rows(connection, surplus_counts, [{"month_start_s": month_start_s, "counts": counts}])
 
     def split_tariff(self, month_start_s: int) -> Tariff | None:
         """Return the tariff by which a month was first billed."""
@@ -143,6 +179,11 @@ class PointRecords(RecordsPart):
         with self._database.writing() as connection:
             put_rows(connection, split_tariffs, [month | {"tariff": msgspec.json.encode(tariff)}])
             put_rows(connection, split_statements, rows)
+
+
+def _read_surplus(connection: Connection, month_start_s: int) -> Ints | None:
+    packed = connection.scalar(select(surplus_counts.c.counts).filter_by(month_start_s=month_start_s))
+    return None if packed is None else np.frombuffer(zlib.decompress(packed), dtype="<i8").reshape(2, -1)
 
 
 def read_points(connection: Connection) -> dict[str, list[MeteringPoint]]:

@@ -201,6 +201,12 @@ point_values = Table(
     Column("direction", String(16), primary_key=True),
     Column("curves", LargeBinary, nullable=False),
 )
+surplus_counts = Table(
+    "surplus_counts",
+    metadata,
+    Column("month_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("counts", LargeBinary, nullable=False),
+)
 split_statements = Table(
     "split_statements",
     metadata,

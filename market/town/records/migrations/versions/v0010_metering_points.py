@@ -32,4 +32,5 @@ def upgrade() -> None:
         sa.Column("digest", sa.String(64), primary_key=True),
         sa.Column("statement", sa.LargeBinary, nullable=False),
     )
+    op.create_table("surplus_counts", _month(), sa.Column("counts", sa.LargeBinary, nullable=False))
     op.create_table("split_tariffs", _month(), sa.Column("tariff", sa.LargeBinary, nullable=False))
