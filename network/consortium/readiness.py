@@ -89,10 +89,8 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
     folders = network.nodes()
     if not folders:
         raise FolderError(f"{network.nodes_path} holds no node that could be ready")
-    # Made here, because msgspec may crash where two threads are the first to read a type of file.
-    clients = [gateway_client(network, [node], patience_s=PATIENCE_S) for node in folders]
     with ThreadPoolExecutor(max_workers=16) as pool:
-        answers = dict(zip(folders, pool.map(_describe, clients), strict=True))
+        answers = dict(zip(folders, pool.map(lambda node: _describe(network, node), folders), strict=True))
     answering = [node for node, answer in answers.items() if answer]
     upgrade, seated = _ask_ledger(network, answering)
     described = [answer for answer in answers.values() if answer]
@@ -165,8 +163,8 @@ def readiness_row(node: NodeReadiness) -> tuple[str, ...]:
     return node.node, kind, node.version, str(node.rules_version), known, ready
 
 
-def _describe(client: Client) -> Description | None:
-    with client:
+def _describe(network: NetworkFolder, node: NodeFolder) -> Description | None:
+    with gateway_client(network, [node], patience_s=PATIENCE_S) as client:
         try:
             return client.describe()
         except NotAnswered:
