@@ -35,8 +35,7 @@ def obstacles(make, monkeypatch):
 
     def ask(answers, planned=None):
         said = dict(zip((node.name for node in network.nodes()), answers, strict=True))
-        monkeypatch.setattr(readiness, "gateway_client", lambda _, nodes, patience_s: said[nodes[0].name])
-        monkeypatch.setattr(readiness, "_describe", lambda answer: answer)
+        monkeypatch.setattr(readiness, "_describe", lambda _, node: said[node.name])
         upgrade = UpgradeView(next_block=Rules(version=1, from_height=0), planned=planned)
         monkeypatch.setattr(readiness, "_ask_ledger", lambda *_: (upgrade, None))
         found = network_readiness(network)
