@@ -114,7 +114,7 @@ async def live(replayed: Replayed, *, with_services: bool) -> Lived:
     town, records = replayed.town, replayed.town.records()
     homes = [each.home for each in records.households()]
     script = script_of(replayed, homes) if with_services else None
-    result = await replay(replayed, speed=0, told=lambda *_: None, grid=script)
+    result = await replay(replayed, speed=0, on_duty=lambda *_: None, grid=script)
     if script is not None and script.refused:
         raise SystemExit(f"the ledger has refused {script.refused}")
     async with (

@@ -47,7 +47,7 @@ def traded_town(folder: Path) -> Town:
             raise _Evening
 
     with suppress(_Evening):
-        asyncio.run(replay(made, speed=0, told=stop))
+        asyncio.run(replay(made, speed=0, on_duty=stop))
     return made.town
 
 

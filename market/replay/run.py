@@ -16,7 +16,7 @@ from market.service.duties.opening import gather
 from market.service.hosting import Houses
 from market.service.market import Market
 from market.service.private_trading import keep_trading
-from market.service.run import Told, run
+from market.service.run import DutyCallback, run
 from market.service.views import keeping_views
 from market.store.keeper import Keeper
 from market.town.agenda import Event
@@ -38,21 +38,21 @@ class Simulation:
     _keeper: Keeper
 
     async def run_until(
-        self, until_s: int, told: Told, *, only: Callable[[Event], bool] | None = None
+        self, until_s: int, on_duty: DutyCallback, *, only: Callable[[Event], bool] | None = None
     ) -> None:
         """Do all duties up to a time, and wait until the read model has their results."""
         clock = self.market.clock
         is_ours = isinstance(clock, ReplayClock)
 
-        def tell(event: Event, note: str) -> None:
+        def beat_and_report(event: Event, note: str) -> None:
             self._beat.simulated_s = int(clock.seconds()) if is_ours else None
             self._beat.clock = clock.rule if isinstance(clock, LedgerClock) else None
-            told(event, note)
+            on_duty(event, note)
 
         jumps = isinstance(clock, JumpingClock)
         from_s = self._start_s if is_ours or jumps else None  # it may have jumped already
         async with clock.working() if isinstance(clock, JumpingClock) else nullcontext():
-            await run(self.market, from_s=from_s, until_s=until_s, told=tell, only=only)
+            await run(self.market, from_s=from_s, until_s=until_s, told=beat_and_report, only=only)
         await self._keeper.caught_up()
 
 
@@ -126,7 +126,7 @@ async def replay(
     replayed: Replayed,
     *,
     speed: float,
-    told: Told,
+    on_duty: DutyCallback,
     slow_from_s: int = 0,
     reached: Callable[[Endpoint], None] = lambda _: None,
     grid: GridScript | None = None,
@@ -138,8 +138,8 @@ async def replay(
     async with replaying(replayed, speed=speed, slow_from_s=slow_from_s, grid=grid) as simulation:
         reached(simulation.endpoint)
         if slow_from_s:  # from then on people look at pages and checks: the read model catches up first
-            await simulation.run_until(slow_from_s - 1, told)
-        await simulation.run_until(replayed.end_s, told)
+            await simulation.run_until(slow_from_s - 1, on_duty)
+        await simulation.run_until(replayed.end_s, on_duty)
         return await result_of(simulation.market, replayed.first, replayed.days)
 
 

@@ -22,7 +22,7 @@ from market.replay.run import Simulation, replaying
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.service.duties.opening import prepare
 from market.service.market import Market
-from market.service.run import Told
+from market.service.run import DutyCallback
 from market.town.agenda import Event
 from market.town.folder import SETTINGS, Town
 from market.town.ledger import endpoint_of
@@ -105,13 +105,17 @@ class Together:
         return [each.market for each in self.simulations]
 
     async def run_until(
-        self, until_s: int, told: Told = lambda *_: None, *, only: Callable[[Event], bool] | None = None
+        self,
+        until_s: int,
+        on_duty: DutyCallback = lambda *_: None,
+        *,
+        only: Callable[[Event], bool] | None = None,
     ) -> None:
         """Let all towns do their duties up to a time, side by side."""
         try:
             async with asyncio.TaskGroup() as group:
                 for each in self.simulations:
-                    group.create_task(each.run_until(until_s, told, only=only))
+                    group.create_task(each.run_until(until_s, on_duty, only=only))
         except ExceptionGroup as failures:  # commands explain an error, and not a group
             raise failures.exceptions[0] from None
 

@@ -39,8 +39,10 @@ AGENDA: Final = Task(
     does="does each duty at its time",
 )
 
-Told = Callable[[Event, str], None]
+DutyCallback = Callable[[Event, str], None]
 """A callback that gets each event and its note once the event is done."""
+
+Told = DutyCallback  # the released name
 
 
 async def run(
@@ -48,7 +50,7 @@ async def run(
     *,
     from_s: int | None = None,
     until_s: int | None = None,
-    told: Told = lambda *_: None,
+    told: DutyCallback = lambda *_: None,
     only: Callable[[Event], bool] | None = None,
 ) -> None:
     """Do all duties at their times, until one would be due after `until_s`.

@@ -46,7 +46,7 @@ def town(databases=None):
     template.template = usual
     customers = CUSTOMERS.replace("  ann:", "  home0002:").replace("  bob:", "  home0001:")
     Path("town/customers.yaml").write_text(f"{customers}  home0003: {{name: Home 3}}\n")
-    asyncio.run(replay(replace(made, days=TRADED_DAYS), speed=0, told=lambda *_: None))
+    asyncio.run(replay(replace(made, days=TRADED_DAYS), speed=0, on_duty=lambda *_: None))
     assert len(list(Path("town/invoices/issued").iterdir())) == 3
     with closing(Accounts(made.town.accounts_url)) as accounts:
         code = accounts.invite(Role.HOME, "home0001", now_s=2**40)

@@ -139,7 +139,7 @@ def replay(
             admit_manufacturers(network_of(to), replayed.town)
             was_finished = replayed.is_finished()
             grid = standing_limit(replayed, import_kw=import_limit_kw, export_kw=export_limit_kw)
-            found = asyncio.run(run_replay(replayed, speed=speed, told=on_duty, grid=grid))
+            found = asyncio.run(run_replay(replayed, speed=speed, on_duty=on_duty, grid=grid))
     if was_finished:
         warn(
             f"{to} was finished before: this is its old result, by its own homes and tariff; "

@@ -67,7 +67,7 @@ def billed_town(folder, settlement):
     replayed = open_town(folder / "town", data, days=1, tariff=str(data / "tariff.yaml"), most_homes=10)
     replayed = replace(replayed, town=settled_by(replayed.town, settlement))
     with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
-        thread.submit(asyncio.run, replay(replayed, speed=0, told=lambda *_: None)).result()
+        thread.submit(asyncio.run, replay(replayed, speed=0, on_duty=lambda *_: None)).result()
     return replayed.town
 
 

@@ -127,7 +127,7 @@ def test_the_service_erases_a_home_bills_the_others_and_keeps_the_pseudonym_take
     # Devices were silent that night, when the first replay had run out of days.
     write_readings(town.inbox / "day.csv", date(2024, 6, 10), meters=("h0", "h1"))
     replayed = open_town(town.path, data, days=2, tariff="", most_homes=10)
-    asyncio.run(replay(replayed, speed=0, told=lambda _, note: notes.append(note)))
+    asyncio.run(replay(replayed, speed=0, on_duty=lambda _, note: notes.append(note)))
     assert any("2 homes billed" in note and "home0003 is erased" in note for note in notes)
     with pytest.raises(SettingsError, match="is taken"):
         town.add_homes([Household(home="home0003", meter="new")], now_s=0)

@@ -29,7 +29,7 @@ def on_postgres(tmp_path, monkeypatch):
         made = replayed_town.open_town(
             tmp_path / "town", data, days=1, tariff=str(data / "tariff.yaml"), most_homes=10
         )
-        asyncio.run(replay(made, speed=0, told=lambda *_: None))
+        asyncio.run(replay(made, speed=0, on_duty=lambda *_: None))
         with (
             closing(made.town.records()) as records,
             closing(open_views(made.town)) as views,

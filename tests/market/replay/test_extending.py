@@ -34,7 +34,7 @@ def opened(folder, *, days, bills_at="08:00"):
 async def lived(folder, **options):
     """Return a replay's result, and what the meters have counted on its last day."""
     made = opened(folder, **options)
-    result = await replay(made, speed=0, told=lambda *_: None)
+    result = await replay(made, speed=0, on_duty=lambda *_: None)
     with closing(made.town.records()) as records:
         days = records.readings(0, made.houses.ends_s, source=Source.METER)
     return result, days[max(days)]

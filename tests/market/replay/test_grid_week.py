@@ -212,7 +212,7 @@ def open_week(folder, *, network_speed=None):
 
 def live_week(replayed, *, calls_ahead_h):
     grid = script(calls_ahead_h=calls_ahead_h)
-    result = asyncio.run(replay(replayed, speed=0, told=lambda *_: None, grid=grid))
+    result = asyncio.run(replay(replayed, speed=0, on_duty=lambda *_: None, grid=grid))
     assert (grid.refused, result.billed) == ([], 7)
 
 

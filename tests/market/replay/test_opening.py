@@ -32,13 +32,13 @@ async def test_the_read_model_has_caught_up_when_a_replay_slows_down(tmp_path, m
         awaited.set()
         await catch_up(self)
 
-    def told(event, _):
+    def on_duty(event, _):
         if event.at_s >= from_s:
             raise Shown
 
     monkeypatch.setattr(keeper, "with_records", read_only_if_awaited)
     monkeypatch.setattr(keeper.Keeper, "caught_up", caught_up)
     with pytest.raises(Shown):
-        await replay(replayed, speed=10**6, slow_from_s=from_s, told=told)
+        await replay(replayed, speed=10**6, slow_from_s=from_s, on_duty=on_duty)
     with closing(open_views(replayed.town)) as database:
         assert len(Views(database).homes()) == 3

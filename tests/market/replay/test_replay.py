@@ -27,12 +27,12 @@ def live(folder, data, *, days, stop_after=None):
     town = open_town(folder, data, days=days, tariff=str(data / "tariff.yaml"), most_homes=10)
     done = []
 
-    def told(event, note):
+    def on_duty(event, note):
         done.append(event)
         if len(done) == stop_after:
             raise Stopped
 
-    return asyncio.run(replay(town, speed=0, told=told)), done
+    return asyncio.run(replay(town, speed=0, on_duty=on_duty)), done
 
 
 @pytest.fixture(scope="module")
@@ -95,7 +95,7 @@ def test_a_town_with_cars_and_heat_pumps_pays_the_same_if_each_duty_is_done_twic
 
     def paid(name):
         town = open_example(tmp_path / name, homes=3, data=data)
-        return asyncio.run(replay(town, speed=0, told=lambda *_: None)).paid.tolist()
+        return asyncio.run(replay(town, speed=0, on_duty=lambda *_: None)).paid.tolist()
 
     async def twice(duty, market, event):
         await duty(market, event)

@@ -40,7 +40,7 @@ def opened(folder, data, *, days, **settings):
 
 
 def lived(town):
-    return asyncio.run(replay(town, speed=0, told=lambda *_: None))
+    return asyncio.run(replay(town, speed=0, on_duty=lambda *_: None))
 
 
 def test_without_joint_plans_each_home_saves_exactly_its_rebate(tmp_path, monkeypatch):
@@ -104,7 +104,7 @@ def test_a_replay_under_a_limit_pays_as_in_memory_and_its_journal_warns_the_day_
     script, notes = standing_limit(town, import_kw=2.0, export_kw=None), []
     in_memory = TownInMemory(town, limits=script.steps[0].action.windows)
     [(_, expected)] = in_memory.months()
-    found = asyncio.run(replay(town, speed=0, told=lambda _, note: notes.append(note), grid=script))
+    found = asyncio.run(replay(town, speed=0, on_duty=lambda _, note: notes.append(note), grid=script))
     assert expected.paid == pytest.approx(found.paid, abs=0.01)
     passed = {way: int((kw > 2.003).sum()) for way, kw in in_memory.flows_kw().items()}
     assert 0 < found.limits.passed == passed["market"] <= passed["alone"]

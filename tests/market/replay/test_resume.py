@@ -16,5 +16,5 @@ async def test_a_replay_that_was_killed_while_its_clock_jumped_goes_on_at_its_fi
     engine._make_block([])  # its vote has the new time, and no block has yet
     engine.stop()
     done = []
-    result = await replay(replayed, speed=0, told=lambda event, _: done.append(event.at_s))
+    result = await replay(replayed, speed=0, on_duty=lambda event, _: done.append(event.at_s))
     assert (done[0], result.billed) == (replayed.start_s + 3_600, 1)

@@ -55,7 +55,7 @@ async def test_firm_trades_sharing_alone_and_a_fixed_price_have_no_community_pri
 async def test_in_the_example_of_make_serve_books_clear_and_three_homes_plan_by_masked_decisions(tmp_path):
     example = replace(open_example(tmp_path / "town", homes=10), days=1)
     notes = []
-    assert (await replay(example, speed=0, told=lambda _, note: notes.append(note))).billed == 1
+    assert (await replay(example, speed=0, on_duty=lambda _, note: notes.append(note))).billed == 1
     assert sum("3 of them by masked decisions" in note for note in notes) == 2, notes
     slots = example.town.settings.slots_of(example.first)
     with closing(open_views(example.town)) as database, closing(example.town.records()) as records:
@@ -79,11 +79,11 @@ def test_a_town_of_release_861bf0a_changes_over_with_the_next_day_that_opens_and
     write_days(Path("data"), days=21, start=JUNE + timedelta(days=20))
     run("identity renew-tls town/ledger/tls --authority town/ledger/tls")
     stored = open_town(Path("town"), Path("data"), days=12, tariff="data/tariff.yaml", most_homes=3)
-    asyncio.run(replay(replace(stored, days=5), speed=0, told=lambda *_: None))
+    asyncio.run(replay(replace(stored, days=5), speed=0, on_duty=lambda *_: None))
     assert (
         "does not flow; from 2024-07-10 on bills follow the meter" in ask("market status town")["settlement"]
     )
-    assert asyncio.run(replay(stored, speed=0, told=lambda *_: None)).billed == 12
+    assert asyncio.run(replay(stored, speed=0, on_duty=lambda *_: None)).billed == 12
     town = Town(Path("town"))
     with closing(open_views(town)) as database, closing(town.records()) as records:
         views = Views(database)
