@@ -74,6 +74,16 @@ function poll(every_ms) {
 if (main.dataset.live !== undefined) listen();
 if (main.dataset.pollS) poll(1000 * main.dataset.pollS);
 
+main.addEventListener("change", showChosen);
+addEventListener("pageshow", showChosen); // on the way back, a browser restores a choice without an event
+
+// Of the texts that belong to a list's options, shows the one for the chosen option.
+function showChosen() {
+  for (const list of main.querySelectorAll("select[data-shows]")) {
+    for (const text of document.getElementById(list.dataset.shows).children) text.hidden = text.dataset.for !== list.value;
+  }
+}
+
 main.addEventListener("pointermove", read);
 main.addEventListener("pointerdown", read);
 main.addEventListener("pointerout", ({ target }) => {

@@ -1,6 +1,7 @@
 """What people do on a phone, in a real browser, beside a market that goes on."""
 
 import json
+import re
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
@@ -64,7 +65,9 @@ def test_an_order_is_placed_and_seen_cleared(page, living):
     page.goto("/market/orders")
     start_s = portal.slots_of(today)[19]
     page.get_by_label("I want to").select_option("sell")
+    assert "Suggested for 19:00" not in page.locator("#suggested").inner_text()
     page.locator("select[name=slot]").select_option(str(start_s))
+    assert re.findall("Suggested for (.....)", page.locator("#suggested").inner_text()) == ["19:00"]
     page.get_by_label("Energy, kWh").fill("0.12")
     page.get_by_label("Price of a kWh").fill("0.08")
     page.get_by_role("button", name="See what it can cost").click()

@@ -147,3 +147,14 @@ def test_an_empty_book_says_how_it_fills_and_the_form_takes_the_ledgers_suggesti
     browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
     assert order["terms"]["price_nano_per_wh"] == middle
     assert "The book fills" not in page
+
+
+def test_a_refused_order_comes_back_with_the_suggestion_for_its_own_time(sign_in):
+    def shown(answer):
+        return [int(each) for each in re.findall(r'data-for="(\d+)">', answer.text)]
+
+    browser = sign_in("home0002")
+    first, *_, last = (each["slot_start_s"] for each in browser.get("/market/orders.json").json["books"])
+    assert shown(browser.get("/market/orders")) == [first]
+    for slot, expected in ((last, last), ("never", first)):
+        assert shown(browser.post("/market/orders", data={"slot": slot, "side": "buy"})) == [expected]
