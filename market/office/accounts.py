@@ -15,9 +15,11 @@ from market.billing.bank.journal import JournalStep, MovementSource, WriteOff
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import require_resumed, writing
 from market.office.bank_files import PATIENCE_S
+from market.office.change_log import command_user, log_action
 from market.office.customers import customers_of
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeSubject
 
 LONGEST_NOTE: Final = 140
 
@@ -61,7 +63,14 @@ def _hindrance(claim: Claim, today: date, *, undo: bool) -> str:
 
 
 def join(
-    town: Town, records: Records, homes: Sequence[str], *, separate: bool, anyway: bool, save: bool
+    town: Town,
+    records: Records,
+    homes: Sequence[str],
+    *,
+    separate: bool,
+    anyway: bool,
+    save: bool,
+    by: ChangeAuthor | None = None,
 ) -> list[AccountBalance]:
     """Give homes one account, or each its own again; return their accounts as they stand then.
 
@@ -88,8 +97,15 @@ def join(
         terms = _regrouped(books.terms, tenancies, separate=separate)
         if save:
             write_terms(folder, terms)
-        books = Receivables(folder, terms=terms)
+        before, books = books, Receivables(folder, terms=terms)
+    for home in sorted(concerned & customers.keys()) if save else ():
+        old, new = _joined_with(before, home), _joined_with(books, home)
+        log_action(records, by or command_user(), ChangeSubject.ACCOUNT, home, old, new)
     return [balance_of(books, each) for each in sorted(set(map(books.account_of, concerned)))]
+
+
+def _joined_with(books: Receivables, home: str) -> dict[str, str]:
+    return {"joined_with": ", ".join(sorted(books.terms.homes_of(books.account_of(home)) - {home}))}
 
 
 def _regrouped(terms: AccountTerms, tenancies: set[str], *, separate: bool) -> AccountTerms:

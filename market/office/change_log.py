@@ -16,6 +16,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from identity.errors import IdentityError
+from identity.service.folder import MANUFACTURERS
 from market.agents.household import Household
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
@@ -26,6 +28,7 @@ from market.office.customers import CUSTOMERS, customers_in_file
 from market.office.home_cells import home_cells
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.town.folder import Town
+from market.town.meters import IDENTITY, manufacturers_of
 from market.town.periods import PeriodChange
 from market.town.records import Records
 from market.town.records.change_log import (
@@ -85,9 +88,13 @@ def log_homes(
 
 def log_home(town: Town, records: Records, before: Household | None, after: Household) -> None:
     """Log a command's change of one home."""
+    old, new = _home_texts(town, before), _home_texts(town, after)
+    if before is not None:
+        old["agent_orders"], new["agent_orders"] = (
+            "yes" if it.agent_orders else "no" for it in (before, after)
+        )
     with records.transaction() as transaction:
-        changes = {after.home: (_home_texts(town, before), _home_texts(town, after))}
-        _log_customers(town, transaction.log, command_user(), changes)
+        _log_customers(town, transaction.log, command_user(), {after.home: (old, new)})
 
 
 def log_points(log: ChangeLog, by: ChangeAuthor, changes: Mapping[str, Sequence[FieldChange]]) -> None:
@@ -152,14 +159,44 @@ def log_new_key(records: Records, name: str, old_id: str, new_id: str, *, is_hom
         transaction.log.add([entry])
 
 
+def log_renewal(records: Records, keys_end: str, authority: bytes | None, taken_back: Iterable[str]) -> None:
+    """Log a command's renewal of all certificates, with the authority (DER) that it has named, if any."""
+    texts = {"keys_end": keys_end, "authority": fingerprint(authority) if authority else ""}
+    with records.transaction() as transaction:
+        log, by = transaction.log, command_user()
+        _log_whole(log, by, ChangeSubject.RENEWAL, {}, texts)
+        for home in dict.fromkeys(taken_back):
+            _log_whole(log, by, ChangeSubject.RENEWAL, {}, {"taken_back": "yes"}, home)
+
+
+def fingerprint(certificate: bytes) -> str:
+    """Return how the log names a certificate (DER): by the first half of its SHA-256."""
+    return hashlib.sha256(certificate).hexdigest()[:32]
+
+
 def follow_files(town: Town, records: Records) -> None:
-    """Log what has changed in `customers.yaml` and the tariff file; a file with a mistake waits."""
+    """Log what has changed in `customers.yaml`, tariff and trusted manufacturers; a faulty file waits."""
     with records.change_log() as log:
-        if not _unseen_customers(town, records, log) and not _unseen_tariff(town, log):
+        if not (
+            _unseen_customers(town, records, log)
+            or _unseen_tariff(town, log)
+            or _unseen_manufacturers(town, log)
+        ):
             return
     with records.transaction() as transaction:  # looks again, now that nobody else writes
         _follow_customers(town, records, transaction.log)
         _follow_tariff(town, transaction.log, None)
+        _follow_manufacturers(town, transaction.log, None)
+
+
+@contextmanager
+def changing_manufacturers(town: Town, records: Records, by: ChangeAuthor) -> Iterator[None]:
+    """Log the manufacturers that the block trusts as an author's work."""
+    with records.transaction() as transaction:
+        _follow_manufacturers(town, transaction.log, None)
+    yield  # outside of a transaction: it waits for the keys' lock, whose holder may wait for the records
+    with records.transaction() as transaction:
+        _follow_manufacturers(town, transaction.log, by)
 
 
 @contextmanager
@@ -248,6 +285,25 @@ def _follow_tariff(town: Town, log: ChangeLog, by: ChangeAuthor | None) -> None:
         author = by or ChangeAuthor(ChangeWay.FILE, town.settings.tariff)
         _log_whole(log, author, ChangeSubject.TARIFF, before or {}, after)
     log.put_seen(ChangeSubject.TARIFF, {"": after})
+
+
+def _unseen_manufacturers(town: Town, log: ChangeLog) -> Texts | None:
+    with suppress(IdentityError):
+        trusted = (f"{name} ({fingerprint(root)})" for name, root in manufacturers_of(town).items())
+        texts = {"manufacturers": ", ".join(trusted).encode(errors="replace").decode()}
+        if texts != log.seen(ChangeSubject.MANUFACTURERS).get(""):
+            return texts
+    return None
+
+
+def _follow_manufacturers(town: Town, log: ChangeLog, by: ChangeAuthor | None) -> None:
+    """Log a change of the trusted roots; without `by`, as an edit of their folder."""
+    if (after := _unseen_manufacturers(town, log)) is None:
+        return
+    if (before := log.seen(ChangeSubject.MANUFACTURERS).get("")) is not None:
+        author = by or ChangeAuthor(ChangeWay.FILE, f"{IDENTITY}/{MANUFACTURERS}")
+        _log_whole(log, author, ChangeSubject.MANUFACTURERS, before, after)
+    log.put_seen(ChangeSubject.MANUFACTURERS, {"": after})
 
 
 def _log_whole(

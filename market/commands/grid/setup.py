@@ -1,6 +1,7 @@
 """`wattloom grid enrol`, `fund` and `refund`: a utility gives a grid operator its key and its money."""
 
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Final
@@ -49,7 +50,8 @@ def enrol(
     if to is None:
         if name != GRID_OPERATOR:
             fail(f"--name {name}: needs --to; the market keeps only the key of {GRID_OPERATOR}")
-        town.grid_operator()
+        if not (town.keys / name).exists():
+            _log_key(town, name, town.grid_operator().certificate)
         typer.echo(f"{town.party(name)} has its key in {town.keys / name}")
     else:
         if (town.keys / name).exists():
@@ -76,9 +78,20 @@ def _hand_over(town: Town, name: str, to: Path) -> None:
     )
     clock = f"time_zone = {zone}\nslot_minutes = {town.settings.slot_minutes}"
     settings = f'{clock}\n\n[ledger]\ngateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n'
+    _log_key(town, name, key.certificate)  # first, so that no key leaves without an entry
     key.save(to / "keys" / name)
     files.write_new(to / GATEWAY_CA, endpoint.ca_certificate, mode=files.PUBLIC)
     files.write_new(to / SETTINGS, settings.encode(), mode=files.PUBLIC)
+
+
+def _log_key(town: Town, name: str, certificate: bytes) -> None:
+    # These load SQLAlchemy, which a grid operator's own commands should not wait for.
+    from market.office.change_log import command_user, fingerprint, log_action
+    from market.town.records.change_log import ChangeSubject
+
+    texts = {"name": name, "certificate": fingerprint(certificate)}
+    with closing(town.records()) as records:
+        log_action(records, command_user(), ChangeSubject.GRID_OPERATOR, "", {}, texts)
 
 
 def fund(

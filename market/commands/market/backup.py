@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Annotated
@@ -245,6 +246,7 @@ def renew_keys(
     Stop the service first. Accounts, mandates and proofs stay good. Private keys stay too: after a theft,
     use replace-key. If it is interrupted, run it again.
     """
+    from market.office.change_log import log_renewal
     from market.service import renewal
     from market.town.clock import LiveClock
     from market.town.ledger import running_ledger
@@ -261,6 +263,8 @@ def renew_keys(
     by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.RenewalResult}
     in_browser, unknown = by[renewal.RenewalResult.IN_BROWSER], by[renewal.RenewalResult.UNKNOWN_KEY]
     ends = describe(town.member("utility").certificate).not_after[:10]
+    with closing(town.records()) as records:
+        log_renewal(records, ends, issuer.chain[0] if issuer else None, take_back or ())
     facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.RenewalResult.RENEWED])}
     show_facts(
         facts | ({"in_browser": in_browser, "unknown_key": unknown} if as_json else {}), as_json=as_json

@@ -10,7 +10,7 @@ import typer
 
 from identity import files
 from identity.credentials import load_pem, load_roots
-from market.office.change_log import command_user
+from market.office.change_log import changing_manufacturers, command_user
 from market.office.meters import enrol_from_file, meter_rows, revoke_by_clerk
 from market.town import meters as enrolment
 from market.town.folder import Town
@@ -40,7 +40,8 @@ def trust_manufacturer(
     With the first one, `wattloom market serve` also runs the identity service; it needs no restart.
     """
     town = Town(folder)
-    name = enrolment.trust_manufacturer(town, load_pem(certificate)[0])
+    with closing(town.records()) as records, changing_manufacturers(town, records, command_user()):
+        name = enrolment.trust_manufacturer(town, load_pem(certificate)[0])
     typer.echo(f"meters of {name} can be enrolled")
     if town.settings.ledger.gateways:
         tell("on a ledger of several organisations, their members must vote for the manufacturer, too")

@@ -12,7 +12,7 @@ from market.billing.bills.key import BillingError
 from market.office.accounts import join
 from market.office.customers import customer_of
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.people.access import require_staff
 
 bp = Blueprint("accounts", __name__)
@@ -58,6 +58,7 @@ def regroup(name: str) -> ResponseReturnValue:
             separate=is_separate,
             anyway="anyway" in request.form,
             save=True,
+            by=the_author(),
         )
     except BillingError as error:
         refusal = str(error).replace(" (--anyway)", "")

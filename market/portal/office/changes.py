@@ -1,5 +1,6 @@
 """The log of changes, the IBANs that wait for a second person, and the notices that wait for a letter."""
 
+import re
 from typing import Final
 
 from flask import Blueprint, Response, redirect, request, url_for
@@ -13,7 +14,9 @@ from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
 from market.portal.office.importing import separator
+from market.portal.office.users import role_name
 from market.portal.people.access import require_staff
+from market.portal.people.accounts import Role
 from market.town.records.change_log import ChangeSubject, ChangeWay, NoticeState
 
 bp = Blueprint("changes", __name__)
@@ -63,6 +66,31 @@ def posted() -> ResponseReturnValue:
     return redirect(url_for(".show"), 303)
 
 
+@bp.app_template_global()
+def field_text(column: str, text: str) -> str:
+    """Return a field's text with the market's own words translated; what people have typed stays."""
+    match column:
+        case "invoice_period":
+            words = {"month": gettext("Month"), "quarter": gettext("Quarter"), "year": gettext("Year")}
+        case "way":
+            words = {
+                "mail": gettext("by e-mail"),
+                "letter": gettext("by letter"),
+                "command": gettext("by command"),
+            }
+        case "role":
+            words = {each.value: role_name(each) for each in Role}
+        case "user" | "link":  # a name, and its role in brackets
+            words = {f"({each})": f"({role_name(each)})" for each in Role}
+        case "owes_vat" | "agent_orders" | "taken_back":
+            words = {"yes": gettext("yes"), "no": gettext("no")}
+        case "metering_point":
+            words = {"consumption": gettext("Consumption"), "generation": gettext("Generation")}
+        case _:
+            return text
+    return re.sub(r"[^\s,]+", lambda word: words.get(word[0], word[0]), text)
+
+
 def _chosen(field: str) -> list[int]:
     """Return the numbers that are ticked, or with the button `all` those that the page has offered."""
     numbers = request.form.getlist("offered" if "all" in request.form else field, type=int)
@@ -89,6 +117,10 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.DEPOSIT: gettext("Deposit booked"),
         ChangeSubject.STATEMENT: gettext("Another utility's payment booked"),
         ChangeSubject.POINTS: gettext("Metering points changed"),
+        ChangeSubject.MANUFACTURERS: gettext("Trust in manufacturers changed"),
+        ChangeSubject.GRID_OPERATOR: gettext("Key given to a grid operator"),
+        ChangeSubject.RENEWAL: gettext("Certificates renewed"),
+        ChangeSubject.ACCOUNT: gettext("Shared account changed"),
     }
 
 

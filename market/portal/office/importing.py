@@ -145,6 +145,14 @@ def column_name(column: str) -> str:
         "month": gettext("Month"),
         "role": gettext("Role"),
         "lost_account": gettext("The link resets the account"),
+        "agent": gettext("Key of the agent"),
+        "agent_orders": gettext("The agent places orders"),
+        "manufacturers": gettext("Trusted manufacturers"),
+        "certificate": gettext("Certificate's fingerprint"),
+        "authority": gettext("Authority's fingerprint"),
+        "keys_end": gettext("Certificates end on"),
+        "taken_back": gettext("Acts through the market's key again"),
+        "joined_with": gettext("Shares its account with"),
     }
     return names.get(column, column)
 

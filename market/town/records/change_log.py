@@ -42,6 +42,10 @@ class ChangeSubject(StrEnum):
     DEPOSIT = "deposit"
     STATEMENT = "statement"
     POINTS = "points"
+    MANUFACTURERS = "manufacturers"
+    GRID_OPERATOR = "grid-operator"
+    RENEWAL = "renewal"
+    ACCOUNT = "account"
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):
@@ -147,7 +151,7 @@ class ChangeLog:
         self._connection.execute(earlier.values(unapproved_iban=""))
 
     def seen(self, subject: ChangeSubject) -> dict[str, dict[str, str]]:
-        """Return what a file said at the last look, by home; utility and tariff have the empty name."""
+        """Return what a file said at the last look, by home; what concerns no home has the empty name."""
         rows = self._connection.execute(select(seen_in_files).where(seen_in_files.c.subject == subject.value))
         return {row.home: _decode(row.cells, type=dict[str, str]) for row in rows}
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import csv
+import hashlib
 import io
 import json
 import re
@@ -15,7 +16,7 @@ from unittest.mock import patch
 import pytest
 from msgspec import structs
 
-from identity.credentials import to_pem
+from identity.credentials import ClientIdentity, load_pem, to_pem
 from market.agents.household import FormerMeter
 from market.billing.bank.orders import read_orders
 from market.billing.bills.key import BillingError
@@ -25,6 +26,7 @@ from market.office.change_log import follow_files
 from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
+from market.portal.office.changes import field_text
 from market.portal.people.accounts import Accounts, Role
 from market.replay.meters import example_manufacturer
 from market.service.mailing import keep_logging
@@ -92,6 +94,14 @@ def edit(town, name, old, new):
     text = (town.path / name).read_text()
     assert old in text
     (town.path / name).write_text(text.replace(old, new))
+
+
+def digest(certificate):
+    return hashlib.sha256(certificate).hexdigest()[:32]
+
+
+def shown_values(page):
+    return [re.sub("<.*?>", "", each) for each in re.findall(r"<(?:ins|del)>(.*?)</(?:ins|del)>", page)]
 
 
 def logged(found):
@@ -184,7 +194,8 @@ def test_meters_instalments_and_links_are_logged_and_erased_with_their_home(staf
         return done.stdout.strip()
 
     carl, maker = staff("carl"), example_manufacturer(now_s=1_700_000_000, name="acme")
-    trust_manufacturer(town, maker.chain[-1])
+    (tmp_path / "ca.pem").write_bytes(to_pem(maker.chain[-1:]))
+    run("trust-manufacturer", tmp_path / "ca.pem")
     anns, bobs = (to_pem(maker.issue_meter(each, manufactured_at_s=1_700_000_000).chain) for each in "ab")
     (tmp_path / "meter.pem").write_bytes(bobs)
     for home in ("ann", "bob"):  # the second is refused
@@ -208,6 +219,13 @@ def test_meters_instalments_and_links_are_logged_and_erased_with_their_home(staf
     a, b, way = f"AT1: acme a, LFDI {lfdi['a']}", f"AT2: acme b, LFDI {lfdi['b']}", ("way", "", "command")
     found = carl.get(f"{PAGE}.json")
     assert logged(found.json) == [
+        (
+            "command",
+            "olga",
+            "manufacturers",
+            "",
+            [("manufacturers", "", f"acme ({digest(maker.chain[-1])})")],
+        ),
         ("portal", "carl", "enrolment", "ann", [("certified_meter", "", a)]),
         ("command", "olga", "enrolment", "bob", [("certified_meter", "", b)]),
         ("portal", "carl", "revocation", "ann", [("certified_meter", a, "")]),
@@ -226,9 +244,77 @@ def test_meters_instalments_and_links_are_logged_and_erased_with_their_home(staf
         ("command", "olga", "invitation", "ann", [way, ("role", "", "home"), ("lost_account", "", "eva")]),
     ]
     assert not any(each in found.text for each in codes)
-    assert "Zähler gesperrt" in carl.get(PAGE, headers={"Accept-Language": "de"}).text
+    german = carl.get(PAGE, headers={"Accept-Language": "de"}).text
+    assert "Zähler gesperrt" in german
+    assert {"Jahr", "per Befehl", "carl"} <= set(shown_values(german))
+    assert {"year", "command", "staff", "auditor", "home"}.isdisjoint(shown_values(german))
     portal.records.erase("ann")
     assert logged(carl.get(f"{PAGE}.json").json) == [each for each in logged(found.json) if each[3] != "ann"]
+
+
+@pytest.mark.long
+def test_whom_the_market_trusts_and_whose_accounts_are_one_is_logged(staff, portal, town, tmp_path):
+    def run(command, *words, exit_code=0):
+        done = attempt(command, town.path, *words)
+        assert done.exit_code == exit_code, done.output
+
+    carl = staff("carl")
+    acme, other, beta = (
+        example_manufacturer(now_s=1_700_000_000, name=each).chain[-1] for each in ("acme", "acme", "beta")
+    )
+    trust_manufacturer(town, acme)  # as a file that somebody has put there
+    for root, exit_code in ((other, 2), (beta, 0), (beta, 0)):  # refused, new, and known
+        (tmp_path / "ca.pem").write_bytes(to_pem([root]))
+        run("market trust-manufacturer", tmp_path / "ca.pem", exit_code=exit_code)
+    for words in ((), (), ("--name", "east", "--to", tmp_path / "east")):  # the second changes nothing
+        run("grid enrol", *words)
+    run("market change-home", "ann", "--agent-orders")
+    for book in ((), ("--book",), ("--book",)):
+        run("market join-accounts", "ann", "bob", "--anyway", *book)
+    assert carl.post("/office/accounts/bob", data={"separate": 1}).status_code == 303
+
+    one, both = f"acme ({digest(acme)})", f"acme ({digest(acme)}), beta ({digest(beta)})"
+    own = digest(town.grid_operator().certificate)
+    east = digest(ClientIdentity.load(tmp_path / "east" / "keys" / "east").certificate)
+    assert logged(carl.get(f"{PAGE}.json").json) == [
+        ("file", "identity/manufacturers", "manufacturers", "", [("manufacturers", "", one)]),
+        ("command", "olga", "manufacturers", "", [("manufacturers", one, both)]),
+        ("command", "olga", "grid-operator", "", [("name", "", "grid-operator"), ("certificate", "", own)]),
+        ("command", "olga", "grid-operator", "", [("name", "", "east"), ("certificate", "", east)]),
+        ("command", "olga", "customer", "ann", [("agent_orders", "no", "yes")]),
+        ("command", "olga", "account", "ann", [("joined_with", "", "bob")]),
+        ("command", "olga", "account", "bob", [("joined_with", "", "ann")]),
+        ("portal", "carl", "account", "ann", [("joined_with", "bob", "")]),
+        ("portal", "carl", "account", "bob", [("joined_with", "ann", "")]),
+    ]
+    (town.path / "identity" / "manufacturers" / "beta.pem").write_text("damaged")
+    assert {"nein", "ja"} <= set(shown_values(carl.get(PAGE, headers={"Accept-Language": "de"}).text))
+
+
+@pytest.mark.long
+def test_a_renewal_is_logged_with_its_authority_and_the_homes_that_it_takes_back(town):
+    authority = town.keys / "ca"
+    named = digest(load_pem(authority / "ca.pem")[0])
+    ends = ask("market renew-keys", town.path, "--authority", authority, "--take-back", "ann")["keys_end"]
+    assert logged(ask("market changes", town.path)) == [
+        ("command", "olga", "renewal", "", [("keys_end", "", ends), ("authority", "", named)]),
+        ("command", "olga", "renewal", "ann", [("taken_back", "", "yes")]),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("column", "text", "shown"),
+    [
+        ("invoice_period", "year", "Jahr"),
+        ("way", "letter", "per Brief"),
+        ("user", "staff (home), guest (guest)", "staff (Bewohner), guest (Gast)"),
+        ("metering_point", "AT01 generation 2025-01-01..", "AT01 Erzeugung 2025-01-01.."),
+        ("name", "year", "year"),
+    ],
+)
+def test_the_markets_own_words_are_translated_and_names_are_not(app, column, text, shown):
+    with app.test_request_context(headers={"Accept-Language": "de"}):
+        assert field_text(column, text) == shown
 
 
 def test_a_metering_points_new_price_is_logged_and_erased_with_its_member(tmp_path):
