@@ -119,9 +119,7 @@ def declare_software(network: NetworkFolder) -> Iterator[str]:
 
     Yields a sentence for each organisation.
     """
-    described = {}
-    for node in network.nodes():
-        described[node.name] = _describe(gateway_client(network, [node], patience_s=PATIENCE_S))
+    described = {node.name: _describe(network, node) for node in network.nodes()}
     for organisation in administrators(network):
         try:
             with administrator_client(network, organisation) as client:
