@@ -1,5 +1,8 @@
 """What the import rules of pyproject.toml cannot say."""
 
+import subprocess
+import sys
+
 import grimp
 
 from wattloom.cli import ROOMS
@@ -20,3 +23,9 @@ def test_only_commands_import_the_command_line_library():
     assert {
         each for each in importers if not each.startswith(("market.commands.", "market.studies."))
     } == set()
+
+
+def test_the_portal_and_the_service_of_an_official_split_load_no_solver():
+    modules = "market.commands.market.main, market.portal.server, market.portal.app, market.service.serving"
+    program = f"import sys, {modules}; print(sorted({{'cvxpy', 'numba'}} & set(sys.modules)))"
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "[]\n"

@@ -4,13 +4,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime, time, timedelta, tzinfo
 from typing import Annotated, Final
 
-import cvxpy as cp
 import msgspec
 import numpy as np
 from msgspec import UNSET, Meta, UnsetType
 
 from market.homes import checks
 from market.homes.checks import FloatArray
+from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
 from market.homes.devices.hvac import Hvac
 from market.local_time import Ints, local_time

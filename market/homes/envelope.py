@@ -2,9 +2,8 @@
 
 from dataclasses import dataclass
 
-import cvxpy as cp
-
 from market.homes import checks
+from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data
 
 
@@ -37,7 +36,7 @@ class Envelope:
         }
 
     @staticmethod
-    def state(data: Data, flow_kwh: cp.Expression) -> tuple[cp.Expression, list[cp.Constraint]]:
+    def state(data: Data, flow_kwh: "cp.Expression") -> "tuple[cp.Expression, list[cp.Constraint]]":
         """Return the cost of leaving the bounds, $, and its constraints."""
         if "upper_kwh" not in data:
             return cp.Constant(0.0), []

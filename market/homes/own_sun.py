@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-import cvxpy as cp
 import numpy as np
 
 from market.homes import checks
+from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, before
 
 SLACK_KWH = 1e-4
@@ -53,7 +53,9 @@ class OwnSun:
         }
 
     @staticmethod
-    def constraints(data: Data, level_kwh: cp.Expression, steered_kwh: cp.Expression) -> list[cp.Constraint]:
+    def constraints(
+        data: Data, level_kwh: "cp.Expression", steered_kwh: "cp.Expression"
+    ) -> "list[cp.Constraint]":
         """Return the account's constraints; s + m is the home's need plus `steered_kwh`."""
         account = cp.Variable(level_kwh.size, name="own_sun_kwh")
         rise = account - before(account, data["sun_start_kwh"])

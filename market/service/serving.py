@@ -19,7 +19,6 @@ from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
 from market.service.official_split import keep_house
 from market.service.private_trading import keep_trading
-from market.service.run import AGENDA, run
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
 from market.store.views import Views
@@ -59,6 +58,8 @@ async def serve_market(
     fault of theirs ends it.
     """
     collect_garbage_rarely()
+    if not town.settings.is_official:  # the agenda's solvers take 130 MB
+        from market.service.run import AGENDA, run
     tasks, registry = Supervisor(), CollectorRegistry()
     ProcessCollector(registry=registry)
     async with AsyncExitStack() as stack:

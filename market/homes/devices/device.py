@@ -5,12 +5,11 @@ from dataclasses import dataclass, field
 from itertools import accumulate, pairwise
 from typing import Any, Protocol, Self
 
-import cvxpy as cp
 import numpy as np
 import numpy.typing as npt
-import scipy.sparse as sp
 
 from market.homes.checks import BadHome, FloatArray
+from market.homes.deferred import cvxpy as cp
 
 Series = Mapping[str, FloatArray]
 """A device's planned series, by name with unit, each (T,)."""
@@ -64,12 +63,12 @@ class DeviceModel:
     series : what a schedule reports of this device, by name with unit, each (T,)
     """
 
-    net_demand_kwh: cp.Expression
-    constraints: Sequence[cp.Constraint] = ()
-    cost: cp.Expression = field(default_factory=lambda: cp.Constant(0.0))
-    income: cp.Expression = field(default_factory=lambda: cp.Constant(0.0))
-    fed_in_kwh: cp.Expression | None = None
-    series: Mapping[str, cp.Expression] = field(default_factory=dict)
+    net_demand_kwh: "cp.Expression"
+    constraints: "Sequence[cp.Constraint]" = ()
+    cost: "cp.Expression" = field(default_factory=lambda: cp.Constant(0.0))
+    income: "cp.Expression" = field(default_factory=lambda: cp.Constant(0.0))
+    fed_in_kwh: "cp.Expression | None" = None
+    series: "Mapping[str, cp.Expression]" = field(default_factory=dict)
 
 
 class Device(Protocol):
@@ -96,13 +95,15 @@ class Device(Protocol):
         """
 
 
-def before(series: cp.Expression, start: cp.Expression | float) -> cp.Expression:
+def before(series: "cp.Expression", start: "cp.Expression | float") -> "cp.Expression":
     """Return the series one slot earlier, (T,): `start`, then all but its last value."""
     return cp.hstack([start, series[:-1]])
 
 
-def spread(values: cp.Expression, at: npt.NDArray[np.intp], slots: int) -> cp.Expression:
+def spread(values: "cp.Expression", at: npt.NDArray[np.intp], slots: int) -> "cp.Expression":
     """Scatter `values` (k,) into the slots `at` (k,) of a series (T,) that is zero elsewhere."""
+    import scipy.sparse as sp  # as late as cvxpy
+
     standing = (np.ones(at.size), (at, np.arange(at.size)))
     return sp.csr_matrix(standing, shape=(slots, at.size)) @ values
 

@@ -3,11 +3,11 @@
 from dataclasses import dataclass, replace
 from typing import Literal
 
-import cvxpy as cp
 import numpy as np
 
 from market.homes import checks
 from market.homes.checks import BadHome
+from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, Weight, before
 
 

@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass, replace
 
-import cvxpy as cp
 import numpy as np
 
 from market.homes import checks
 from market.homes.checks import BadHome
+from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import (
     TOLERANCE_KWH,
     Data,

@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass, replace
 
-import cvxpy as cp
 import numpy as np
 import numpy.typing as npt
 
 from market.homes import checks
 from market.homes.checks import BadHome
+from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import (
     TOLERANCE_KWH,
     Data,
@@ -25,8 +25,12 @@ from market.homes.devices.device import (
 
 
 def fills(
-    level: cp.Expression, earlier: cp.Expression, charge: cp.Expression, discharge: cp.Expression, data: Data
-) -> cp.Constraint:
+    level: "cp.Expression",
+    earlier: "cp.Expression",
+    charge: "cp.Expression",
+    discharge: "cp.Expression",
+    data: Data,
+) -> "cp.Constraint":
     """Return b[t] = b[t-1] + eta_c c[t] - d[t] / eta_d, kWh; `data` has eta_c and 1 / eta_d."""
     return level == earlier + data["stored"] * charge - data["drawn"] * discharge
 
