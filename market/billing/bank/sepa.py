@@ -7,6 +7,7 @@ from market.billing.bank import rules, swiss
 from market.billing.bank.pain import DEBIT_SCHEMA as DEBIT_SCHEMA
 from market.billing.bank.pain import TRANSFER_SCHEMA as TRANSFER_SCHEMA
 from market.billing.bank.rules import CURRENCY as CURRENCY
+from market.billing.customers import Utility
 from market.billing.invoicing.issued import IssuedInvoice
 
 
@@ -24,12 +25,16 @@ def can_pay_out(issued: IssuedInvoice) -> bool:
 
 
 def has_qr_bill(issued: IssuedInvoice) -> bool:
+    """Tell whether an invoice ends with a QR-bill."""
+    is_due = not issued.extras.is_reissued
+    return is_due and fits_qr_bill(issued.utility, issued.invoice.currency, issued.payment.due_cents)
+
+
+def fits_qr_bill(utility: Utility, currency: str, cents: int) -> bool:
     """Tell whether a home is to pay francs to a Swiss account, whose holder has a structured address."""
-    utility = issued.utility
     return (
-        issued.invoice.currency == swiss.FRANCS
-        and 0 < issued.payment.due_cents <= rules.MAX_CENTS
-        and not issued.extras.is_reissued
+        currency == swiss.FRANCS
+        and 0 < cents <= rules.MAX_CENTS
         and swiss.is_swiss(swiss.qr_account(utility))
         and swiss.swiss_address(utility, utility) is not None
     )

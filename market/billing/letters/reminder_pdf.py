@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from identity import files
+from market.billing.bank.sepa import fits_qr_bill
 from market.billing.letters.reminders import Reminder, pdf_of, reminder_numbers
 from market.billing.letters.texts import reminder_title
 from market.billing.pdf.fonts import printable
@@ -44,7 +45,29 @@ def draw_reminder(reminder: Reminder) -> bytes:
         for sentence in _sentences(reminder, words):
             page.paragraph(sentence, size=10)
             page.ln(2)
+        for number, cents in _qr_bills(reminder).items():
+            from market.billing.pdf.qr_bill import draw_qr_bill  # only reminders in francs need its libraries
+
+            page.add_page()
+            page.put(reminder.utility.name, size=15, bold=True)
+            page.ln(9)
+            page.put(
+                f"{reminder_title(reminder, words)} · {words.say('Invoice %(number)s', number=number)}",
+                size=11,
+            )
+            draw_qr_bill(page, reminder.utility, reminder.customer, number=number, cents=cents)
         return bytes(page.output())
+
+
+def _qr_bills(reminder: Reminder) -> dict[int, int]:
+    """Return the cents of each QR-bill, by invoice, since a reference names one; credits pay the oldest."""
+    found, credit_cents = {}, -sum(min(each.open_cents, 0) for each in reminder.lines)
+    for each in reminder.lines:
+        if each.open_cents > credit_cents:
+            found[each.number] = each.open_cents - credit_cents
+        credit_cents = max(credit_cents - max(each.open_cents, 0), 0)
+    fits = all(fits_qr_bill(reminder.utility, reminder.currency, cents) for cents in found.values())
+    return found if fits else {}
 
 
 def _letterhead(page: PdfDocument, reminder: Reminder, words: Wording) -> None:
@@ -100,6 +123,13 @@ def _sentences(reminder: Reminder, words: Wording) -> list[str]:
             "Payment reference: %(reference)s", reference=words.say("Invoice %(number)s", number=numbers)
         ),
     ]
+    if bills := _qr_bills(reminder):
+        pay = {"amount": values["amount"], "day": words.day(reminder.pay_by)}
+        found = [
+            words.say("Please pay %(amount)s by %(day)s with the QR-bill on the last page.", **pay)
+            if len(bills) == 1
+            else words.say("Please pay %(amount)s by %(day)s with the QR-bills on the next pages.", **pay)
+        ]
     if reminder.fee_number is not None:
         fee = {"amount": words.money(reminder.fee_cents), "number": reminder.fee_number}
         found.append(

@@ -78,7 +78,8 @@ class _Invoice(PdfDocument):
         self.put(self.issued.utility.name, size=15, bold=True)
         self.ln(9)
         self.put(title_of(self.issued, self.words), size=11)
-        draw_qr_bill(self, self.issued, self.words)
+        issued, number = self.issued, self.issued.extras.copy_of or self.issued.number
+        draw_qr_bill(self, issued.utility, issued.customer, number=number, cents=issued.payment.due_cents)
 
     def footer(self) -> None:
         """Write the utility's details below each page."""

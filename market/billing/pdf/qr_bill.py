@@ -9,7 +9,7 @@ from iso3166 import countries_by_alpha2
 from qrbill import QRBill
 
 from market.billing.bank import swiss
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.customers import Customer, Utility
 from market.billing.pdf.paper import PdfDocument
 from market.billing.wording import Wording
 
@@ -19,10 +19,10 @@ FIELDS: Final = ("name", "street", "house_num", "pcode", "city", "country")
 """qrbill's names for the parts of a `SwissAddress`."""
 
 
-def draw_qr_bill(page: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:
-    """Draw receipt and payment part at the foot of the page, which is to hold nothing else there."""
-    utility, number = issued.utility, issued.extras.copy_of or issued.number
-    creditor, debtor = (swiss.swiss_address(each, utility) for each in (utility, issued.customer))
+def draw_qr_bill(page: PdfDocument, utility: Utility, customer: Customer, *, number: int, cents: int) -> None:
+    """Draw receipt and payment part for an invoice at the foot of a page that holds nothing else there."""
+    words = Wording(customer.language, swiss.FRANCS)
+    creditor, debtor = (swiss.swiss_address(each, utility) for each in (utility, customer))
     assert creditor is not None, "see `has_qr_bill`"  # noqa: S101 - for the type checker
     if creditor.country not in countries_by_alpha2:
         creditor = creditor._replace(country=swiss.qr_account(utility)[:2])
@@ -31,11 +31,11 @@ def draw_qr_bill(page: PdfDocument, issued: IssuedInvoice, words: Wording) -> No
         account=swiss.qr_account(utility),
         creditor=dict(zip(FIELDS, creditor, strict=True)),
         debtor=dict(zip(FIELDS, debtor, strict=True)) if debtor and is_known else None,
-        amount=Decimal(issued.payment.due_cents).scaleb(-2),
+        amount=Decimal(cents).scaleb(-2),
         currency=swiss.FRANCS,
         reference_number=swiss.reference_of(utility, number).replace(" ", ""),
         additional_information=words.say("Invoice %(number)s", number=number),
-        language=issued.customer.language.value,
+        language=customer.language.value,
     )
     bill.as_svg(written := io.StringIO())
     _draw_svg(page, ET.fromstring(written.getvalue()))  # noqa: S314 - made here

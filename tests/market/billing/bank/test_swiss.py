@@ -16,6 +16,8 @@ from market.billing.bank.planning import preview
 from market.billing.bank.swiss import reference_of
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Language, Utility, read_customers
+from market.billing.letters.reminder_pdf import draw_reminder
+from market.billing.letters.reminders import Reminder, ReminderLine
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.billing.pdf.particulars import missing_particulars
 from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, issue
@@ -41,9 +43,9 @@ def in_francs(sample, cents=194_975, **changes):
     return replace(sample, **fields | changes)
 
 
-def scanned(pdf, folder):
-    """Return the lines of the QR code on a PDF's last page, and the code's width in mm."""
-    page = str(pdf.count(b"/Type /Page\n"))
+def scanned(pdf, folder, page=None):
+    """Return the lines of the QR code on a PDF's page, by default the last, and the code's width in mm."""
+    page = str(page or pdf.count(b"/Type /Page\n"))
     command = ["pdftoppm", "-gray", "-r", "150", "-f", page, "-singlefile", "-", folder / "page"]
     subprocess.run(command, input=pdf, check=True)
     with Image.open(folder / "page.pgm") as image:
@@ -88,6 +90,24 @@ def test_without_a_qr_iban_the_reference_is_scor_and_a_payer_without_a_town_is_l
     lines, _ = scanned(draw_invoice(issued, "ann-17.csv"), tmp_path)
     assert (lines[3], lines[18:28]) == (IBAN, ["0.05", "CHF", *[""] * 7, "SCOR"])
     assert int(f"{lines[28][4:]}2715{lines[28][2:4]}") % 97 == 1  # ISO 11649
+
+
+def test_a_reminder_has_a_qr_bill_for_each_invoice_that_its_credits_leave_open(tmp_path):
+    lines = tuple(
+        ReminderLine(number=number, issued_on=TODAY, due_on=TODAY, open_cents=cents)
+        for number, cents in ((3, 1_000), (5, 2_000), (8, -1_250), (9, 4_005))
+    )
+    days = {"issued_on": TODAY, "pay_by": TODAY, "statements_until": None}
+    reminder = Reminder(home="zoe", level=1, utility=VZEV, customer=ZOE, currency="CHF", lines=lines, **days)
+    pdf = draw_reminder(reminder)
+    codes = [scanned(pdf, tmp_path, page)[0] for page in range(2, pdf.count(b"/Type /Page\n") + 1)]
+    assert [(each[18], each[28][-10:-1]) for each in codes] == [
+        ("17.50", "000000005"),
+        ("40.05", "000000009"),
+    ]
+    assert all(is_qrr(each[28]) for each in codes)
+    assert "mit den QR-Rechnungen" in read_pdf(pdf)
+    assert "QR" not in read_pdf(draw_reminder(replace(reminder, currency="EUR")))
 
 
 def test_a_credit_has_no_qr_bill_and_a_utility_without_a_town_is_warned(sample):
