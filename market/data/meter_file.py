@@ -46,7 +46,8 @@ class MeterFile:
     `faults` has the errors of skipped homes. `findings` has the meaning of each column, and the warnings.
     `corrected_s` has each home from MSCONS, with the starts of the intervals that are marked as corrections.
     `messages` has the series of each home from SDAT and ConsumptionRecord, with their versions; a home from
-    an EDA report or an undated message is there without any.
+    an EDA report or an undated message is there without any. `created_s` has the newest time of creation
+    among each home's messages.
     """
 
     file: Path
@@ -57,6 +58,7 @@ class MeterFile:
     findings: FileFindings = field(default_factory=FileFindings)
     corrected_s: Mapping[str, Collection[int]] = field(default_factory=dict)
     messages: Mapping[str, Sequence[SeriesDelivery]] = field(default_factory=dict)
+    created_s: Mapping[str, int] = field(default_factory=dict)
 
     @cached_property
     def start_s(self) -> int:
@@ -137,6 +139,7 @@ def read_meter_file(
         recording.findings,
         recording.corrected_s,
         recording.messages,
+        recording.created_s,
     )
 
 

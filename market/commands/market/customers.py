@@ -277,7 +277,9 @@ def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: 
         return
     for each in result.new:
         values = {field.column: field.after for field in each.fields}
-        parts = (each.name, values.get("address"), f"meter {values['meter']}", f"from {values['since']}")
+        points = [field.after for field in each.fields if field.column == "metering_point"]
+        meters = points or [f"meter {values['meter']}", f"from {values['since']}"]
+        parts = (each.name, values.get("address"), *meters)
         typer.echo(f"new      {each.home}: {_line(', '.join(filter(None, parts)))}")
     for each in result.changed:
         for column, before, after in map(msgspec.structs.astuple, each.fields):

@@ -155,6 +155,7 @@ class Recording:
     specified : homes whose units and directions a specification fixes, so that nothing is guessed of them
     corrected_s : of an MSCONS meter, the starts of the intervals that its sender marks as corrections
     messages : of a meter, the measured series of messages that state their time of creation
+    created_s : of a meter, the newest such time, also if other messages of it state none
     """
 
     def __init__(
@@ -177,6 +178,7 @@ class Recording:
         self.meanings, self.used_meanings = dict(map(self._meaning, answers.meanings)), set[str]()
         self.used_direction, self.states_connections = False, False
         self.messages: dict[str, list[SeriesDelivery]] = {}
+        self.created_s: dict[str, int] = {}
         self._count = 0
         self._days = days
 

@@ -1,7 +1,7 @@
 """Series as single messages and columns deliver them, and which one counts where they overlap."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import UTC
 from enum import IntEnum
 from pathlib import Path
@@ -93,6 +93,17 @@ class Versioned(NamedTuple):
         return rivals
 
 
+def _created_s(own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> Ints | int:
+    """Return when a metering point's share of each quarter hour was made, or cancelled."""
+    own = [each for each in own if each.kind is SeriesKind.SHARED] or own
+    if len({each.created_s for each in own}) == 1:
+        return own[0].created_s
+    found = Versioned.blank(start_s, end_s)
+    for each in own:
+        found.take(each)
+    return found.versions // 4
+
+
 def require_past(file: Path, created_s: int, now_s: int) -> None:
     """Raise `DataError` for a time of creation in the future: it would outrank every correction."""
     if created_s > now_s + MOST_AHEAD_S:
@@ -109,6 +120,7 @@ class Deliveries:
     ----------
     part : the sheet, or the member of a zip file, that is being read
     zone : the time zone of the format
+    unwanted : series whose columns a report need not be read for
     leave_out : takes a metering point and its fault; it may raise it
     """
 
@@ -118,6 +130,7 @@ class Deliveries:
         self.file, self.findings, self.leave_out = file, findings, leave_out
         self.part, self.zone = "", "UTC"
         self.all: list[SeriesDelivery] = []
+        self.unwanted: Collection[SeriesKind] = ()
         self._count, self._values = 0, Counter[tuple[str, PointDirection]]()
 
     def fail(
@@ -176,7 +189,14 @@ class Deliveries:
             }
             community = "".join(communities)
             yield PointCurves(
-                point, direction, start_s, series, own[0].name, community, (*sorted(cancelled),)
+                point,
+                direction,
+                start_s,
+                series,
+                own[0].name,
+                community,
+                (*sorted(cancelled),),
+                _created_s(own, start_s, end_s),
             )
 
     def _require_values(self, by_point: Mapping[tuple[str, PointDirection], list[SeriesDelivery]]) -> None:
@@ -185,7 +205,9 @@ class Deliveries:
         for key, own in by_point.items():
             slots = (max(each.end_s for each in own) - min(each.start_s for each in own)) // STEP_S
             spans.append((slots, self._values[key], key[0]))
-            whole += max(slots * len({each.kind for each in own}), sum(len(it.curve.quality) for it in own))
+            whole += max(
+                slots, sum(len(each.curve.quality) for each in own) // len({each.kind for each in own})
+            )
         for slots, values, point in (*spans, (whole, self._values.total(), None)):
             if slots > max(MOST_UNBACKED, MOST_PER_VALUE * values):
                 problem = f"has values for only {values:,} of the {slots:,} quarter hours that it spans"

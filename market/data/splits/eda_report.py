@@ -85,7 +85,7 @@ def read_eda_report(
             raise found.fail("has a second head", DOWNLOAD, line=line)
     if lacking := {POINT, DIRECTION, SERIES} - head.keys():
         raise found.fail(f"has times above its row {min(lacking)}", DOWNLOAD)
-    if not (columns := list(_columns(found, head))):
+    if not (columns := [each for each in _columns(found, head) if each.kind not in found.unwanted]):
         return
     width = len(head[POINT][1]) if not is_sheet else 0
     lines, moments, pieces = list[int](), list[Moment](), list[EnergyCurve]()

@@ -78,6 +78,7 @@ class PointCurves:
 
     `name` is the member's and `community` the community's ID; each is empty if the file has none.
     `cancelled` has the quarter hours, from 0, whose share is missing because a message has cancelled it.
+    `created_s` is when the message with the share was made, for all quarter hours or for each; 0 if unknown.
     """
 
     point: str
@@ -87,6 +88,7 @@ class PointCurves:
     name: str = ""
     community: str = ""
     cancelled: tuple[int, ...] = ()
+    created_s: Ints | int = 0
 
     @property
     def slots(self) -> int:

@@ -1,6 +1,6 @@
 """Read a grid operator's file: all its series for a community, or the measured ones for a market."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import chain, islice
 from pathlib import Path
 from typing import Final, NoReturn
@@ -26,8 +26,10 @@ REPORTS: Final = Streaming(is_eda_report, eda_report.SHEET)
 FORMATS: Final = "give the EDA portal's report with the sheet Energiedaten, a ConsumptionRecord, or SDAT E66"
 
 
-def read_split_file(file: Path) -> SplitFile:
+def read_split_file(file: Path, *, unwanted: Collection[SeriesKind] = ()) -> SplitFile:
     """Read an EDA report, a ConsumptionRecord or SDAT E66, or a zip file of these.
+
+    A report's `unwanted` series are left out, which saves time and memory.
 
     Raises
     ------
@@ -35,6 +37,7 @@ def read_split_file(file: Path) -> SplitFile:
     DataError : it cannot be read, or one of its metering points has a fault
     """
     found, reasons = Deliveries(file, FileFindings(), _refuse), list[NoReadings]()
+    found.unwanted = unwanted
     with reading(file):
         for part in parts_of(file, Intake(streaming=REPORTS)):
             try:
@@ -95,6 +98,9 @@ def record_points(recording: Recording, found: Deliveries) -> None:
     undated = {each.point for each in found.all if not (each.is_message and each.created_s)}
     for delivery in found.all:
         dated = recording.messages.setdefault(delivery.point, [])
+        if delivery.is_message:
+            newest_s = max(delivery.created_s, recording.created_s.get(delivery.point, 0))
+            recording.created_s[delivery.point] = newest_s
         if delivery.point not in undated:
             dated.append(delivery)
     for each in found.points():

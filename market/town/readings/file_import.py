@@ -115,7 +115,7 @@ def take_file(
     ours = [each for each in found.homes if each.home_id in by_meter]
     # A home must not date or cancel its own readings.
     messages = {meter: own for meter, own in found.messages.items() if own and not uploaded_by}
-    created_s = (each.created_s for meter in messages if meter in by_meter for each in messages[meter])
+    created_s = (at_s for meter, at_s in found.created_s.items() if meter in by_meter and not uploaded_by)
     require_past(file, max(created_s, default=0), int(time.time()))
     undated = (each for each in ours if each.home_id not in messages)
     if gaps := [each.home_id for each in undated if _has_gaps(town, each, by_meter)]:

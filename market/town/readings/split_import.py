@@ -18,10 +18,11 @@ from market.billing.invoicing.months import months_later
 from market.data.curves.quality import Quality
 from market.data.reader_process import read_apart
 from market.data.splits.deliveries import require_past
-from market.data.splits.points import STEP_S, SplitFile
+from market.data.splits.points import STEP_S, SeriesKind, SplitFile
 from market.data.splits.reading import read_split_file
 from market.data.tables.table import DataError
 from market.data.tables.zones import Bools
+from market.local_time import Ints
 from market.town.folder import Town
 from market.town.readings.split_months import month_slots, some_points
 from market.town.records import Records
@@ -32,6 +33,8 @@ MOST_MILLI_WH: Final = 10**10
 """Shared energy of a metering point in a quarter hour: 40 MW."""
 
 LONGEST_ID: Final = 64
+
+NOT_STORED: Final = (SeriesKind.OFFERED, SeriesKind.RENEWABLE)
 
 
 @dataclass(slots=True)
@@ -54,13 +57,13 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
     DataError : it cannot be read, has no shared energy, or has impossible values or times
     ReaderAway : the process that reads files is not to be had
     """
-    found = read_apart(file, partial(read_split_file, file))
+    found = read_apart(file, partial(read_split_file, file, unwanted=NOT_STORED))
     imported = ImportedSplit(
         found.layout, len(found.points), warnings=[f"{file}: {e}" for e in found.warnings]
     )
     _require_shares(file, found)
     require_past(file, found.created_s or 0, now_s)
-    records.change_values(_changes(town, found, min(found.created_s or now_s, now_s), imported))
+    records.change_values(_changes(town, found, now_s, imported))
     keys, known = {(each.point, each.direction) for each in found.points}, set[PointKey]()
     for home, points in records.points().items():
         if own := keys.intersection(each.key for each in points):
@@ -88,13 +91,15 @@ def _require_shares(file: Path, found: SplitFile) -> None:
 
 
 def _changes(
-    town: Town, found: SplitFile, created_s: int, imported: ImportedSplit
+    town: Town, found: SplitFile, now_s: int, imported: ImportedSplit
 ) -> Iterator[tuple[int, PointKey, Callable[[PointValues | None], PointValues]]]:
     calendar = town.settings.calendar
     for each in found.points:
         check_stop()
         shared, wholes = each.shared(), (each.measured(), each.participating())
         rows = (*shared, *(np.where(one.quality, one.milli_wh, UNKNOWN_MILLI_WH) for one in wholes))
+        stated_s = np.broadcast_to(each.created_s, each.slots)  # a zip file has messages of many days
+        created_s = np.where(stated_s > 0, np.minimum(stated_s, now_s), now_s)
         month = calendar.day(each.start_s).replace(day=1)
         while (slots := month_slots(calendar, month)).start < each.end_s:
             offset = (each.start_s - slots.start) // STEP_S
@@ -105,12 +110,12 @@ def _changes(
             month = months_later(month, 1)
 
 
-def _in_month(rows: Sequence[NDArray[Any]], offset: int, slots: int, created_s: int) -> PointValues:
+def _in_month(rows: Sequence[NDArray[Any]], offset: int, slots: int, created_s: Ints) -> PointValues:
     """Return the part of some rows that lies in a month; they begin at its slot `offset`, or before it."""
     month, first, stop = PointValues.blank(slots), max(offset, 0), min(offset + len(rows[0]), slots)
     for row, values in zip(month, rows, strict=False):
         row[first:stop] = values[first - offset : stop - offset]
-    month.created_s[:] = created_s
+    month.created_s[first:stop] = created_s[first - offset : stop - offset]
     return month
 
 

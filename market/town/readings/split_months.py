@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
+from itertools import islice
 from typing import Final, NamedTuple
 
 import msgspec
@@ -189,10 +190,14 @@ def assign_month(
 
 
 def month_qualities(town: Town, records: Records, today: date, *, most: int) -> list[MonthQuality]:
-    """Return how complete each of the newest months is that are over, the newest first."""
+    """Return how complete each of the newest months is that are over, the newest first.
+
+    Months with neither members' metering points nor values are left out.
+    """
     homes = {each.home: each for each in records.households()}
-    months = split_months(town, records, months_later(today, -1))[::-1][:most]
-    return [read_split_month(town, records, each, homes).quality() for each in months]
+    months = split_months(town, records, months_later(today, -1))[::-1]
+    found = (read_split_month(town, records, each, homes).quality() for each in months)
+    return list(islice((each for each in found if each.points or each.unassigned), most))
 
 
 def some_points(keys: Collection[PointKey]) -> str:

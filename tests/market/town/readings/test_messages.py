@@ -2,7 +2,9 @@
 
 import gzip
 import re
+import zipfile
 from contextlib import closing
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from itertools import permutations
 
@@ -15,6 +17,7 @@ from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
 from market.town.readings.inbox import take_inbox
+from market.town.readings.split_months import month_qualities
 from market.town.records.tables import delivered_days, due_days, point_values, readings
 from tests.market.data.splits import samples
 from tests.market.data.splits.samples import metering_data, sdat
@@ -39,7 +42,7 @@ def market(opened):
 
 def forget(records):
     with records._database.writing() as connection:
-        for table in (delivered_days, readings, due_days):
+        for table in (delivered_days, readings, due_days, point_values):
             connection.execute(delete(table))
 
 
@@ -132,8 +135,14 @@ def test_an_erased_home_leaves_no_messages(tmp_path):
 SHARE = "2404050010123"
 
 
+@pytest.fixture
+def official(leg):
+    forget(leg[1])
+    return leg
+
+
 @pytest.fixture(scope="module")
-def official(tmp_path_factory):
+def leg(tmp_path_factory):
     town = official_town(tmp_path_factory.mktemp("leg"))
     with closing(town.records()) as records:
         yield town, records
@@ -195,6 +204,50 @@ def test_a_time_of_creation_in_the_future_is_refused_and_blocks_no_correction(ma
                 taken(each, text)
             assert stored(each) == before
     assert imported(market, message(0.05, 5, 5)) == [(200, MEASURED)] * 3
+
+
+def test_a_few_points_may_span_half_a_year_with_all_their_series(official):
+    points = [replace(consumer(last_after_days=190), id=f"AT{number}") for number in range(4)]
+    assert taken(official, samples.report_csv(points)).is_taken
+    assert len(list(official[1].point_values(official[1].value_months()[-1]))) == 4
+
+
+def test_months_without_members_and_values_do_not_hide_an_old_file(official):
+    taken(official, message(1, 1, product=SHARE))
+    months = month_qualities(*official, FIRST + timedelta(days=1_000), most=18)
+    assert [(each.month, each.unassigned) for each in months] == [
+        (FIRST.replace(day=1), ["AT1 (consumption)"])
+    ]
+
+
+def zipped(market, *texts):
+    with zipfile.ZipFile(file := market[0].path / "days.zip", "w") as archive:
+        for number, text in enumerate(texts):
+            archive.writestr(f"{number}.xml", text)
+    return take_file(*market, file)
+
+
+def test_an_undated_message_hides_no_time_of_creation_in_the_future(market, official):
+    for each, product in ((market, "8716867000030"), (official, SHARE)):
+        undated = re.sub("<rsm:Creation>.*</rsm:Creation>", "", message(0.1, 1, product=product))
+        with pytest.raises(DataError, match="which is in the future"):
+            zipped(each, undated, message(0.2, 2, product=product).replace("2024-06-02T04", "2100-06-02T04"))
+
+
+def test_each_message_of_a_zip_file_keeps_its_own_time_against_a_cancellation(official):
+    def hour(at, made, status=9):
+        return message(1, made, status, hours=range(at, at + 1), product=SHARE)
+
+    def kwh():
+        [(_, values)] = official[1].point_values(*official[1].value_months())
+        return values.shared_milli_wh.sum() // 10**6
+
+    zipped(official, hour(1, 10), hour(1, 12, 1))
+    zipped(official, hour(1, 10), hour(2, 20))  # the cancelled hour does not come back
+    assert kwh() == 4
+    zipped(official, hour(1, 13, 5))
+    zipped(official, hour(1, 12, 1), hour(3, 20))  # nor does the old cancellation undo its replacement
+    assert kwh() == 12
 
 
 @pytest.mark.parametrize("status", [9, 1])
