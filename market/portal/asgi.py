@@ -3,8 +3,9 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
-from io import BytesIO
-from typing import Any, Final, cast
+from contextlib import suppress
+from tempfile import SpooledTemporaryFile
+from typing import IO, Any, Final, cast
 
 from a2wsgi.wsgi import build_environ
 from flask import Flask
@@ -16,43 +17,59 @@ Send = Callable[[Message], Awaitable[None]]
 
 FORM_S: Final = 10.0
 """Timeout for receiving a form, s."""
-UPLOAD_S: Final = 300.0
+UPLOAD_S, UPLOAD_BYTES_PER_S = 300.0, 100_000
+"""The least timeout for an upload, s; a higher limit on its size allows for a line of this speed."""
+IN_MEMORY_BYTES: Final = 1 << 20
 
 
 async def show_page(
-    app: Flask, threads: Executor, scope: Message, receive: Receive, send: Send, *, upload_bytes: int = 0
+    app: Flask,
+    threads: Executor,
+    scope: Message,
+    receive: Receive,
+    send: Send,
+    *,
+    upload_bytes: int = 0,
+    folder: str | None = None,
 ) -> None:
     """Receive the whole request, then run the page in a thread; slow senders thus hold no thread.
 
-    `upload_bytes` raises the size limit, and allows more time than for a form.
+    `upload_bytes` raises the size limit, and allows more time than for a form. A long request waits in a
+    file without a name in `folder`.
     """
+    timeout_s = max(UPLOAD_S, upload_bytes / UPLOAD_BYTES_PER_S) if upload_bytes else FORM_S
+    form = SpooledTemporaryFile(IN_MEMORY_BYTES, dir=folder)  # noqa: SIM115 - closing may fail, see below
     try:
-        async with asyncio.timeout(UPLOAD_S if upload_bytes else FORM_S):
-            form = await _whole(receive, upload_bytes or app.config["MAX_CONTENT_LENGTH"])
-    except TimeoutError:
-        await refuse(send, 408)
-        return
-    for message in await asyncio.wrap_future(threads.submit(_answer, app, scope, form)):
-        await send(message)
+        try:
+            async with asyncio.timeout(timeout_s):
+                await _receive_into(form, receive, upload_bytes or app.config["MAX_CONTENT_LENGTH"])
+        except OSError as fault:
+            await refuse(send, 408 if isinstance(fault, TimeoutError) else 507)
+            return
+        for message in await asyncio.wrap_future(threads.submit(_answer, app, scope, form)):
+            await send(message)
+    finally:
+        with suppress(OSError):  # a full disk
+            form.close()
 
 
-def _answer(app: Flask, scope: Message, form: bytes) -> tuple[Message, Message]:
+def _answer(app: Flask, scope: Message, form: IO[bytes]) -> tuple[Message, Message]:
     """Run the Flask application and return its buffered response as ASGI start and body messages."""
-    environ = build_environ(cast("Any", scope), cast("Any", BytesIO(form)))
+    environ = build_environ(cast("Any", scope), cast("Any", form))
     parts, status, headers = run_wsgi_app(app, dict(environ), buffered=True)
     lines = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
     start = {"type": "http.response.start", "status": int(status[:3]), "headers": lines}
     return start, {"type": "http.response.body", "body": b"".join(parts)}
 
 
-async def _whole(receive: Receive, longest: int) -> bytes:
+async def _receive_into(body: IO[bytes], receive: Receive, longest: int) -> None:
     """Read a request's body, stopping just past the size limit."""
-    body, is_more = bytearray(), True
-    while is_more and len(body) <= longest:
+    is_more = True
+    while is_more and body.tell() <= longest:
         message = await receive()
-        body += message.get("body", b"")
+        body.write(message.get("body", b""))
         is_more = message.get("more_body", False)
-    return bytes(body)
+    body.seek(0)
 
 
 async def refuse(send: Send, status: int) -> None:

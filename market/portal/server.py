@@ -13,6 +13,7 @@ from flask import Flask
 from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.context import Portal
 from market.portal.formats import EXTENSION
+from market.portal.office.split_upload import LONGEST_SPLIT_UPLOAD
 from market.portal.office.uploads import LONGEST_UPLOAD
 from market.portal.people.access import current_account
 from market.portal.people.accounts import Account, Role
@@ -25,7 +26,7 @@ from wattloom.supervision import Task
 THREADS: Final = 8
 TODAY: Final = frozenset({"/today", "/today.json"})
 LIVE: Final = "/live"
-OFFICE_PAGES: Final = "/office/"
+OFFICE_PAGES, READINGS = "/office/", "/office/readings"
 MOST_LISTENERS: Final = 5_000
 LOOK_S: Final = 1.0
 NOTIFIED_PER_S: Final = 20
@@ -71,8 +72,12 @@ class PortalServer:
             await self._stream(scope["headers"], receive, send)
         elif scope["type"] == "http":
             threads = self._today_thread if scope["path"] in TODAY else self._threads
-            upload_bytes = LONGEST_UPLOAD if await self._may_upload(scope) else 0
-            await show_page(self._app, threads, scope, receive, send, upload_bytes=upload_bytes)
+            longest, folder = 0, None
+            if await self._may_upload(scope):
+                town = cast("Portal", self._app.extensions[EXTENSION]).town
+                is_split = scope["path"] == READINGS and town.settings.is_official
+                longest, folder = LONGEST_SPLIT_UPLOAD if is_split else LONGEST_UPLOAD, str(town.path)
+            await show_page(self._app, threads, scope, receive, send, upload_bytes=longest, folder=folder)
 
     async def _may_upload(self, scope: Message) -> bool:
         """Tell whether a request is a staff member's POST to the office, which may carry a large upload."""

@@ -76,13 +76,13 @@ def progress_saver(town: Town, job: Job) -> Progress:
     return save
 
 
-def lock_job(town: Town, *, tries: int) -> IO[str] | None:
+def lock_job(town: Town, *, tries: int, job_file: str = JOB_FILE) -> IO[str] | None:
     """Take the lock of the running job; None if another process holds it."""
-    files.make_folder((town.path / JOB_FILE).parent)
+    files.make_folder((town.path / job_file).parent)
     for tried in range(tries):
         time.sleep(RETRY_S if tried else 0)
         try:
-            return files.lock((town.path / JOB_FILE).with_suffix(".lock"))
+            return files.lock((town.path / job_file).with_suffix(".lock"))
         except BlockingIOError:
             continue
     return None

@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 from market.office.change_log import log_readings
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_author, the_portal
-from market.portal.office.split import split_figures
+from market.portal.office.split import import_split
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.accounts import Role
 from market.town.readings.file_import import UNKNOWN
@@ -53,14 +53,16 @@ def readings() -> PageResponse[ReadingsPage]:
 @bp.post("/office/readings")
 def take() -> ResponseReturnValue:
     """Import a meter file."""
-    portal, upload = the_portal(), uploaded()
+    if (portal := the_portal()).town.settings.is_official:
+        return import_split()
+    upload = uploaded()
     taken = hand_in(portal.town, portal.records, upload.name, upload.data)
     is_kept = any(UNKNOWN in each for each in taken.left_out)  # it counts once its meter is entered
     if taken.understood or is_kept:
         log_readings(portal.records, the_author(), upload.name, taken.homes, len(taken.days))
-    is_official = portal.town.settings.is_official
-    template, figures = ("split.html", split_figures()) if is_official else ("readings.html", _figures())
-    page = render_template(template, figures=figures, largest_mb=LARGEST_MB, name=upload.name, taken=taken)
+    page = render_template(
+        "readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken
+    )
     return page, 200 if taken.is_taken else 422
 
 

@@ -3,11 +3,13 @@
 from typing import Final
 
 import msgspec
-from flask import Blueprint
+from flask import Blueprint, redirect, render_template, url_for
+from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_portal
-from market.portal.office.uploads import LARGEST_MB
+from market.portal.context import the_account, the_portal
+from market.portal.office.split_upload import LARGEST_SPLIT_MB, SplitUpload, latest_upload, take_upload
+from market.portal.people.accounts import Role
 from market.town.readings.split_months import MonthQuality, month_qualities
 
 bp = Blueprint("split", __name__)
@@ -16,21 +18,42 @@ SHOWN_MONTHS: Final = 18
 
 
 class SplitPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The newest months that are over, the newest first, and whether provisional values are billed."""
+    """The newest months that are over, the newest first, and whether provisional values are billed.
+
+    Only staff get the latest `upload`; while that is being read, no month is listed.
+    """
 
     months: list[MonthQuality]
     bill_provisional: bool
+    upload: SplitUpload | None
 
 
 @bp.get("/office/split", endpoint="show")
 @bp.get("/office/split.json", endpoint="as_json")
 def split() -> PageResponse[SplitPage]:
     """Show how complete the grid operator's values are, in a market that bills by the official split."""
-    return show("split.html", split_figures(), largest_mb=LARGEST_MB)
+    upload = latest_upload(the_portal().town) if the_account().role is Role.STAFF else None
+    answer = show("split.html", _figures(upload), largest_mb=LARGEST_SPLIT_MB)
+    if upload is not None and upload.state == "reading":
+        answer.headers["Refresh"] = "3"
+    return answer
 
 
-def split_figures() -> SplitPage:
-    """Return the page's figures."""
+def import_split() -> ResponseReturnValue:
+    """Import the request's file, and show the result, or that it is being read."""
+    if (upload := take_upload()) is None:
+        return redirect(url_for("office.split.show"), 303)
+    page = render_template("split.html", figures=_figures(upload), largest_mb=LARGEST_SPLIT_MB)
+    return page, {"imported": 200, "refused": 422}.get(upload.state, 503)
+
+
+def _figures(upload: SplitUpload | None) -> SplitPage:
     portal = the_portal()
-    months = month_qualities(portal.town, portal.records, portal.today(), most=SHOWN_MONTHS)
-    return SplitPage(months=months, bill_provisional=portal.town.settings.readings.bill_provisional)
+    is_reading = upload is not None and upload.state == "reading"  # the page reloads, and months take seconds
+    return SplitPage(
+        months=month_qualities(
+            portal.town, portal.records, portal.today(), most=0 if is_reading else SHOWN_MONTHS
+        ),
+        bill_provisional=portal.town.settings.readings.bill_provisional,
+        upload=upload,
+    )

@@ -52,12 +52,16 @@ def uploaded() -> Upload:
         except (KeyError, ValueError):
             raise ConsoleError(gettext("Choose a file first.")) from None
     if len(data) > LARGEST_MB << 20:
-        raise too_large()
-    plain = re.sub(r"[^\w .()+-]", "_", re.split(r"[/\\]", name)[-1])[-60:].lstrip(". ")
-    return Upload(plain or "upload", data)
+        raise too_large(LARGEST_MB)
+    return Upload(safe_name(name), data)
 
 
-def too_large() -> ConsoleError:
+def safe_name(name: str) -> str:
+    """Return the name that a browser gives a file, safe to use as a file's name."""
+    return re.sub(r"[^\w .()+-]", "_", re.split(r"[/\\]", name)[-1])[-60:].lstrip(". ") or "upload"
+
+
+def too_large(most_mb: int = LARGEST_MB) -> ConsoleError:
     """Return the refusal of a file beyond the limit."""
-    sentence = gettext("The file is larger than %(size)s MB. Split it, or use the command.", size=LARGEST_MB)
+    sentence = gettext("The file is larger than %(size)s MB. Split it, or use the command.", size=most_mb)
     return ConsoleError(sentence, 413)

@@ -7,12 +7,13 @@ instant loses no reading and counts none twice.
 import fcntl
 import os
 import re
+import shutil
 import sys
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import IO, Final, NamedTuple
 
 from identity import files
 from market.data.file_formats import stated_date_s
@@ -88,14 +89,17 @@ def _stated_date_s(file: Path) -> int:
     return 0
 
 
-def hand_in(town: Town, records: Records, name: str, content: bytes) -> ImportedFile:
+def hand_in(town: Town, records: Records, name: str, content: bytes | IO[bytes]) -> ImportedFile:
     """Import an uploaded meter file at once; keep a refused one only if it has an unknown meter.
 
     Its sender has the file and sees the refusal. A copy would be a warning that no page can clear.
     """
     with _sorting(town):
         file = _free_place(town.inbox, _plain(name))
-        files.replace(file, content, mode=files.PRIVATE)
+        if isinstance(content, bytes):
+            files.replace(file, content, mode=files.PRIVATE)
+        else:
+            _copy(content, file)
         try:
             imported = _take_waiting(town, records, file, keeps_faulty=False)
         except ReaderAway as away:
@@ -106,6 +110,20 @@ def hand_in(town: Town, records: Records, name: str, content: bytes) -> Imported
         for sentences in (imported.left_out, imported.warnings)
     )
     return imported
+
+
+def _copy(content: IO[bytes], file: Path) -> None:
+    """Write a large file into the locked inbox, whole or not at all."""
+    beside = file.with_name(".upload")
+    try:
+        beside.touch(files.PRIVATE)
+        with beside.open("wb") as written:
+            shutil.copyfileobj(content, written)
+            written.flush()
+            os.fsync(written.fileno())
+        beside.rename(file)
+    finally:
+        beside.unlink(missing_ok=True)
 
 
 def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:

@@ -1,0 +1,135 @@
+"""The upload of a grid operator's file with the official split, which may have hundreds of megabytes.
+
+A large file is read after its request is answered. The state stands in a file beside a lock, so every portal
+process sees it. An upload that is marked as running while its lock is free was interrupted.
+"""
+
+import os
+import tempfile
+import threading
+import time
+from contextlib import ExitStack
+from typing import IO, Final, Literal
+
+import msgspec
+from flask import request
+from msgspec.structs import replace
+from werkzeug.exceptions import RequestEntityTooLarge
+from werkzeug.formparser import parse_form_data
+
+from identity import files
+from market.office.change_log import log_readings
+from market.office.invoice_runs.process import LOCK_TRIES
+from market.office.invoice_runs.progress import lock_job
+from market.portal.console.words import ConsoleError
+from market.portal.context import Portal, the_author, the_portal
+from market.portal.language import gettext
+from market.portal.office.uploads import LARGEST_MB, safe_name, too_large
+from market.town.folder import Town
+from market.town.readings.inbox import hand_in
+from market.town.records.change_log import ChangeAuthor
+from wattloom import DAY_S
+from wattloom.health import is_foreseen, reason_of
+from wattloom.logs import log
+
+LARGEST_SPLIT_MB: Final = 500
+LONGEST_SPLIT_UPLOAD: Final = (LARGEST_SPLIT_MB + 1) << 20
+"""Bytes of its request; deploy/nginx.conf has the same."""
+
+STATE: Final = "run/upload.json"
+MOST_SENTENCES: Final = 20
+
+
+class SplitUpload(msgspec.Struct, frozen=True, kw_only=True):
+    """The latest upload: the numbers of its members and changed days, and its refusal or warnings."""
+
+    name: str
+    state: Literal["reading", "imported", "refused", "interrupted"] = "reading"
+    homes: int = 0
+    days: int = 0
+    sentences: list[str] = []
+
+
+def take_upload() -> SplitUpload | None:
+    """Import the request's file; return None if it is large, and is read in the background.
+
+    Raises
+    ------
+    ConsoleError : there is no file, it is too large, or another one is being read
+    """
+    portal, author = the_portal(), the_author()
+    with ExitStack() as held:
+        name, content = _received(portal.town, held)
+        if (size_bytes := content.seek(0, os.SEEK_END)) > LARGEST_SPLIT_MB << 20:
+            raise too_large(LARGEST_SPLIT_MB)
+        content.seek(0)
+        if (lock := lock_job(portal.town, tries=LOCK_TRIES, job_file=STATE)) is None:
+            raise ConsoleError(gettext("Another file is being read. Wait until it is imported."), 409)
+        held.enter_context(lock)
+        _save(portal.town, SplitUpload(name=name))
+        work = (portal, author, name, content, held.pop_all())
+    if size_bytes <= LARGEST_MB << 20:
+        return _read(*work)
+    threading.Thread(target=_read, args=work, daemon=True).start()
+    return None
+
+
+def latest_upload(town: Town) -> SplitUpload | None:
+    """Return the state of the latest upload, if it is of the last 24 hours."""
+    found = _stored(town)
+    if found and found.state == "reading" and (lock := lock_job(town, tries=1, job_file=STATE)):
+        with lock:
+            found = _stored(town)  # it may have ended just now
+        return replace(found, state="interrupted") if found and found.state == "reading" else found
+    return found
+
+
+def _received(town: Town, held: ExitStack) -> tuple[str, IO[bytes]]:
+    """Return name and content of the request's file. It lies in the market's folder: /tmp may be memory."""
+    try:
+        _, _, chosen = parse_form_data(
+            request.environ,
+            stream_factory=lambda *_, **__: held.enter_context(tempfile.TemporaryFile(dir=town.path)),  # noqa: SIM115
+            max_form_memory_size=1 << 20,
+            max_content_length=LONGEST_SPLIT_UPLOAD,
+            max_form_parts=10,
+        )
+    except RequestEntityTooLarge:
+        raise too_large(LARGEST_SPLIT_MB) from None
+    except OSError as fault:
+        raise ConsoleError(gettext("It has not worked: %(reason)s", reason=fault.strerror), 507) from None
+    if (file := chosen.get("file")) is None or not file.filename:
+        raise ConsoleError(gettext("Choose a file first."))
+    return safe_name(file.filename), file.stream
+
+
+def _read(portal: Portal, by: ChangeAuthor, name: str, content: IO[bytes], held: ExitStack) -> SplitUpload:
+    with held:
+        try:
+            taken = hand_in(portal.town, portal.records, name, content)
+            if taken.is_taken:
+                log_readings(portal.records, by, name, taken.homes, len(taken.days))
+            ended = SplitUpload(
+                name=name,
+                state="imported" if taken.is_taken else "refused",
+                homes=len(taken.homes),
+                days=len(taken.days),
+                sentences=[*taken.left_out, *taken.warnings][:MOST_SENTENCES],
+            )
+        except Exception as error:  # such as a full disk; the page gets the reason
+            log.warning("an upload fails", reason=reason_of(error), exc_info=not is_foreseen(error))
+            ended = SplitUpload(name=name, state="interrupted", sentences=[reason_of(error)])
+        _save(portal.town, ended)
+    return ended
+
+
+def _save(town: Town, upload: SplitUpload) -> None:
+    files.replace(town.path / STATE, msgspec.json.encode(upload), mode=files.PRIVATE)
+
+
+def _stored(town: Town) -> SplitUpload | None:
+    try:
+        is_new = (town.path / STATE).stat().st_mtime > time.time() - DAY_S
+        return msgspec.json.decode((town.path / STATE).read_bytes(), type=SplitUpload) if is_new else None
+    except (FileNotFoundError, msgspec.DecodeError):
+        return None
