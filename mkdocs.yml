@@ -90,6 +90,7 @@ nav:
   - For families:
       - how-to/family/portal.md
       - how-to/family/check-a-bill.md
+      - how-to/family/energy-community.md
       - how-to/family/grid-services.md
       - how-to/family/agent-at-home.md
       - how-to/family/home-assistant-os.md

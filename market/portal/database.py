@@ -7,6 +7,7 @@ from sqlalchemy import (
     BigInteger,
     Boolean,
     Column,
+    Date,
     ForeignKey,
     Index,
     Integer,
@@ -98,4 +99,13 @@ visits = Table(
     Column("part", String(32), primary_key=True),
     Column("role", String(16), nullable=False),
     Column("at_s", BigInteger, nullable=False, index=True),
+)
+stated_prices = Table(
+    "stated_prices",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("since", Date, primary_key=True),
+    Column("supplier_nano_per_wh", BigInteger, nullable=True),
+    Column("buyer_nano_per_wh", BigInteger, nullable=True),
+    Column("grid_nano_per_wh", BigInteger, nullable=True),
 )

@@ -3,12 +3,15 @@
 from pathlib import Path
 from typing import Final
 
-from flask import g, request
+from flask import current_app, g, request
 
 from market.translation import LOCALES as LOCALES
 from market.translation import read_catalogue, translate
 
 PORTAL: Final = Path(__file__).parent
+
+REWORDED: Final = "REWORDED"
+"""The key in an application's config of English sentences that stand in for others."""
 
 
 def language() -> str:
@@ -27,7 +30,12 @@ def locale() -> str:
 
 def gettext(sentence: str, **values: object) -> str:
     """Return a sentence in the language of the request, with values such as %(name)s filled in."""
-    return translate(PORTAL, language(), sentence, **values)
+    return translate(PORTAL, language(), reworded(sentence), **values)
+
+
+def reworded(sentence: str) -> str:
+    """Return an English sentence as this kind of market says it."""
+    return str(current_app.config.get(REWORDED, {}).get(sentence, sentence))
 
 
 def catalogue(of: str) -> dict[str, str]:

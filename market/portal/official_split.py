@@ -5,14 +5,18 @@ from typing import Final
 from flask import Flask, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
+from market.portal.community_words import CHECKS, SENTENCES
+from market.portal.language import REWORDED
+
 LEFT_OUT: Final = frozenset(
     {
-        *("today", "trading", "orders", "private_trades", "bill_pdf", "history"),
+        *("today", "trading", "orders", "private_trades", "desk", "bill_pdf", "history"),
         *("home", "devices", "meter", "services", "consent", "keys", "agent_place", "agent_api"),
-        *("console.grid", "office.moves", "office.tariff"),
+        *("console.grid", "console.members", "console.utilities"),
+        *("office.moves", "office.meters", "office.tariff"),
     }
 )
-"""The blueprints of trades, agents, devices and daily bills."""
+"""The blueprints of trades, other utilities, agents, devices and daily bills."""
 
 IN_PLACE: Final = {
     "today.show": "shared.show",
@@ -31,6 +35,7 @@ NAVIGATION: Final = (
 def leave_out_trading(app: Flask) -> None:
     """Answer those pages with a 404, or lead to the page that stands in their place."""
     app.jinja_env.globals["navigation"] = NAVIGATION
+    app.config[REWORDED] = SENTENCES | CHECKS
 
     @app.before_request
     def look() -> ResponseReturnValue | None:

@@ -32,6 +32,11 @@ FLOWS: Final = (
 )
 """The chart's energy flows: field of `DayFigures`, label and colour; the first two are incoming."""
 
+SPLIT_FLOWS: Final = (
+    ("from_neighbours_wh", later("From the community"), NEIGHBOURS),
+    ("to_neighbours_wh", later("To the community"), SOLD),
+)
+
 CHART_END, LOWEST_CHART = 262, 30
 """The chart's bottom edge and least height, mm; a page with less room has no chart."""
 
@@ -165,7 +170,9 @@ class _Invoice(PdfDocument):
         """Write the month's energy totals: from and to neighbours, from and to the utility."""
         self.make_room(14)
         top, step = self.y, WIDTH / len(FLOWS)
-        for number, (flow, name, colour) in enumerate(FLOWS[::2] if self.issued.by_official_split else FLOWS):
+        for number, (flow, name, colour) in enumerate(
+            SPLIT_FLOWS if self.issued.by_official_split else FLOWS
+        ):
             x, energy_wh = LEFT + number * step, sum(getattr(day, flow) for day in self.issued.days)
             self.set_fill_color(*colour)
             self.rect(x, top, 1.2, 12, style="F")

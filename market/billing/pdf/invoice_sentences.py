@@ -147,7 +147,11 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     if days := words.days(after.day for _, after in read[MOST_DAYS:]):
         yield words.say("More days with other readings: %(days)s", days=days)
     if days := words.days(after.day for before, after in changed if before.metered_wh == after.metered_wh):
-        yield words.say("Other shares of energy from or to neighbours: %(days)s", days=days)
+        yield (
+            words.say("Other prices, or other times of the shared energy: %(days)s", days=days)
+            if issued.by_official_split
+            else words.say("Other shares of energy from or to neighbours: %(days)s", days=days)
+        )
 
 
 def _changed_shares(before: DayFigures, after: DayFigures, words: Wording) -> Iterator[str]:

@@ -28,6 +28,7 @@ from market.data.curves.quality import Quality
 from market.data.splits.points import PointDirection
 from market.office.invoice_runs.months import Office
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
+from market.town.folder import Town
 from market.town.readings.split_months import (
     OwnValues,
     SplitMonth,
@@ -68,6 +69,32 @@ class SplitBills:
     def month(self) -> Month:
         """The month as the issuer of invoices takes it."""
         return Month(self.values.first, self.tariff, (), by_split=self.figures)
+
+
+class SplitPricing:
+    """Prices members' values of a month without the ledger: for invoices, and for each member's own page."""
+
+    def __init__(self, town: Town, customers: Customers, tariff: Tariff, values: SplitMonth) -> None:
+        self._town, self._customers, self._tariff, self._values = town, customers, tariff, values
+        self._prices = cache(tariff.prices)
+
+    def price(self, home: str, own: Sequence[OwnValues]) -> tuple[SplitStatement, HomeMonth]:
+        """Return a member's statement and invoice.
+
+        Raises
+        ------
+        BillingError : it is no customer
+        NoPrice : the tariff does not cover its days
+        """
+        if home not in self._customers.homes:
+            raise BillingError(NO_CUSTOMER)
+        calendar, party_id = self._values.calendar, self._town.party(home)
+        start_s = calendar.slots_of(self._values.first).start
+        provisional = {day for each in own for day in each.days_of(Quality.ESTIMATED, calendar)}
+        points = tuple(_priced(each, self._prices(each.slots)) for each in own)
+        salt = self._town.secret_of(f"{party_id}/{start_s}/split")
+        statement = SplitStatement(party_id=party_id, slot_start_s=start_s, salt=salt, points=points)
+        return statement, bill_split_month(self._tariff, statement, provisional)
 
 
 async def make_split_bills(
@@ -141,7 +168,7 @@ def _make(
     stated = town.stated_tariff()
     found = SplitBills(values, (records.split_tariff(start_s) if billed else None) or stated)
     by_home = {home: list(own) for home, own in groupby(values.values, lambda each: each.home)}
-    prices = cache(found.tariff.prices)
+    pricing = SplitPricing(town, customers, found.tariff, values)
     for home in stays:
         party_id, own = town.party(home), by_home.get(home, [])
         before = billed.get(party_id)
@@ -151,15 +178,12 @@ def _make(
         if reasons or home not in customers.homes:
             found.figures[home] = reasons or [NO_CUSTOMER]
             continue
-        provisional = {day for each in own for day in each.days_of(Quality.ESTIMATED, values.calendar)}
         try:
-            points = tuple(_priced(each, prices(each.slots)) for each in own)
+            statement, found.figures[home] = pricing.price(home, own)
         except NoPrice as error:
             found.figures[home] = [str(error)]
             continue
-        salt = town.secret_of(f"{party_id}/{start_s}/split")
-        statement = SplitStatement(party_id=party_id, slot_start_s=start_s, salt=salt, points=points)
-        found.figures[home], bill = bill_split_month(found.tariff, statement, provisional), statement.bill()
+        bill = statement.bill()
         if before is None or before.digest != bill.digest:
             found.new.append((replace(bill, corrects=before.tx_id if before else None), statement))
             found.moved_nano[party_id] = bill.amount_nano - (before.amount_nano if before else 0)

@@ -37,6 +37,7 @@ def console_navigation() -> list[tuple[str, str]]:
         ("homes.show", gettext("Homes")),
         ("office.readings.show", gettext("Readings")),
         ("office.tariff.show", gettext("Tariff")),
+        *([("office.grid_fee.show", gettext("Grid fee"))] if the_portal().town.settings.is_official else []),
         ("office.invoices.show", gettext("Invoices")),
         ("office.bank.show", gettext("Bank")),
         ("office.changes.show", gettext("Changes")),

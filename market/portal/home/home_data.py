@@ -148,7 +148,7 @@ def _of_member(portal: Portal, household: Household) -> dict[str, object]:
         read_split_month(town, records, each, stays) for each in split_months(town, records, portal.today())
     )
     return {
-        "metering_points": records.points().get(household.home, []),
+        "metering_points": records.points_of(household.home),
         "shared_energy": [
             {"point": each.point.point, "direction": each.point.direction, "slot_start_s": each.slots.start}
             | {"shared_milli_wh": each.shared_milli_wh.tolist(), "quality": each.quality.tolist()}

@@ -1,11 +1,13 @@
-"""A member's energy by the official split, as the ledger has billed it, beside the community's sums."""
+"""A member's page under the official split: its energy and saving, its bills, and the community's surplus."""
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import date
-from typing import Final
+from itertools import groupby
 
 import msgspec
-from flask import Blueprint, redirect, url_for
+from babel.dates import format_skeleton
+from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from chaincode.api import NotFound
@@ -14,19 +16,24 @@ from chaincode.metering.split_records import OfficialSplit, SplitBill, SplitBill
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger
 from market.portal.context import own_household, the_account, the_portal
+from market.portal.form_fields import FormError
+from market.portal.language import locale
+from market.portal.money.price_form import as_cents, cents_unit, price_label, save_prices
+from market.portal.money.shared_months import SHOWN_MONTHS, SharedMonth, shared_months
+from market.portal.money.stated_prices import COMMUNITY, StatedPrices
+from market.portal.money.surplus import SurplusLevel, surplus_by_hour
+from market.portal.people.accounts import OFFICE
 from market.town.records.points import MeteringPoint
 from network.client import Client, ClientError, Refused
 
 bp = Blueprint("shared", __name__)
+for word in (as_cents, cents_unit, price_label):
+    bp.add_app_template_global(word)
 
-SHOWN_MONTHS: Final = 18
 
+class CommunitySums(msgspec.Struct, frozen=True, kw_only=True):
+    """What all members have received and given in a billed month, by slots and by bills."""
 
-class SharedMonth(msgspec.Struct, frozen=True, kw_only=True):
-    """A member's bill of a month, and what all members have received and given, by slots and by bills."""
-
-    month: date
-    bill: SplitBill
     received_milli_wh: int
     given_milli_wh: int
     billed_received_milli_wh: int
@@ -34,10 +41,24 @@ class SharedMonth(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SharedPage(msgspec.Struct, frozen=True, kw_only=True):
-    """A member's metering points, and its billed months, the newest first; None while the ledger is away."""
+    """A member's metering points and months, the newest first.
+
+    Fields
+    ------
+    month : the one that `?month=2026-03` names, or else the newest; `sums` and `surplus` are of it
+    surplus : for each local hour from midnight on; None with less than a week of values
+    prices : the member's own; None for staff and auditors
+    grid_fees : the reductions that the treasurer has stated
+    """
 
     points: list[MeteringPoint]
-    months: list[SharedMonth] | None
+    months: list[SharedMonth]
+    month: date | None
+    sums: CommunitySums | None
+    surplus: list[SurplusLevel] | None
+    prices: list[StatedPrices] | None
+    grid_fees: list[StatedPrices]
+    is_ledger_away: bool
 
 
 @bp.before_request
@@ -48,32 +69,87 @@ def _require_home() -> ResponseReturnValue | None:
 @bp.get("/money/shared", endpoint="show")
 @bp.get("/money/shared.json", endpoint="as_json")
 def shared() -> PageResponse[SharedPage]:
-    """Show the energy that a member has received and given, in a market that bills by the official split."""
-    portal, home = the_portal(), own_household().home
-    starts_s = portal.records.stated_months(home)[::-1][:SHOWN_MONTHS]
-    months: list[SharedMonth] | None = None if starts_s else []
-    if starts_s:
-        with suppress(ClientError), read_ledger() as reader:
-            months = [month for each in starts_s if (month := _month(reader.client, home, each))]
-    return show("shared.html", SharedPage(points=portal.records.points().get(home, []), months=months))
+    """Show a member's energy and saving, in a market that bills by the official split."""
+    return show("shared.html", _figures())
 
 
-def _month(client: Client, home: str, start_s: int) -> SharedMonth | None:
-    town = the_portal().town
-    own = SplitBillRef(party_id=town.party(home), slot_start_s=start_s)
+@bp.post("/money/shared/prices")
+def state_prices() -> ResponseReturnValue:
+    """Store the member's own prices from a day on, or remove those of a day."""
     try:
-        bill = client.evaluate("metering:read_split_bill", own, SplitBill)
+        save_prices(own_household().home, ("supplier", "buyer", "grid"))
+    except FormError as error:
+        return show("shared.html", _figures(), problem=str(error)), 422
+    return redirect(url_for("shared.show", month=request.args.get("month")), code=303)
+
+
+@bp.app_template_global()
+def hours_of(levels: Sequence[SurplusLevel], level: str) -> list[str]:
+    """Name the hours of some level, such as 10:00-15:00."""
+    runs = (list(run) for found, run in groupby(range(len(levels)), levels.__getitem__) if found == level)
+    return [f"{run[0]}:00\N{EN DASH}{run[-1] + 1}:00" for run in runs]
+
+
+@bp.app_template_global()
+def day_ranges(ranges: Sequence[str]) -> str:
+    """Format days as `name_days` gives them, in the reader's language and without the year."""
+    ends = ([date.fromisoformat(day) for day in each.split(" to ")] for each in ranges)
+    named = ([format_skeleton("MMMd", day, locale=locale()) for day in each] for each in ends)
+    return ", ".join(" \N{EN DASH} ".join(each) for each in named)
+
+
+def _figures() -> SharedPage:
+    portal, household = the_portal(), own_household()
+    home, book = household.home, portal.accounts.prices
+    prices, bills = None if the_account().role in OFFICE else book.of(home), _bills(home)
+    months = list(shared_months(portal, household, bills or {}, prices))
+    chosen = next(iter(months), None)
+    if asked := request.args.get("month"):
+        chosen = next((each for each in months if f"{each.month:%Y-%m}" == asked), None) or abort(404)
+    return SharedPage(
+        points=portal.records.points_of(home),
+        months=months,
+        month=chosen.month if chosen else None,
+        sums=_sums(chosen.month) if chosen and chosen.bill else None,
+        surplus=surplus_by_hour(portal, chosen.month) if chosen else None,
+        prices=prices,
+        grid_fees=book.of(COMMUNITY),
+        is_ledger_away=bills is None,
+    )
+
+
+def _bills(home: str) -> dict[date, SplitBill] | None:
+    """Return a member's bills by month; None while the ledger is away."""
+    portal = the_portal()
+    if not (starts_s := portal.records.stated_months(home)[-SHOWN_MONTHS:]):
+        return {}
+    with suppress(ClientError), read_ledger() as reader:
+        found = {portal.local(each).date(): _bill(reader.client, home, each) for each in starts_s}
+        return {month: bill for month, bill in found.items() if bill is not None}
+    return None
+
+
+def _bill(client: Client, home: str, start_s: int) -> SplitBill | None:
+    own = SplitBillRef(party_id=the_portal().town.party(home), slot_start_s=start_s)
+    try:
+        return client.evaluate("metering:read_split_bill", own, SplitBill)
     except Refused as refusal:
         if refusal.code != NotFound.code:  # else a run was interrupted before it came to the ledger
             raise
         return None
-    period = PeriodRef(organisation=town.settings.organisation, slot_start_s=start_s)
-    split = client.evaluate("metering:read_split", period, OfficialSplit)
-    return SharedMonth(
-        month=town.settings.calendar.day(start_s),
-        bill=bill,
-        received_milli_wh=sum(split.received_milli_wh),
-        given_milli_wh=sum(split.given_milli_wh),
-        billed_received_milli_wh=split.billed_received_milli_wh,
-        billed_given_milli_wh=split.billed_given_milli_wh,
+
+
+def _sums(month: date) -> CommunitySums | None:
+    portal = the_portal()
+    period = PeriodRef(
+        organisation=portal.town.settings.organisation, slot_start_s=portal.slots_of(month).start
     )
+    with suppress(ClientError), read_ledger() as reader:
+        split = reader.client.evaluate("metering:read_split", period, OfficialSplit)
+        return CommunitySums(
+            received_milli_wh=sum(split.received_milli_wh),
+            given_milli_wh=sum(split.given_milli_wh),
+            billed_received_milli_wh=split.billed_received_milli_wh,
+            billed_given_milli_wh=split.billed_given_milli_wh,
+        )
+    return None

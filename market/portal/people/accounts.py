@@ -27,6 +27,7 @@ from sqlalchemy import (
 from werkzeug.security import check_password_hash, generate_password_hash
 
 from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
+from market.portal.money.stated_prices import PriceBook
 from market.portal.notices.subscriptions import Subscriptions
 from market.portal.people import codes
 from market.portal.people.passkeys import Passkeys
@@ -123,6 +124,7 @@ class Accounts:
         self.notices: Final = Subscriptions(self._database)
         self.orders: Final = PlacedOrders(self._database)
         self.passkeys: Final = Passkeys(self._database)
+        self.prices: Final = PriceBook(self._database)
         self.visits: Final = Visits(self._database)
 
     def close(self) -> None:

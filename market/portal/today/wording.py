@@ -11,7 +11,7 @@ from flask import Flask
 
 from market.portal import charts, formats
 from market.portal.formats import clock, date_of, power, weekday
-from market.portal.language import gettext, language, locale
+from market.portal.language import gettext, language, locale, reworded
 from market.portal.refusals import translated
 from market.portal.today import pledges
 from market.portal.today.battery import LEAST_W, BatteryNow, Does
@@ -41,7 +41,7 @@ def speak(app: Flask) -> None:
         {word.__name__: word for word in (*formats.WORDS, *pledges.WORDS, *sentences)}
     )
     app.jinja_env.globals.update(charts=charts, language=language, locale=locale, _=gettext)
-    app.jinja_env.filters["translated"] = translated
+    app.jinja_env.filters.update(translated=translated, reworded=reworded)
 
 
 def silence(figures: TodayPage) -> str:

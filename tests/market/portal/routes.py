@@ -114,6 +114,7 @@ TABLE = {
         POST /market/private/purse
         POST /market/private/take-out
         POST /market/private/trades/<trade_id>
+        POST /money/shared/prices
         POST /today/car
     """,
     (AUDITOR, STAFF): """
@@ -135,6 +136,7 @@ TABLE = {
         GET /homes/visits.csv
         GET /office/homes/<name>/meter[.json]
         GET /office/homes/<name>/move[.json]
+        GET /office/grid-fee[.json]
         GET /office/meters[.json]
         GET /office/readings[.json]
         GET /office/split[.json]
@@ -198,6 +200,7 @@ TABLE = {
         GET /office/reminders/<int:number>.pdf
         GET /office/tariff[.json]
         POST /office/tariff
+        POST /office/grid-fee
         GET /office/users[.json]
         POST /office/users/remove
         POST /office/users/withdraw

@@ -13,6 +13,7 @@ from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.billing.letters.outbox import MailState
 from market.billing.letters.reminders import Hindrance
 from market.office.utilities import LINES
+from market.portal.community_words import SENTENCES
 from market.portal.language import LOCALES, catalogue
 from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
@@ -30,6 +31,8 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     sentences |= {each.value for each in RefusalReason}
     sentences |= set(account.WORDS.values())
     sentences |= {name for names in LINES.values() for name in names}
+    assert SENTENCES.keys() <= sentences, "a sentence has changed; change it in community_words.py too"
+    sentences |= set(SENTENCES.values())
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert catalogue(language).keys() == sentences

@@ -1,0 +1,105 @@
+"""What pages and mails say instead under the official split, where there is no utility, agent or trade."""
+
+from typing import Final
+
+from market.service.health import bank, checks, files, ledger, servers
+
+SENTENCES: Final = {
+    "Visits by your utility": "Visits by your community",
+    "Nobody of your utility has opened your pages.": "Nobody of your community has opened your pages.",
+    "Staff and auditors can open your pages, and change nothing. Each visit stands here for a year. Your "
+    "utility can tell you who it was.": (
+        "Staff and auditors can open your pages, but see neither your own prices nor your saving, and "
+        "change nothing. Each visit stands here for a year. Your community can tell you who it was."
+    ),
+    "Hear when a bill is ready, a device does not answer, or a day was unusual.": (
+        "Hear when an invoice is ready."
+    ),
+    "Once a month.": "Whenever the community writes one.",
+    "Your utility has not set up e-mail. Ask it if you would like notices.": (
+        "Your community has not set up e-mail. Ask it if you would like notices."
+    ),
+    "See what your energy cost:": "See the amount and the day:",
+    "New here? Your utility sends you an invitation.": "New here? Your community sends you an invitation.",
+    "Phone lost? Your utility can send you a new link.": (
+        "Phone lost? Your community can send you a new link."
+    ),
+    "This invitation was used or is too old. Ask your utility for a new one.": (
+        "This invitation was used or is too old. Ask your community for a new one."
+    ),
+    "The portal is not up to date, so bills and trades may be missing here. Nothing is lost.": (
+        "The portal is not up to date, so payments may be missing here. Nothing is lost."
+    ),
+    "Nothing was changed. Try again in a minute; if it stays, tell your utility.": (
+        "Nothing was changed. Try again in a minute; if it stays, tell your community."
+    ),
+    "For the utility's staff: see what has failed": "For the community's staff: see what has failed",
+    "Go to Today": "Go to the first page",
+    "It can give its consent under My home.": "Staff and auditors see only its energy and its invoices.",
+    "My home": "Energy",
+    "The ledger gives no proof right now. Try again later, or ask your utility.": (
+        "The ledger gives no proof right now. Try again later, or ask your community."
+    ),
+    "Your account in the market": "Your account on the ledger",
+    "It counts bills and trades until an invoice settles them. It is no bank account, and there is nothing "
+    "to do here.": (
+        "It counts shared energy until an invoice settles it. It is no bank account, and there is nothing "
+        "to do here."
+    ),
+    "Paid to your utility": "Paid to your community",
+    "The utility bears the bank's fee of %(amount)s.": "The community bears the bank's fee of %(amount)s.",
+    "Your last day in the market. This does not end your contract with your utility, and open amounts stay "
+    "due.": (
+        "Your last billed day. Tell your community, so that it has the grid operator take you out. Open "
+        "amounts stay due, and nothing changes with your supplier."
+    ),
+    "Your name, address, bank account, meter numbers, devices, readings, plans and keys are erased from the "
+    "market's records. Until then they are needed for your last invoices and their corrections.": (
+        "Your name, address, bank account, metering points and their values are erased from the community's "
+        "records. Until then they are needed for your last invoices and their corrections."
+    ),
+    "Orders, trades and amounts": "Shared energy and amounts by month",
+    "Tax law makes your utility keep them, often for ten years. They hold your name, address, bank account "
+    "and billed energy, so your utility can tell for that long who %(name)s was.": (
+        "Tax law makes your community keep them, often for ten years. They hold your name, address, bank "
+        "account and billed energy, so your community can tell for that long who %(name)s was."
+    ),
+    "They cover many homes, and stay until your utility deletes them. Ask it when that is.": (
+        "They cover many members, and stay until your community deletes them. Ask it when that is."
+    ),
+    "These files hold your home's data. Names tell the unit: _wh is watt-hours, _nano is a billionth of the "
+    "currency, _s is seconds since 1970 (UTC). A day's lists have one value for each time slot, from "
+    "midnight on. Passwords and secret keys are left out, and so are your agent's single orders, which only "
+    "the market's ledger keeps.": (
+        "These files hold your data. Names tell the unit: _milli_wh is a thousandth of a watt-hour, _nano "
+        "is a billionth of the currency, _s is seconds since 1970 (UTC). Lists of energy have one value for "
+        "each quarter hour. Passwords and secret keys are left out."
+    ),
+    "The market writes the invoices by itself each month. A preview shows what is due today, and changes "
+    "nothing.": (
+        "You write the invoices when the values are complete. A preview shows what is due today, and "
+        "changes nothing."
+    ),
+    "The terms are saved. The credit limit follows with the next morning's bills.": "The terms are saved.",
+    "The statements of %(account)s are left out: it is not the utility's account.": (
+        "The statements of %(account)s are left out: it is not the community's account."
+    ),
+    "Correct the utility's details in customers.yaml.": (
+        "Correct the community's details in customers.yaml."
+    ),
+    "The utility's details": "The community's details",
+}
+"""By the usual sentence; the catalogues translate both."""
+
+CHECKS: Final = {
+    bank.STATEMENTS.affects: "The members concerned: their invoices count as unpaid.",
+    checks.RECORDS.affects: "All members: pages fail, and nothing can be imported or billed.",
+    checks.VIEWS.affects: "All members: pages with payments fail.",
+    checks.VIEWS_BEHIND.affects: "All members: pages and commands lack payments. None is lost.",
+    files.TARIFF.affects: "The treasurer: days without prices cannot be billed.",
+    ledger.PROGRESS.affects: "The treasurer: bills and payments wait for the next block.",
+    ledger.CLOCK.affects: "The treasurer: the ledger refuses bills that are signed for another time.",
+    servers.SERVICE.affects: "The treasurer: nothing can be billed or booked. Nothing is lost.",
+    servers.PORTAL.affects: "All members: no pages and no notices.",
+}
+"""Whom a failed health check affects; checks stay in English."""

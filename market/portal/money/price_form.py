@@ -1,0 +1,74 @@
+"""The form in which a member, or the treasurer, states prices from a day on."""
+
+from collections.abc import Sequence
+from datetime import date
+from decimal import Decimal
+from typing import Final
+
+from babel.numbers import format_decimal
+from flask import request
+
+from market.billing.bills.key import NANO_PER_WH_OF_CENT
+from market.portal.context import the_portal
+from market.portal.form_fields import FormError, read_number
+from market.portal.language import gettext, locale
+from market.portal.money.stated_prices import MOST_ROWS, StatedPrices
+
+MOST_CENTS: Final = 200
+FIRST_YEAR, LAST_YEAR = 2000, 2099
+CENTS: Final = {each + per: 1 for each in ("c", "ct", "cent", "cents", "rp") for per in ("", "/kwh")}
+
+
+def save_prices(home: str, fields: Sequence[str]) -> None:
+    """Store the form's prices, or remove the row that it names; raise `FormError`, and change nothing."""
+    book = the_portal().accounts.prices
+    if "remove" in request.form:
+        book.put(home, _read_day("remove"), None)
+        return
+    since, prices = _read_day("since"), {f"{each}_nano_per_wh": _read_cents(each) for each in fields}
+    if all(each is None for each in prices.values()):
+        raise FormError(gettext("Enter a price."))
+    if len({since, *(each.since for each in book.of(home))}) > MOST_ROWS:
+        raise FormError(gettext("At most %(most)s entries are kept. Remove an old one.", most=MOST_ROWS))
+    book.put(home, since, StatedPrices(since=since, **prices))
+
+
+def price_label(field: str) -> str:
+    """Return the name of one of the form's prices."""
+    return {
+        "supplier": gettext("Your supplier's energy price"),
+        "buyer": gettext("Your buyer's feed-in price"),
+        "grid": gettext("Reduction of the grid fee"),
+    }[field]
+
+
+def cents_unit() -> str:
+    """Return the unit in which prices are typed and shown."""
+    return "Rp./kWh" if the_portal().currency == "CHF" else "ct/kWh"
+
+
+def as_cents(nano_per_wh: int | None) -> str:
+    """Format a price as the form takes it."""
+    if nano_per_wh is None:
+        return ""
+    return str(format_decimal(Decimal(nano_per_wh) / NANO_PER_WH_OF_CENT, "0.####", locale=locale()))
+
+
+def _read_day(name: str) -> date:
+    try:
+        day = date.fromisoformat(request.form.get(name, "").strip())
+    except ValueError:
+        day = date.min
+    if not FIRST_YEAR <= day.year <= LAST_YEAR:
+        raise FormError(gettext("Enter the first day of these prices, such as 2026-01-01."))
+    return day
+
+
+def _read_cents(name: str) -> int | None:
+    if not request.form.get(name, "").strip():
+        return None
+    cents, least = read_number(name, CENTS), int(name == "supplier")  # 0.24 is surely meant in euros
+    if cents is None or not least <= cents <= MOST_CENTS:
+        values = {"field": price_label(name), "least": least, "most": MOST_CENTS, "unit": cents_unit()}
+        raise FormError(gettext("%(field)s: enter %(least)s to %(most)s %(unit)s, such as 9.5.", **values))
+    return round(cents * NANO_PER_WH_OF_CENT)

@@ -1,0 +1,39 @@
+"""At which hours of a month the community had surplus: energy that producers offered and no member took.
+
+Only a month's rough frequency leaves this module, never an energy or a day. So a single producer's curve
+stays hidden: under a dynamic split each consumer's own values tell more, namely when it was fully covered.
+"""
+
+from datetime import date
+from enum import StrEnum
+from typing import Final
+
+import numpy as np
+
+from market.portal.context import Portal
+from market.tariffs.times import Calendar
+from market.town.readings.split_months import month_slots
+
+HOURS: Final = 24
+FEWEST_SLOTS: Final = 7 * 4
+"""Quarter hours with values that each hour of the day needs; fewer would tell of single days."""
+
+
+class SurplusLevel(StrEnum):
+    """How many of an hour's quarter hours had surplus: up to a fifth, up to half, or more."""
+
+    RARELY = "rarely"
+    SOMETIMES = "sometimes"
+    MOSTLY = "mostly"
+
+
+def surplus_by_hour(portal: Portal, month: date) -> list[SurplusLevel] | None:
+    """Return the level of each local hour from midnight on; None with less than a week of values."""
+    slots = month_slots(portal.town.settings.calendar, month)
+    if (counts := portal.records.surplus_counts(slots.start)) is None:
+        return None
+    hours = Calendar.of(slots, portal.zone).quarter // 4
+    known, left = (np.bincount(hours[row > 0], minlength=HOURS) for row in counts)
+    if known.min() < FEWEST_SLOTS:
+        return None
+    return [list(SurplusLevel)[each] for each in (5 * left > known).astype(int) + (2 * left > known)]

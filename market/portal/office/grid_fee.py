@@ -1,0 +1,37 @@
+"""The reduced grid fee: the treasurer states it, and members' pages count it in their saving."""
+
+import msgspec
+from flask import Blueprint, redirect, url_for
+from flask.typing import ResponseReturnValue
+
+from market.portal.answers import PageResponse, show
+from market.portal.context import the_portal
+from market.portal.form_fields import FormError
+from market.portal.money.price_form import save_prices
+from market.portal.money.stated_prices import COMMUNITY, StatedPrices
+
+bp = Blueprint("grid_fee", __name__)
+
+
+class GridFeePage(msgspec.Struct, frozen=True, kw_only=True):
+    """The stated reductions, the oldest first."""
+
+    grid_fees: list[StatedPrices]
+
+
+@bp.get("/office/grid-fee", endpoint="show")
+@bp.get("/office/grid-fee.json", endpoint="as_json")
+def grid_fee(problem: str = "") -> PageResponse[GridFeePage]:
+    """Show by how much the grid fee is lower, in a market that bills by the official split."""
+    figures = GridFeePage(grid_fees=the_portal().accounts.prices.of(COMMUNITY))
+    return show("grid_fee.html", figures, problem=problem)
+
+
+@bp.post("/office/grid-fee")
+def state() -> ResponseReturnValue:
+    """Store the reduction from a day on, or remove that of a day."""
+    try:
+        save_prices(COMMUNITY, ("grid",))
+    except FormError as error:
+        return grid_fee(str(error)), 422
+    return redirect(url_for(".show"), code=303)
