@@ -58,6 +58,7 @@ nav:
       - how-to/utility/invoice-contents.md
       - how-to/utility/invoice-periods.md
       - how-to/utility/official-split.md
+      - how-to/utility/community-invoices.md
       - how-to/utility/single-invoices.md
       - how-to/utility/bank-files.md
       - how-to/utility/switzerland.md
@@ -105,6 +106,7 @@ nav:
   - Explanation:
       - explanation/concepts.md
       - explanation/limits.md
+      - explanation/eegfaktura.md
       - Privacy: explanation/privacy.md
       - Security: explanation/security.md
       - explanation/crash-safety.md

@@ -12,6 +12,11 @@ LOCALES: Final = {"en": "en_GB", "de": "de"}
 """Language to the locale of its numbers and times; the first is for readers who ask for no other."""
 
 
+def later(sentence: str) -> str:
+    """Mark a sentence for the catalogue; it is translated where it is printed."""
+    return sentence
+
+
 def translate(folder: Path, language: str, sentence: str, /, **values: object) -> str:
     """Return a sentence of the part in a folder in a language, with values such as %(name)s filled in."""
     found = read_catalogue(folder, language).get(sentence, sentence)

@@ -12,6 +12,8 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 
 from chaincode.api import Record
 from market.billing.bills.key import BillingError
+from market.billing.choices import Choices, require_order
+from market.billing.vat import require_treatments
 from wattloom.form import FieldError, WrongField
 from wattloom.yaml_form import read_form
 
@@ -32,6 +34,7 @@ Country = Annotated[
     str, Meta(pattern=r"\A([A-Z]{2})?\Z", description="a country's two capital letters, such as AT")
 ]
 Town = Annotated[str, Meta(max_length=35)]
+Prefix = Annotated[str, Meta(pattern=r"\A[A-Z]{0,8}\Z", description="up to 8 capital letters, such as RE")]
 
 
 class Language(StrEnum):
@@ -77,6 +80,8 @@ class Utility(Record, frozen=True, kw_only=True):
     carry_below_cents : a correction of less waits for the home's next invoice
     qr_iban : the QR-IBAN of its Swiss account, if it has one; QR-bills then name that
     payouts_in_chf : whether bank files pay out what invoices in CHF credit; left out: a clerk does
+    invoice_prefix, credit_note_prefix : with them, invoices and credit notes have number ranges of their own
+    vat_treatments : of what it sells, by their names in the table; left out: the tariff's rate
     """
 
     name: Text
@@ -94,9 +99,19 @@ class Utility(Record, frozen=True, kw_only=True):
     carry_below_cents: Annotated[int, Meta(ge=0, le=100_000)] = 100
     qr_iban: str | UnsetType = UNSET
     payouts_in_chf: bool | UnsetType = UNSET
+    invoice_prefix: Prefix | UnsetType = UNSET
+    credit_note_prefix: Prefix | UnsetType = UNSET
+    vat_treatments: Choices | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         _require_iban(self.iban)
+        require_treatments(self.vat_treatments, of_community=True)
+        prefixes = {self.invoice_prefix or "", self.credit_note_prefix or ""}
+        if any(prefixes) and (len(prefixes) == 1 or not all(prefixes)):
+            raise WrongField(
+                "credit_note_prefix" if self.invoice_prefix else "invoice_prefix",
+                "number ranges need two different prefixes; write such as RE and GS, or neither",
+            )
         if self.qr_iban and not (stdnum.iban.is_valid(self.qr_iban) and is_qr_iban(self.qr_iban)):
             what = f"{self.qr_iban[:50]!r} is no QR-IBAN; ask your bank for it, or leave it out"
             raise WrongField("qr_iban", what)
@@ -120,6 +135,9 @@ class Customer(Record, frozen=True, kw_only=True):
     town, country : of its address, for banks outside the EEA; empty: as in the last line, and the utility's
     owes_vat : whether it owes VAT on the energy that it sells; then the utility bills that in its name
     vat_since : a day of the first month for which `owes_vat` holds; None: all months without an invoice
+    vat_treatments : of what a member of an official split sells; they take the place of `owes_vat`
+    tariffs : such a member's tariffs, by their names in the tariff file
+    joining_fee_paid : set if it is charged no joining fee
     """
 
     name: Text
@@ -137,8 +155,13 @@ class Customer(Record, frozen=True, kw_only=True):
     vat_id: Annotated[str, Meta(max_length=35)] = ""
     owes_vat: bool = False
     vat_since: date | None = None
+    vat_treatments: Choices | UnsetType = UNSET
+    tariffs: Choices | UnsetType = UNSET
+    joining_fee_paid: bool | UnsetType = UNSET
 
     def __post_init__(self) -> None:
+        require_treatments(self.vat_treatments, of_community=False)
+        require_order("tariffs", self.tariffs)
         if self.iban:
             _require_iban(self.iban)
         elif self.mandate is not None:

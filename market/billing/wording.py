@@ -12,14 +12,10 @@ from babel.numbers import format_decimal
 
 from market.billing.customers import Language
 from market.translation import LOCALES, translate
+from market.translation import later as later
 from market.units import WH_PER_KWH
 
 BILLING: Final = Path(__file__).parent
-
-
-def later(sentence: str) -> str:
-    """Mark a sentence for the catalogue; it is translated where it is printed."""
-    return sentence
 
 
 NAMES: Final = frozenset(

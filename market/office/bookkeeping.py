@@ -5,6 +5,7 @@ from datetime import date
 from decimal import Decimal
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.accounts.records import PaymentRef
@@ -100,8 +101,9 @@ def tables_of(export: Export, *, semicolons: bool = False) -> dict[str, bytes]:
 def _table(kind: type[msgspec.Struct], rows: Sequence[msgspec.Struct], separator: str) -> bytes:
     columns = {
         "amount" if name == "cents" else name.removesuffix("_cents"): name
-        for name in kind.__struct_fields__
-        if name != "is_total"
+        for field in msgspec.structs.fields(kind)
+        if (name := field.name) != "is_total"
+        and (field.default is not UNSET or any(getattr(row, name) is not UNSET for row in rows))
     }
     cells = ({column: _cell(name, getattr(row, name)) for column, name in columns.items()} for row in rows)
     return write_table(list(columns), cells, separator=separator)
@@ -110,4 +112,8 @@ def _table(kind: type[msgspec.Struct], rows: Sequence[msgspec.Struct], separator
 def _cell(name: str, value: object) -> str | Decimal:
     if isinstance(value, int | Decimal):
         return Decimal(value).scaleb(-2 if name.endswith("cents") else 0)
-    return "" if value is None else "".join(each if each.isprintable() else " " for each in str(value))
+    return (
+        ""
+        if value is None or value is UNSET
+        else "".join(each if each.isprintable() else " " for each in str(value))
+    )

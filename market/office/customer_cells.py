@@ -21,6 +21,7 @@ from market.office.cells import (
     read_text,
     read_yes,
 )
+from market.office.member_cells import member_cells, read_member_cells
 from market.town.settings import MAIL_ADDRESS
 
 LONGEST_LINE, MOST_LINES = 70, 5
@@ -59,6 +60,7 @@ def customer_from(cells: Cells, before: Customer | None = None) -> Customer:
         fields["language"] = _language(cells.get("language", "")) or fields["language"]
     with noting(problems):
         fields["mandate"] = _mandate({**known, **cells}, fields["mandate"])
+    read_member_cells(cells, fields, problems)
     if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in problems):
         problems.append(CellProblem("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
     if problems:
@@ -89,6 +91,7 @@ def cells_of(customer: Customer | None) -> dict[str, str]:
         "vat_id": customer.vat_id,
         "owes_vat": "yes" if customer.owes_vat else "no",
         "vat_since": str(customer.vat_since or ""),
+        **member_cells(customer),
     }
 
 

@@ -58,9 +58,21 @@ HEADINGS: Final = {
 }
 """Each column, and its alternative headings; case, accents, spaces and punctuation are ignored."""
 
-DAYS: Final = ("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since")
+MEMBER_HEADINGS: Final = {
+    "member_tariff": "mitgliedstarif",
+    "member_tariff_since": "mitgliedstarif seit",
+    "vat_treatment": "ust-regelung",
+    "vat_treatment_since": "ust-regelung seit",
+    "joining_fee_paid": "beitrittsgebühr bezahlt",
+}
+"""The further columns of a market that bills by the official split."""
+
+DAYS: Final = (
+    *("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since"),
+    *("member_tariff_since", "vat_treatment_since"),
+)
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id")
-VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "cents_per_kwh")
+VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "joining_fee_paid", "cents_per_kwh")
 """The columns in which a cell's value counts; in all others, the text that it shows."""
 
 _DIRECTION: Final = frozenset({"energierichtung", "richtung", "energydirection", "direction"})
@@ -80,7 +92,9 @@ _COLUMNS: Final = {
     for column, others in HEADINGS.items()
     for heading in (column, *filter(None, others.split(", ")))
 }
+_OF_MEMBERS: Final = {_key(e): column for column, other in MEMBER_HEADINGS.items() for e in (column, other)}
 _OF_POINTS: Final = {
+    **dict.fromkeys(("tariff", "tarif"), "tariff"),
     **dict.fromkeys(_DIRECTION, "direction"),
     **dict.fromkeys(map(_key, ("member", "member number", "mitgliedsnummer", "mitglied nr")), "member"),
     **dict.fromkeys(map(_key, ("cents_per_kwh", "cent pro kwh")), "cents_per_kwh"),
@@ -162,8 +176,9 @@ def _lines(blocks: Iterable[Block]) -> Iterator[Line]:
 
 
 def _table(lines: Iterator[Line], by_point: bool) -> HomeTable | None:
+    known = _COLUMNS | _OF_MEMBERS if by_point else _COLUMNS
     for _, header in islice(lines, HEADER_WITHIN_LINES):
-        columns = [_COLUMNS.get(_key(cell[:100]), "") for cell in header]
+        columns = [known.get(_key(cell[:100]), "") for cell in header]
         if {"home", "meter"} & set(columns) and sum(map(bool, columns)) > 1:
             break
     else:

@@ -25,6 +25,7 @@ from market.office.damage import PADDED
 from market.office.doubts import LONG_IDS, doubts_of_customer, maybe_rounded, rounded_ids, short_numbers
 from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
+from market.office.member_cells import CHOICES, MEMBER_COLUMNS, doubts_of_member, unknown_tariffs
 from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
 from market.office.roster import ImportRoster
 from market.tariffs.tariff import TariffError
@@ -149,7 +150,9 @@ def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes
             for home, points in records.points().items()
             for each in points
         )
-        return write_table(("home", *POINT_COLUMNS, *cells_of(None)), by_point, separator=separator)
+        return write_table(
+            ("home", *POINT_COLUMNS, *cells_of(None), *MEMBER_COLUMNS), by_point, separator=separator
+        )
     rows = (home_cells(each) | cells_of(customers.get(each.home)) for each in records.households())
     return write_table(COLUMNS, rows, separator=separator)
 
@@ -158,7 +161,11 @@ def template(*, separator: str = ",", by_point: bool = False) -> bytes:
     """Return a CSV file with the usual columns. It has no example row, which might get imported."""
     of_customer = TEMPLATE_COLUMNS[TEMPLATE_COLUMNS.index("name") :]
     return write_table(
-        (*POINT_COLUMNS, *of_customer) if by_point else TEMPLATE_COLUMNS, (), separator=separator
+        (*POINT_COLUMNS, *of_customer, "vat_id", "vat_treatment", "member_tariff")
+        if by_point
+        else TEMPLATE_COLUMNS,
+        (),
+        separator=separator,
     )
 
 
@@ -176,7 +183,8 @@ class _GoodRow:
         """Return the columns that differ."""
         before = (home_cells(self.before) if self.before else {}) | cells_of(self.customer_before)
         after = home_cells(self.home) | cells_of(self.customer)
-        changed = (FieldChange(column, before.get(column, ""), after[column]) for column in COLUMNS[1:])
+        columns = (*COLUMNS[1:], *MEMBER_COLUMNS, *(f"{each}_before" for each in CHOICES))
+        changed = (FieldChange(column, before.get(column, ""), after.get(column, "")) for column in columns)
         return [each for each in changed if each.before != each.after] + list(self.points)
 
 
@@ -321,6 +329,7 @@ class _ImportPlan:
             yield from doubts_of_customer(
                 row.customer, row.customer_before, today=self._today, in_francs=self._in_francs
             )
+            yield from doubts_of_member(row.customer, row.customer_before)
             if row.before is None and (other := self._roster.namesake(row.customer)):
                 yield CellProblem(
                     "%(home)s has the same name and address; if it has got this meter, enter a meter change",
@@ -330,6 +339,10 @@ class _ImportPlan:
 
     def _doubts_of_file(self, town: Town) -> Iterator[CellProblem]:
         yield from self._table.notes
+        names = {each.tariff for own in self.points.values() for each in own}
+        names |= {one.name for each in self.customers.values() for one in each.tariffs or ()}
+        with suppress(TariffError):
+            yield from unknown_tariffs(town.stated_tariff(), names)
         for heading in self._table.ignored:
             yield CellProblem("the column %(heading)s is not imported", heading=heading)
         if self._added and self.customers and "language" not in self._table.headings:
@@ -347,5 +360,7 @@ class _ImportPlan:
 def _names_a_customer(cells: Cells) -> bool:
     """Tell whether a row has customer data, beyond the drop-down fields that a form always sends."""
     return any(
-        cell for column, cell in cells.items() if column not in (*HOME_COLUMNS, "language", "owes_vat")
+        cell
+        for column, cell in cells.items()
+        if column not in (*HOME_COLUMNS, "language", "owes_vat", "joining_fee_paid")
     )

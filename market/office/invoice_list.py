@@ -9,6 +9,7 @@ from typing import IO, Final, NamedTuple
 from market.billing.bank.planning import read_invoices
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
+from market.billing.invoicing.ranges import printed_in, read_printed
 from market.office.customers import homes_customers
 from market.office.invoice_runs.report import Document
 from market.town.folder import Town
@@ -48,8 +49,11 @@ def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
     """Return the invoices that match every word, by number or by a part of month, home or customer's name."""
     words = query.casefold().split()
     names = {home: each.name for home, each in homes_customers(town, records).items()} if words else {}
+    printed = read_printed(town.invoices) if printed_in(query) else {}
 
     def fits(sent: Sent, word: str) -> bool:
+        if sent.number in printed and set(printed_in(word)) & set(printed_in(printed[sent.number].text)):
+            return True
         if word.isdecimal():  # as a part of a name it would find every home0017 and every 2026
             return word == str(sent.number)
         return word in f"{sent.pdf.parent.name} {sent.home} {names.get(sent.home, '')}".casefold()

@@ -34,6 +34,9 @@ COLUMNS: Final = {
     "debit": ("debittype", "einzugsart"),
 }
 """Our heading for each of theirs. Of two alike the first counts; the second address is the plant's."""
+TARIFFS: Final = {"Tarif": ("zptarifname",), "Mitgliedstarif": ("mitgliedstarif",)}
+"""The further headings for a market that bills by the official split."""
+TREATMENT, FEE_PAID = "USt-Regelung", "Beitrittsgebühr bezahlt"
 ADDRESS: Final = ("Straße", "Hausnummer", "PLZ", "Ort")
 OF_POINT: Final = ("Zählpunkt", "Energierichtung", "Beginn")
 FEED_IN: Final = "Einspeisezählpunkt"
@@ -61,7 +64,7 @@ def as_own_table(lines: Iterator[Line], notes: list[CellProblem], *, by_point: b
     keys = [_key(cell) for cell in header]
     places = {
         ours: found[0]
-        for ours, theirs in COLUMNS.items()
+        for ours, theirs in (COLUMNS | TARIFFS if by_point else COLUMNS).items()
         if (found := [keys.index(k) for k in theirs if k in keys])
     }
     body = [each for each in chain(head[at + 1 :], lines) if not each[1][0].startswith(FILLER)]
@@ -78,7 +81,9 @@ def as_own_table(lines: Iterator[Line], notes: list[CellProblem], *, by_point: b
         [(line, {ours: cells[place] for ours, place in places.items()}) for line, cells in body], notes
     )
     headings = [each for each in places if each not in ("state", "debit", "Mitgliedsnummer")]
-    if not by_point:
+    if by_point:
+        headings += _with_terms(rows, notes)
+    else:
         rows = _homes(rows)
         headings.remove("Energierichtung")
     headings += ["Mitgliedsnummer" if by_point else FEED_IN, "Sprache"]
@@ -124,6 +129,24 @@ def _members(rows: Sequence[tuple[int, _Cells]], notes: list[CellProblem]) -> li
         cells |= addresses.setdefault(member, address) | {"Mitgliedsnummer": member, "Sprache": "de"}
         found.append((line, cells | {"Energierichtung": cells["Energierichtung"] or "CONSUMPTION"}))
     return found
+
+
+def _with_terms(rows: Sequence[tuple[int, _Cells]], notes: list[CellProblem]) -> list[str]:
+    """Fill in what eegfaktura implies of joining fees and VAT; return the headings of that."""
+    producers = [cells for _, cells in rows if cells["Energierichtung"].upper() == "GENERATION"]
+    firms = [cells for cells in producers if cells.get("UID")]
+    for _, cells in rows:
+        cells[FEE_PAID] = "ja"
+    for cells in firms:
+        cells[TREATMENT] = "at-reverse-charge"
+    notes.append(CellProblem("members who move over are charged no joining fee; their pages can change that"))
+    if firms:
+        notes.append(CellProblem("producers with a VAT ID get reverse charge, as in eegfaktura; check that"))
+    if len(firms) < len(producers):
+        notes.append(
+            CellProblem("the list has no VAT treatment of producers without a VAT ID; choose theirs")
+        )
+    return [FEE_PAID, TREATMENT] if firms else [FEE_PAID]
 
 
 def _homes(rows: Sequence[tuple[int, _Cells]]) -> list[tuple[int, _Cells]]:

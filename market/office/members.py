@@ -17,13 +17,13 @@ from msgspec.structs import replace
 from market.billing.customers import Customer
 from market.data.meter_ids import ungrouped
 from market.data.splits.points import PointDirection
-from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
+from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.customer_cells import customer_from
 from market.office.home_table import Row
 from market.town.records.change_log import FieldChange
 from market.town.records.points import MeteringPoint
 
-POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh")
+POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh", "tariff")
 NOT_OF_MEMBER: Final = (*POINT_COLUMNS, "member", "feed_in_meter", "connection_kw")
 PERSON: Final = ("name", "first_name", "last_name", "address", "street", "house_number", "postcode", "town")
 
@@ -90,7 +90,9 @@ def point_cells(point: MeteringPoint) -> dict[str, str | Decimal]:
     """Return the cells of a metering point's row."""
     price = "" if point.cents_per_kwh is None else point.cents_per_kwh
     days = str(point.since), str(point.until or "")
-    return dict(zip(POINT_COLUMNS, (point.point, point.direction.value, *days, price), strict=True))
+    return dict(
+        zip(POINT_COLUMNS, (point.point, point.direction.value, *days, price, point.tariff), strict=True)
+    )
 
 
 def point_changes(before: Sequence[MeteringPoint], after: Sequence[MeteringPoint]) -> Iterator[FieldChange]:
@@ -103,7 +105,7 @@ def point_changes(before: Sequence[MeteringPoint], after: Sequence[MeteringPoint
 
 def _told(point: MeteringPoint) -> str:
     price = "" if point.cents_per_kwh is None else f" {point.cents_per_kwh.normalize():f} ct/kWh"
-    return f"{point.point} {point.direction} {point.since}..{point.until or ''}{price}"
+    return f"{point.point} {point.direction} {point.since}..{point.until or ''}{price} {point.tariff}".strip()
 
 
 def _by_member(
@@ -159,9 +161,12 @@ def _with_point(
             kept.append(old)
             continue
         new = replace(
-            new, **{each: getattr(old, each) for each in ("until", "cents_per_kwh") if each not in cells}
+            new,
+            **{
+                each: getattr(old, each) for each in ("until", "cents_per_kwh", "tariff") if each not in cells
+            },
         )
-        if old.since < new.since and old.cents_per_kwh != new.cents_per_kwh:
+        if old.since < new.since and (old.cents_per_kwh, old.tariff) != (new.cents_per_kwh, new.tariff):
             kept.append(replace(old, until=new.since - timedelta(days=1)))
     named.append(new)
     return kept if (new.until or date.max) < new.since else [*kept, new]
@@ -186,4 +191,7 @@ def _read_point(cells: Cells) -> MeteringPoint:
             "%(text)s is no price; write cents per kWh, such as 9.5", "cents_per_kwh", text=price
         )
     cents = Decimal(price.replace(",", ".")) if price else None
-    return MeteringPoint(point=point, direction=direction, since=since, until=until, cents_per_kwh=cents)
+    tariff = read_text(cells.get("tariff", ""), "tariff", longest=60)
+    return MeteringPoint(
+        point=point, direction=direction, since=since, until=until, cents_per_kwh=cents, tariff=tariff
+    )

@@ -133,4 +133,5 @@ def _with_fee(desk: BankDesk, reminder: Reminder) -> Reminder:
         [charge] = documents.charge(
             reminder.home, text, reminder.fee_cents, vat_percent=Decimal(0), write=True
         )
+    reminder = replace(reminder, fee_printed=charge.printed_number) if charge.numbers else reminder
     return replace(reminder, fee_cents=charge.invoice.total_cents, fee_number=charge.number)

@@ -8,10 +8,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Literal
 
+import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from market.local_time import Ints
 from market.tariffs.times import Bools, Calendar, TimeWindow, Validity
@@ -117,6 +118,38 @@ class Fixed(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
         Validity.__post_init__(self)
         for field in ("per_month", "per_day"):
             whole_units(field, getattr(self, field), per_unit=10**6, highest=10_000)
+
+
+class MeterFee(Fixed, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A standing charge of each metering point, or of each with one `direction`."""
+
+    direction: Literal["consumption", "generation"] | None = None
+
+
+class JoiningFee(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A charge that is due once, of each member whose first day it covers."""
+
+    name: Name
+    amount: Decimal
+
+    def __post_init__(self) -> None:
+        Validity.__post_init__(self)
+        whole_units("amount", self.amount, per_unit=100, highest=10_000)
+
+
+MeterFees = Annotated[tuple[MeterFee, ...], Meta(max_length=50)]
+JoiningFees = Annotated[tuple[JoiningFee, ...], Meta(max_length=50)]
+
+
+class NamedTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The prices of some members or metering points; each list that it has replaces the tariff's own."""
+
+    name: Name
+    charges: Annotated[tuple[Charge, ...], Meta(min_length=1, max_length=500)] | UnsetType = UNSET
+    feed_in: Annotated[tuple[Rate, ...], Meta(max_length=500)] | UnsetType = UNSET
+    fixed: Annotated[tuple[Fixed, ...], Meta(max_length=50)] | UnsetType = UNSET
+    meter_fees: MeterFees | UnsetType = UNSET
+    joining_fees: JoiningFees | UnsetType = UNSET
 
 
 def whole_units(field: str, value: Decimal, *, per_unit: int, highest: int) -> None:

@@ -13,9 +13,10 @@ from decimal import Decimal
 from fractions import Fraction
 
 import numpy as np
+from msgspec import UNSET, UnsetType
 
 from market.local_time import Ints
-from market.tariffs.charges import ChargePart, EnergyFrom, Rate, by_name, times_of
+from market.tariffs.charges import ChargePart, EnergyFrom, Fixed, Rate, by_name, times_of
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Calendar, Validity
 
@@ -127,6 +128,7 @@ class Invoice:
         (negative), and for services to the grid, and money for trades that did not flow
     self_billed : whether the home owes VAT on what it has supplied, and this invoice bills that in its name
     income_vat_cents : that VAT, which the home is paid (negative)
+    vat_treatment, income_treatment : the utility's and the home's, where one is chosen
     total_cents : what the home pays; negative: is paid
     """
 
@@ -139,6 +141,13 @@ class Invoice:
     income_cents: int
     self_billed: bool = False
     income_vat_cents: int = 0
+    vat_treatment: str | UnsetType = UNSET
+    income_treatment: str | UnsetType = UNSET
+
+    @property
+    def has_supplies(self) -> bool:
+        """Whether a line pays the home for energy or a service."""
+        return any(line.is_supplied for line in self.income)
 
     @property
     def supplied_cents(self) -> int:
@@ -164,7 +173,7 @@ def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Invoic
         for line in (
             *_energy_lines(tariff, delivered, calendar),
             *_peak_lines(tariff, delivered, calendar),
-            *fixed_lines(tariff, calendar),
+            *fixed_lines(tariff.fixed, calendar),
         )
         if line.quantity
     ]
@@ -188,14 +197,16 @@ def invoice_of(tariff: Tariff, charges: Sequence[InvoiceLine], income: Sequence[
     )
 
 
-def with_producer_vat(invoice: Invoice) -> Invoice:
+def with_producer_vat(invoice: Invoice, percent: Decimal | None = None) -> Invoice:
     """Return the invoice of a home that owes VAT on what it supplies; one without supplies stays as it is.
 
+    The rate is `percent`, or else that of the charges.
     Source: Council Directive 2006/112/EC, articles 224 and 226.
     """
-    if not any(line.is_supplied for line in invoice.income):
+    if not invoice.has_supplies:
         return invoice
-    vat_nano = Fraction(invoice.vat_percent) * -invoice.supplied_cents * NANO_PER_CENT / 100
+    rate = invoice.vat_percent if percent is None else percent
+    vat_nano = Fraction(rate) * -invoice.supplied_cents * NANO_PER_CENT / 100
     return replace(invoice, self_billed=True, income_vat_cents=-to_cents(vat_nano))
 
 
@@ -262,11 +273,11 @@ def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Ite
                 )
 
 
-def fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[InvoiceLine]:
+def fixed_lines(fees: Sequence[Fixed], calendar: Calendar) -> Iterator[InvoiceLine]:
     """Yield the fixed charges; a partial month pays pro rata by days."""
     for first, slots, days_of_month in _months(calendar):
         days = np.unique(calendar.day[slots])
-        for fixed in tariff.fixed:
+        for fixed in fees:
             due = int(((fixed.first <= days) & (days < fixed.end)).sum())
             name = f"{fixed.name}, {first:%Y-%m}"
             if fixed.per_day:

@@ -57,7 +57,7 @@ def require_shared_only(tariff: Tariff) -> None:
     """Raise `TariffError` if a tariff has prices that bills by the official split would leave out."""
     others = [
         e.name
-        for e in tariff.charges
+        for e in (*tariff.charges, *(one for each in tariff.tariffs or () for one in each.charges or ()))
         if e.part != ChargePart.ENERGY or e.energy_from == EnergyFrom.NEIGHBOURS
     ]
     if named := ", ".join(
@@ -67,6 +67,12 @@ def require_shared_only(tariff: Tariff) -> None:
             f"{tariff.name}: the official split bills only shared energy and fixed fees; remove {named}, and "
             "give each charge part: energy and energy_from: any"
         )
+
+
+def require_one_tariff(tariff: Tariff) -> None:
+    """Raise `TariffError` if a tariff has lists that only bills by the official split would follow."""
+    if named := ", ".join(e for e in ("meter_fees", "joining_fees", "tariffs") if getattr(tariff, e)):
+        raise TariffError(f"{tariff.name}: only the official split bills {named}; remove that")
 
 
 def needs_rules_2(tariff: Tariff) -> bool:

@@ -24,9 +24,20 @@ def refuse_mistakes(tariff: Tariff) -> None:
     """Raise `WrongField` for the first entry that is certainly a mistake."""
     if tariff.vat_percent < 0 or 0 < tariff.vat_percent < 1:
         raise WrongField("vat_percent", f"is {tariff.vat_percent}; write percent, such as 20 for 20 %")
+    _refuse_wrong_lines(tariff)
+    for at, each in enumerate(tariff.tariffs or ()):
+        if tariff.find(each.name) is not each:
+            raise WrongField(("tariffs", at, "name"), f"{each.name!r} is written twice; rename one")
+        try:
+            _refuse_wrong_lines(tariff.named(each.name))
+        except WrongField as error:
+            raise error.below(("tariffs", at)) from error
+
+
+def _refuse_wrong_lines(tariff: Tariff) -> None:
     _refuse_open_ranges(tariff)
     _refuse_charges_named_alike(tariff)
-    for part in ("peak", "fixed"):
+    for part in ("peak", "fixed", "meter_fees", "joining_fees"):
         _refuse_twice_due(tariff, part)
 
 
@@ -95,9 +106,10 @@ def _refuse_charges_named_alike(tariff: Tariff) -> None:
 
 def _refuse_twice_due(tariff: Tariff, part: str) -> None:
     """Refuse a new price of a peak or fixed charge while the old one has not ended."""
-    for (first, one), (second, other) in combinations(enumerate(getattr(tariff, part)), 2):
+    for (first, one), (second, other) in combinations(enumerate(getattr(tariff, part) or ()), 2):
         day = _first_common_day(tariff, one, other)
-        if day is not None and _bare(one.name) == _bare(other.name):
+        is_apart = part == "meter_fees" and {one.direction, other.direction} == {"consumption", "generation"}
+        if day is not None and not is_apart and _bare(one.name) == _bare(other.name):
             remedy = "give the older a valid_until, or name them differently if both are due"
             what = f"{other.name!r} would be charged twice from {day}; {remedy}"
             raise WrongField((part, second), what, other=(part, first))

@@ -13,7 +13,7 @@ from typing import Annotated
 
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from market.local_time import Ints, UnknownTimeZone, day_start_s, time_zone
 from market.tariffs.charges import (
@@ -21,6 +21,9 @@ from market.tariffs.charges import (
     ChargePart,
     EnergyFrom,
     Fixed,
+    JoiningFees,
+    MeterFees,
+    NamedTariff,
     Peak,
     Rate,
     by_name,
@@ -60,6 +63,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     vat_percent : on all charges, on the invoice alone
     feed_in : the price of energy that the home feeds in; empty: nothing is paid
     spot : the series that lines with a `spot_factor` follow; its prices come by `with_spot`
+    meter_fees, joining_fees, tariffs : only for bills by the official split; see `named`
     """
 
     name: Annotated[str, Meta(min_length=1, max_length=100)]
@@ -73,6 +77,9 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     peak: Annotated[tuple[Peak, ...], Meta(max_length=50)] = ()
     fixed: Annotated[tuple[Fixed, ...], Meta(max_length=50)] = ()
     spot: Spot | None = None
+    meter_fees: MeterFees | UnsetType = UNSET
+    joining_fees: JoiningFees | UnsetType = UNSET
+    tariffs: Annotated[tuple[NamedTariff, ...], Meta(max_length=100)] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         Validity.__post_init__(self)
@@ -107,6 +114,19 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         priced = copy(self)
         vars(priced)["_spot_prices"] = prices
         return priced
+
+    def find(self, name: str) -> NamedTariff | None:
+        """Return one of its `tariffs`, whatever the case of the name's letters."""
+        return next((each for each in self.tariffs or () if each.name.casefold() == name.casefold()), None)
+
+    def named(self, name: str) -> "Tariff":
+        """Return the tariff with the lists of one of its `tariffs`, or as it is; raise `NoPrice`."""
+        if not name:
+            return self
+        if (found := self.find(name)) is None:
+            raise NoPrice(f"the tariff file has no tariff {name}; add it under tariffs, or correct the name")
+        lists = {field: each for field, each in msgspec.structs.asdict(found).items() if each is not UNSET}
+        return Tariff(**msgspec.structs.asdict(self) | lists | {"name": self.name})
 
     def follows_spot(self, day: date) -> bool:
         """Tell whether a price of a day depends on the spot price."""
@@ -164,7 +184,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
 
     def lines_on(self, day: int) -> tuple[object, ...]:
         """Return all terms that determine a day's bill, for comparison."""
-        lines = (line for part in (self.charges, self.feed_in, self.peak, self.fixed) for line in part)
+        fees = (*self.fixed, *(self.meter_fees or ()), *(self.joining_fees or ()))
+        lines = (*self.charges, *self.feed_in, *self.peak, *fees)
         current = {line.undated() for line in lines if line.covers(day)}
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
         return self.time_zone, self.currency, self.vat_percent, current, is_hourly

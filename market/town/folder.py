@@ -23,7 +23,7 @@ from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import TariffHistory, require_clock
-from market.tariffs.marketable import require_shared_only
+from market.tariffs.marketable import require_one_tariff, require_shared_only
 from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
@@ -220,6 +220,8 @@ class Town:
         self.tariffs.require_fit(found)
         if self.settings.is_official:
             require_shared_only(found)
+        else:
+            require_one_tariff(found)
         return found
 
     def require_full_supply(self, remedy: str) -> None:

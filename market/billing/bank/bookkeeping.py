@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from chaincode.api.records import split_party
@@ -20,7 +21,8 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.journal import Decision, Journal, Movement, MovementSource
 from market.billing.bank.write_offs import changes_in
 from market.billing.invoicing.corrections import changes_of
-from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
+from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
+from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import to_cents
 
 DIFFERENCE: Final = "difference"
@@ -36,6 +38,8 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     income_cents : what the home is paid for energy and services, without VAT
     credit_cents, due_cents : of the whole document, in its first row: earnings that stay in the home's
         account, or (negative) earlier ones that pay; and what is left for the bank to move
+    invoice_number, credit_note_number, vat_treatment, income_treatment : set where there are ranges or
+        treatments; the last is the home's, and gives the rate of `self_billed_vat_cents`
     """
 
     number: int
@@ -56,6 +60,10 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     gross_cents: int
     credit_cents: int
     due_cents: int
+    invoice_number: str | UnsetType = UNSET
+    credit_note_number: str | UnsetType = UNSET
+    vat_treatment: str | UnsetType = UNSET
+    income_treatment: str | UnsetType = UNSET
 
 
 class BankRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -223,8 +231,15 @@ def _gaps(month: str, journal: Journal) -> Iterator[str]:
 
 
 def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Iterator[InvoiceRow]:
-    own = max(len(issued.months), 1)
+    own = len(changes) - len(issued.differences) - len(issued.extras.instalments)
+    numbers = issued.numbers or PrintedNumbers()
     for at, each in enumerate(changes):
+        more = {
+            "invoice_number": numbers.invoice,
+            "credit_note_number": numbers.credit_note,
+            "vat_treatment": each.vat_treatment or "",
+            "income_treatment": each.income_treatment or "",
+        }
         yield InvoiceRow(
             number=issued.number,
             issued_on=issued.issued_on,
@@ -244,6 +259,7 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
             gross_cents=each.total_cents,
             credit_cents=0 if at else -issued.payment.carried_cents,
             due_cents=0 if at else issued.payment.due_cents,
+            **(more if any(more.values()) else {}),
         )
 
 
@@ -286,12 +302,18 @@ def _kind(movement: Movement, decision: Decision) -> str:
 
 def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) -> Iterator[Sum]:
     """Yield the control sum of invoices: net, VAT, income and credit against the total due."""
-    items = []
-    for rate in sorted({each.vat_percent for each in rows}):
-        chosen = [each for each in rows if each.vat_percent == rate]
-        for item, field in (("net", "net"), ("VAT", "vat"), ("self-billed VAT", "self_billed_vat")):
-            cents = sum(getattr(each, f"{field}_cents") for each in chosen)
-            items.append(Sum(check="invoices", item=item, vat_percent=rate, cents=cents))
+    by_rate: Counter[tuple[Decimal, str]] = Counter()
+    for each in rows:
+        credited = TREATMENTS[each.income_treatment].percent if each.income_treatment else each.vat_percent
+        by_rate[each.vat_percent, "net"] += each.net_cents
+        by_rate[each.vat_percent, "VAT"] += each.vat_cents
+        by_rate[credited, "self-billed VAT"] += each.self_billed_vat_cents
+    items = [
+        Sum(check="invoices", item=item, vat_percent=rate, cents=by_rate[rate, item])
+        for rate in sorted({rate for rate, _ in by_rate})
+        for item in ("net", "VAT", "self-billed VAT")
+        if (rate, item) in by_rate
+    ]
     others = {
         "income": sum(each.income_cents for each in rows),
         "kept as credit": sum(each.credit_cents for each in rows),

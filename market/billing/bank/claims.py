@@ -16,7 +16,7 @@ from market.billing.bank.journal import (
     WriteOff,
 )
 from market.billing.bank.orders import Order
-from market.billing.invoicing.issued import DocumentKind
+from market.billing.invoicing.issued import DocumentKind, PrintedNumbers
 
 
 class State(StrEnum):
@@ -48,6 +48,7 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     reason : the ISO 20022 code of the return, while the state is `RETURNED`
     expected_on : the day of the debit or payout that no statement has shown yet
     collecting_cents : the amount of that debit
+    printed : its numbers in the ranges of invoices and credit notes, if there are ranges
     """
 
     number: int
@@ -64,6 +65,7 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     set_off_cents: int = 0
     written_off_cents: int = 0
     collecting_cents: int = 0
+    printed: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class _Party(msgspec.Struct, frozen=True):
@@ -112,6 +114,7 @@ class InvoiceHead(msgspec.Struct, frozen=True):
     payment: _Payment
     corrects: int | None = None
     special: _Extras | msgspec.UnsetType = msgspec.UNSET
+    numbers: PrintedNumbers | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def settles(self) -> list[int]:
@@ -266,6 +269,7 @@ class Claim:
             set_off_cents=self.set_off_cents,
             written_off_cents=self.written_off_cents,
             collecting_cents=self.collecting_cents,
+            printed=head.numbers.text if head.numbers else msgspec.UNSET,
         )
 
     def _state(self) -> State:

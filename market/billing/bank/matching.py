@@ -18,6 +18,7 @@ from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import Decision, Doubt, Movement
 from market.billing.bank.orders import Order
 from market.billing.bank.swiss import referenced_numbers
+from market.billing.invoicing.ranges import PRINTED, printed_in
 
 MOST_FEE_CENTS: Final = 3_000
 """Largest difference between a return and its order that counts as a fee unless the bank states one."""
@@ -47,7 +48,12 @@ class Matcher:
         for order in books.orders.values():
             self._orders_by_iban[order.iban].append(order)
         self._by_iban: dict[str, list[int]] = defaultdict(list)
+        self._by_printed: dict[str, int] = {}
         for number, head in books.heads.items():
+            first = head.special.copy_of if head.special else None
+            self._by_printed |= dict.fromkeys(
+                printed_in(head.numbers.text if head.numbers else ""), first or number
+            )
             if head.customer.iban:
                 self._by_iban[stdnum.iban.compact(head.customer.iban)].append(number)
 
@@ -58,7 +64,7 @@ class Matcher:
         if order is not None and not (movement.is_transfer and order.cents > 0 and not movement.reason):
             return self._by_order(movement, order)
         referenced = referenced_numbers(movement.text)
-        numbers = referenced or numbers_in(f"{movement.text} ; {movement.end_to_end_id}")
+        numbers = referenced or self._named(f"{movement.text} ; {movement.end_to_end_id}")
         named = [self._books.claims[each] for each in numbers if each in self._books.claims]
         if not named:
             doubt = Doubt.OTHER_AMOUNT if movement.batch_id in self._batches else Doubt.NO_DETAILS
@@ -66,6 +72,12 @@ class Matcher:
         if len(named) == len(numbers) and self._is_sure(movement, named, has_reference=bool(referenced)):
             return share_out(movement, named)
         return self._in_doubt(movement, Doubt.OTHER_PAYER, [each.head.number for each in named])
+
+    def _named(self, text: str) -> list[int]:
+        """Return the invoices that a text names, by their printed numbers or their plain ones."""
+        printed = [self._by_printed[each] for each in printed_in(text) if each in self._by_printed]
+        rest = PRINTED.sub(";", text) if printed else text  # RE 2026 0001 is not invoice 2026
+        return list(dict.fromkeys([*printed, *numbers_in(rest)]))
 
     def _by_order(self, movement: Movement, order: Order) -> Decision:
         claim, decision = self._books.claims[order.number], _for_order(movement, order)

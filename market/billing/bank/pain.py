@@ -282,7 +282,7 @@ def _total(instructions: Sequence[Instruction]) -> str:
 
 
 def _purpose(utility: Utility, invoice: IssuedInvoice) -> str:
-    return f"{rules.sepa_text(utility.name, 70)}, invoice {invoice.number}, {invoice.month}"
+    return f"{rules.sepa_text(utility.name, 70)}, invoice {invoice.printed_number}, {invoice.month}"
 
 
 def _identifier(utility: Utility, instructions: Sequence[Instruction]) -> str:

@@ -9,8 +9,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date
 
+from msgspec.structs import replace
+
 from market.billing.invoicing.home_month import DayFigures, HomeMonth
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
+from market.billing.vat import is_taxed_otherwise
 from market.tariffs.invoice_lines import NANO_PER_CENT
 
 TOTALS = ("net_cents", "vat_cents", "income_cents", "income_vat_cents")
@@ -47,8 +50,18 @@ class InvoicedMonth:
             vat_percent=now.invoice.vat_percent,
             ledger_nano=now.reconciliation.ledger_nano - ledger_nano,
             days=now.days,
+            vat_treatment=now.invoice.vat_treatment,
+            income_treatment=now.invoice.income_treatment,
             **totals,
         )
+
+    def changes_by(self, now: IssuedInvoice) -> list[Difference]:
+        """Return a correction's effect on the books; other treatments take the old amounts back in full."""
+        difference, whole = self.difference_to(now), whole_of(now)
+        if not is_taxed_otherwise(self.latest.invoice, now.invoice):
+            return [difference]
+        back = {name: getattr(difference, name) - getattr(whole, name) for name in (*TOTALS, "ledger_nano")}
+        return [whole, replace(whole_of(self.latest), **back)]
 
     def is_changed_by(self, difference: Difference) -> bool:
         """Tell whether a difference is a cent or more, or has other readings of the home's meter."""
@@ -82,7 +95,7 @@ def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
         own = []
         for month in each.months:
             before = standing_of(sent[each.home], month)
-            own.append(before.difference_to(each) if before else whole_of(each.of_month(month)))
+            own += before.changes_by(each) if before else [whole_of(each.of_month(month))]
         changes[each.number] = [*(own or [whole_of(each)]), *each.differences, *each.extras.instalments]
         sent[each.home].append(each)
     return changes
@@ -96,5 +109,7 @@ def whole_of(issued: IssuedInvoice) -> Difference:
         vat_percent=issued.invoice.vat_percent,
         ledger_nano=issued.reconciliation.ledger_nano,
         days=issued.days,
+        vat_treatment=issued.invoice.vat_treatment,
+        income_treatment=issued.invoice.income_treatment,
         **{name: getattr(issued.invoice, name) for name in TOTALS},
     )

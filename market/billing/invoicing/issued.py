@@ -27,6 +27,7 @@ class Difference(Record, frozen=True, kw_only=True):
     net_cents, vat_cents, income_cents, income_vat_cents : what it adds to these totals of that invoice
     ledger_nano : what it adds to the ledger's amounts
     days : that month's days as they stand with it
+    vat_treatment, income_treatment : as in `Invoice`
     """
 
     month: date
@@ -38,6 +39,8 @@ class Difference(Record, frozen=True, kw_only=True):
     income_vat_cents: int = 0
     ledger_nano: int
     days: tuple[DayFigures, ...]
+    vat_treatment: str | UnsetType = UNSET
+    income_treatment: str | UnsetType = UNSET
 
     @property
     def total_cents(self) -> int:
@@ -112,6 +115,22 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
 PLAIN: Final = Special()
 
 
+class PrintedNumbers(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """A document's numbers in the ranges of invoices and of credit notes; it has one of them, or both.
+
+    `named` has the `text` of the other documents that it names, by their `number`.
+    """
+
+    invoice: str = ""
+    credit_note: str = ""
+    named: dict[str, str] = {}  # noqa: RUF012 - msgspec copies it
+
+    @property
+    def text(self) -> str:
+        """Its numbers on one line."""
+        return " / ".join(filter(None, (self.invoice, self.credit_note)))
+
+
 class IssuedInvoice(Record, frozen=True, kw_only=True):
     """A home's invoice as it was sent, or a document of another `kind`.
 
@@ -127,6 +146,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     format : of the folder when it was written; up to 2, days that were never opened were billed by hand
     special : left out of a plain invoice of one month; read it as `extras`
     by_official_split : set if it bills shared energy only; `metered` then counts that energy
+    numbers : set where the utility has number ranges
     """
 
     format: int = 2
@@ -153,6 +173,22 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     differences: tuple[Difference, ...] = ()
     special: Special | UnsetType = UNSET
     by_official_split: bool | UnsetType = UNSET
+    numbers: PrintedNumbers | UnsetType = UNSET
+
+    @property
+    def printed_number(self) -> str:
+        """The number that people see, such as 17 or RE-2026-0001."""
+        return self.numbers.text if self.numbers else str(self.number)
+
+    def printed(self, number: int | None) -> str:
+        """Return the printed number of another document that it names."""
+        return (self.numbers.named if self.numbers else {}).get(str(number), str(number))
+
+    @property
+    def has_credit_note(self) -> bool:
+        """Whether it states the home's supplies apart, as a document in the home's name."""
+        is_treated = bool(self.invoice.income_treatment) and self.invoice.has_supplies
+        return self.invoice.self_billed or is_treated or bool(self.numbers and self.numbers.credit_note)
 
     @property
     def extras(self) -> Special:

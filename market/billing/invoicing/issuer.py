@@ -16,6 +16,7 @@ from msgspec.structs import replace as change
 from chaincode.accounts.records import Account
 from market.billing.bank.rules import due_date
 from market.billing.bills.billed import BilledPeriod
+from market.billing.choices import chosen
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
 from market.billing.invoicing.corrections import InvoicedMonth, standing_of, whole_of
@@ -36,9 +37,11 @@ from market.billing.invoicing.other_documents import (
     with_reissues,
 )
 from market.billing.invoicing.payment import InvoicePayment, split_payment
+from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.split_invoice import metered_by_split
 from market.billing.invoicing.terms import InvoiceTerms
+from market.billing.vat import charged_percent, is_taxed_otherwise
 from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
 
@@ -81,6 +84,7 @@ class Issuer:
     unpaid_nano : the ledger's part of what is unpaid of an invoice, or with True of all its home's invoices;
         it is asked only for credit notes
     terms, through : the homes' invoice periods, by default months; and the last month that is over
+    ranges : gives documents their printed numbers
 
     Attributes
     ----------
@@ -103,6 +107,7 @@ class Issuer:
         unpaid_nano: Callable[[int, bool], int] | None = None,
         terms: InvoiceTerms | None = None,
         through: date = date.max,
+        ranges: NumberRanges | None = None,
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
@@ -115,7 +120,7 @@ class Issuer:
         self._customers, self._accounts, self._today = customers, dict(accounts), today
         self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
         self._pays_rest, self._terms, self._through = pays_rest, terms or InvoiceTerms(), through
-        self._unpaid_nano = unpaid_nano
+        self._unpaid_nano, self._ranges = unpaid_nano, ranges
         self._gathered: dict[tuple[str, tuple[date, date]], list[MonthFigures]] = defaultdict(list)
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
@@ -140,7 +145,8 @@ class Issuer:
                 continue
             found = bill_home(month, home, self._customers.homes.get(home), by_home[home], before)
             if isinstance(found, HomeMonth):
-                found = self_billed(found, self._customer(home, month.first), self._customers.utility)
+                customer = self._customer(home, month.first)
+                found = self_billed(found, customer, self._customers.utility, month.first)
             if isinstance(found, HomeMonth):
                 days.append(found.days)
                 if before is None:
@@ -199,7 +205,10 @@ class Issuer:
         has_other_days = [each.day for each in before.days] != [each.day for each in figures.days]
         is_large = is_change and abs(difference.total_cents) >= self._carry_below_cents
         # A producer's VAT needs a self-billing document of its own.
-        needs_document = has_other_days or is_large or bool(difference.income_vat_cents)
+        has_notes = bool(figures.invoice.income_treatment or self._customers.utility.credit_note_prefix)
+        is_credited = bool(difference.income_vat_cents or (has_notes and difference.income_cents))
+        is_retaxed = is_taxed_otherwise(before.latest.invoice, figures.invoice)
+        needs_document = has_other_days or is_large or is_credited or is_retaxed
         if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
             self._issue(home, [MonthFigures.of(month, figures)])
         elif is_change or difference.ledger_nano:
@@ -234,7 +243,9 @@ class Issuer:
 
         def vat_of(each: MonthFigures) -> tuple[object, ...]:
             alone = None if each.has_days else each.first
-            return each.tariff.vat_percent, self._customer(home, each.first).owes_vat, alone
+            utility, customer = self._customers.utility, self._customer(home, each.first)
+            treatments = [chosen(party.vat_treatments, each.first) for party in (utility, customer)]
+            return charged_percent(utility, each.tariff, each.first), customer.owes_vat, treatments, alone
 
         for _, alike in groupby(months, vat_of):
             self._issue(home, list(alike), self._small.pop(home, []))
@@ -260,7 +271,7 @@ class Issuer:
             )
         due_on = due_date(draft.utility, draft.customer, self._today, payment.due_cents)
         document = change(draft, payment=payment, due_on=due_on, differences=tuple(differences))
-        self._add(document, months)
+        self._add(document, months, [*changes, *deducted])
         if payment.ledger_nano < 0 and (account := self._accounts.get(draft.party_id)):
             # So that a later month cannot pay it out again.
             self._accounts[draft.party_id] = account.give(min(-payment.ledger_nano, account.own_nano))
@@ -299,10 +310,14 @@ class Issuer:
         if figures.split is None:
             return draft
         metered, total_cents = metered_by_split(figures.split, tariff.zone), figures.invoice.total_cents
-        return change(draft, by_official_split=True, metered=metered, alone_cents=total_cents)
+        name = ", ".join(filter(None, (tariff.name, chosen(customer.tariffs, month.first))))
+        return change(draft, by_official_split=True, metered=metered, alone_cents=total_cents, tariff=name)
 
-    def _add(self, document: IssuedInvoice, months: Sequence[MonthFigures] = ()) -> None:
+    def _add(
+        self, document: IssuedInvoice, months: Sequence[MonthFigures] = (), changes: Sequence[Difference] = ()
+    ) -> None:
         document = with_reissues(document, self._others[document.home])
+        document = self._ranges.numbered(document, changes) if self._ranges else document
         self._number = document.number
         (self.sent if document.months else self._others)[document.home].append(document)
         self.new.append(NewInvoice(document, months))
@@ -330,10 +345,9 @@ class Issuer:
         asked = (each.first for each in self._others[home] if each.kind is DocumentKind.INSTALMENT)
         if cents and all(day.replace(day=1) != month.first for day in asked):
             heading, tariff = self._heading(home, f"{month.organisation}.{home}"), month.tariff
+            percent = charged_percent(heading.utility, tariff, month.first)
             self._add(
-                make_instalment(
-                    heading, month.first, cents, vat_percent=tariff.vat_percent, currency=tariff.currency
-                )
+                make_instalment(heading, month.first, cents, vat_percent=percent, currency=tariff.currency)
             )
 
     def _cancel_instalments(self) -> None:

@@ -4,15 +4,18 @@ They share numbers, files and payments with invoices, and move nothing on the le
 Directive 2006/112/EC, articles 65 and 220(1)(4) for payments on account, and 219 for amending documents.
 """
 
+import dataclasses
 from collections.abc import Iterable, Sequence
 from datetime import date
 from decimal import Decimal
 from fractions import Fraction
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from market.billing.bank.rules import due_date
+from market.billing.choices import chosen
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.corrections import TOTALS
 from market.billing.invoicing.home_month import Reconciliation
@@ -20,6 +23,7 @@ from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvo
 from market.billing.invoicing.months import days_of
 from market.billing.invoicing.numbering import INVOICES_FOLDER
 from market.billing.invoicing.payment import InvoicePayment
+from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import NANO_PER_CENT, Invoice, InvoiceLine, to_cents
 
 INSTALMENT: Final = "Instalment for electricity"
@@ -45,7 +49,9 @@ def make_instalment(
     """Return the instalment of a month; `cents` include VAT, which is rounded half up."""
     rate = Fraction(vat_percent)
     vat_cents = to_cents(cents * NANO_PER_CENT * rate / (100 + rate))
-    invoice = _one_line(INSTALMENT, cents - vat_cents, vat_cents, vat_percent, currency)
+    invoice = _treated(
+        _one_line(INSTALMENT, cents - vat_cents, vat_cents, vat_percent, currency), heading, month
+    )
     days = list(filter(heading.customer.is_there, days_of(month)))
     return _document(heading, Special(kind=DocumentKind.INSTALMENT), invoice, days[0], days[-1])
 
@@ -56,7 +62,7 @@ def make_charge(
     """Return a charge, or for negative `net_cents` a credit; half a cent of VAT is rounded away from zero."""
     sign, kind = (1, DocumentKind.CHARGE) if net_cents > 0 else (-1, DocumentKind.CREDIT)
     vat_cents = sign * to_cents(abs(net_cents) * NANO_PER_CENT * Fraction(vat_percent) / 100)
-    invoice = _one_line(text, net_cents, vat_cents, vat_percent, currency)
+    invoice = _treated(_one_line(text, net_cents, vat_cents, vat_percent, currency), heading, day)
     return _document(heading, Special(kind=kind), invoice, day, day)
 
 
@@ -75,6 +81,8 @@ def make_cancellation(
         (),
         vat_percent=own.vat_percent,
         self_billed=old.invoice.self_billed,
+        vat_treatment=own.vat_treatment,
+        income_treatment=own.income_treatment,
         **totals,
     )
     special = Special(
@@ -107,6 +115,7 @@ def make_reissue(heading: Heading, old: IssuedInvoice) -> IssuedInvoice:
         utility=replace(old.utility, **{name: getattr(heading.utility, name) for name in PARTICULARS}),
         customer=replace(old.customer, **{name: getattr(heading.customer, name) for name in PARTICULARS}),
         special=special,
+        numbers=UNSET,
     )
     return _without_payment(new, heading)
 
@@ -139,6 +148,13 @@ def negated(change: Difference) -> Difference:
 def _one_line(text: str, net_cents: int, vat_cents: int, vat_percent: Decimal, currency: str) -> Invoice:
     line = InvoiceLine("other", text, Decimal(0), "", None, net_cents * NANO_PER_CENT, net_cents)
     return Invoice(currency, (line,), (), net_cents, vat_percent, vat_cents, income_cents=0)
+
+
+def _treated(invoice: Invoice, heading: Heading, day: date) -> Invoice:
+    """Name the utility's treatment of a day, unless the clerk has chosen another rate."""
+    name = chosen(heading.utility.vat_treatments, day)
+    is_meant = name and TREATMENTS[name].percent == invoice.vat_percent
+    return dataclasses.replace(invoice, vat_treatment=name) if is_meant else invoice
 
 
 def _document(heading: Heading, special: Special, invoice: Invoice, first: date, last: date) -> IssuedInvoice:

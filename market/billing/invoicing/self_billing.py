@@ -7,10 +7,13 @@ articles 224 and 226.
 import dataclasses
 from datetime import date
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
+from market.billing.choices import chosen
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.home_month import HomeMonth
+from market.billing.vat import TREATMENTS
 from market.tariffs.invoice_lines import NANO_PER_CENT, with_producer_vat
 
 
@@ -26,17 +29,28 @@ def vat_status(customer: Customer, first: date, invoiced_as: Customer | None) ->
     return customer if customer.vat_since is None else replace(customer, owes_vat=not customer.owes_vat)
 
 
-def self_billed(month: HomeMonth, customer: Customer, utility: Utility) -> HomeMonth | list[str]:
-    """Add the VAT that a producer owes to its month; or return the missing details, with remedies."""
-    invoice = with_producer_vat(month.invoice) if customer.owes_vat else month.invoice
-    if not invoice.self_billed:
-        return month
-    needed = {
-        "its vat_id": customer.vat_id,
-        "its address": customer.address,
-        "the utility's address": utility.address,
-    }
-    if lacking := [name for name, value in needed.items() if not value]:
-        return [f"owes VAT, and self-billing needs {' and '.join(lacking)}; add that, or turn owes_vat off"]
+def self_billed(month: HomeMonth, customer: Customer, utility: Utility, first: date) -> HomeMonth | list[str]:
+    """Give the month of `first` both parties' treatments and the producer's VAT; or return the obstacles."""
+    ours, theirs = chosen(utility.vat_treatments, first), chosen(customer.vat_treatments, first)
+    invoice, needed = month.invoice, dict[str, object]()
+    if ours and TREATMENTS[ours].percent != invoice.vat_percent:  # a day's proof has the tariff's rate
+        return [f"{ours} has another rate than the tariff's vat_percent; correct one of them"]
+    if theirs and month.split is None:
+        return ["has a VAT treatment, which needs the official split; remove it, and use owes_vat"]
+    if theirs:
+        treatment, remedy = TREATMENTS[theirs], "add that, or choose another VAT treatment"
+        invoice = with_producer_vat(invoice, treatment.percent) if treatment.percent else invoice
+        if treatment.needs_ids:
+            needed = {"its vat_id": customer.vat_id, "the utility's vat_id": utility.vat_id}
+    elif customer.owes_vat:
+        if ours and not invoice.vat_percent and invoice.has_supplies:
+            return ["owes VAT, and the community's rate is 0; choose its VAT treatment"]
+        invoice, remedy = with_producer_vat(invoice), "add that, or turn owes_vat off"
+        needed = {"its vat_id": customer.vat_id}
+    if invoice.has_supplies and (needed or invoice.self_billed):
+        needed |= {"its address": customer.address, "the utility's address": utility.address}
+        if lacking := [name for name, value in needed.items() if not value]:
+            return [f"owes VAT, and self-billing needs {' and '.join(lacking)}; {remedy}"]
+    invoice = dataclasses.replace(invoice, vat_treatment=ours or UNSET, income_treatment=theirs or UNSET)
     reconciliation = replace(month.reconciliation, income_vat_nano=invoice.income_vat_cents * NANO_PER_CENT)
     return dataclasses.replace(month, invoice=invoice, reconciliation=reconciliation)

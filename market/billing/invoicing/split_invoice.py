@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.metering.official_split import MILLI
 from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatement, SplitStatement
@@ -16,6 +17,7 @@ from market.billing.invoicing.meters import Metered, MeterUse
 from market.billing.invoicing.off_ledger_days import no_days
 from market.data.splits.points import STEP_S
 from market.local_time import Ints, local_time
+from market.tariffs.charges import Fixed, MeterFee
 from market.tariffs.invoice_lines import InvoiceLine, fixed_lines, invoice_of
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import Calendar
@@ -24,8 +26,20 @@ from market.units import NANO, WH_PER_KWH
 RECEIVED, GIVEN = "Energy from the community", "Energy to the community"
 
 
-def bill_split_month(tariff: Tariff, statement: SplitStatement, provisional: Container[date]) -> HomeMonth:
+def bill_split_month(
+    tariff: Tariff,
+    statement: SplitStatement,
+    provisional: Container[date],
+    meter_fees: Sequence[Sequence[MeterFee]],
+    joined_on: date | None,
+) -> HomeMonth:
     """Compute a member's invoice of a month; fixed charges are due for the days with a metering point.
+
+    Parameters
+    ----------
+    meter_fees : those of each of the statement's points
+    joined_on : the member's first day; None if it is charged no joining fee. Only the month of that day has
+        the fee, so corrections, which state a month anew, cannot charge it again
 
     Raises
     ------
@@ -33,9 +47,21 @@ def bill_split_month(tariff: Tariff, statement: SplitStatement, provisional: Con
     """
     lines = [line for each in statement.points for line in _lines(each, tariff.zone)]
     days = _days(statement, tariff.zone, provisional)
-    noons_s = [int(datetime(*each.day.timetuple()[:3], 12, tzinfo=tariff.zone).timestamp()) for each in days]
     charges = [each for each in lines if each.part == "energy"]
-    charges += [each for each in fixed_lines(tariff, tariff.calendar(noons_s)) if each.quantity]
+    for point, fees in zip(statement.points, meter_fees, strict=True):
+        own = [
+            replace(e, name=f"{e.name}, {point.point}")
+            for e in fees
+            if e.direction in (None, point.direction)
+        ]
+        charges += _fees(tariff, own, np.unique(_ordinals(point.slots, tariff.zone)).tolist()) if own else ()
+    charges += _fees(tariff, tariff.fixed, [each.day.toordinal() for each in days])
+    if joined_on is not None and any(each.day == joined_on for each in days):
+        charges += [
+            InvoiceLine("fixed", e.name, Decimal(0), "", None, int(e.amount * NANO), 0, joined_on, joined_on)
+            for e in tariff.joining_fees or ()
+            if e.covers(joined_on.toordinal())
+        ]
     invoice = invoice_of(tariff, charges, [each for each in lines if each.part == "income"])
     bills_nano = sum(each.amount_nano for each in lines)
     return dataclasses.replace(
@@ -96,6 +122,12 @@ def _lines(point: PointStatement, zone: tzinfo) -> Iterator[InvoiceLine]:
             each.amount_nano,
             **({} if first.day == 1 and _ends_month(last) else {"first": first, "last": last}),  # type: ignore[arg-type]
         )
+
+
+def _fees(tariff: Tariff, fees: Sequence[Fixed], days: Sequence[int]) -> list[InvoiceLine]:
+    noons = (datetime.fromordinal(day).replace(hour=12, tzinfo=tariff.zone) for day in days)
+    calendar = tariff.calendar([int(each.timestamp()) for each in noons])
+    return [each for each in fixed_lines(fees, calendar) if each.quantity]
 
 
 def _ends_month(day: date) -> bool:

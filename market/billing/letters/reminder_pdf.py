@@ -94,9 +94,9 @@ def _invoices(page: PdfDocument, reminder: Reminder, words: Wording) -> None:
     for each in reminder.lines:
         is_debt = each.open_cents > 0
         name = (
-            words.say("Invoice %(number)s", number=each.number)
+            words.say("Invoice %(number)s", number=each.printed_number)
             if is_debt
-            else words.say("Your credit from invoice %(number)s", number=each.number)
+            else words.say("Your credit from invoice %(number)s", number=each.printed_number)
         )
         due = words.day(each.due_on) if is_debt else ""
         rows.append((name, words.day(each.issued_on), due, words.money(each.open_cents)))
@@ -112,7 +112,7 @@ def _invoices(page: PdfDocument, reminder: Reminder, words: Wording) -> None:
 
 
 def _sentences(reminder: Reminder, words: Wording) -> list[str]:
-    utility, numbers = reminder.utility, ", ".join(str(each.number) for each in reminder.lines)
+    utility, numbers = reminder.utility, ", ".join(each.printed_number for each in reminder.lines)
     values = {"amount": words.money(reminder.total_cents), "iban": in_fours(utility.iban)}
     values = {name: text.replace(" ", "\N{NO-BREAK SPACE}") for name, text in values.items()}
     found = [
@@ -131,7 +131,10 @@ def _sentences(reminder: Reminder, words: Wording) -> list[str]:
             else words.say("Please pay %(amount)s by %(day)s with the QR-bills on the next pages.", **pay)
         ]
     if reminder.fee_number is not None:
-        fee = {"amount": words.money(reminder.fee_cents), "number": reminder.fee_number}
+        fee = {
+            "amount": words.money(reminder.fee_cents),
+            "number": reminder.fee_printed or reminder.fee_number,
+        }
         found.append(
             words.say("The fee for this reminder is %(amount)s. Invoice %(number)s asks for it.", **fee)
         )

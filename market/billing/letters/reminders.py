@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode
@@ -37,6 +38,12 @@ class ReminderLine(Record, frozen=True, kw_only=True):
     issued_on: date
     due_on: date
     open_cents: int
+    printed: str | UnsetType = UNSET
+
+    @property
+    def printed_number(self) -> str:
+        """The number that people see."""
+        return self.printed or str(self.number)
 
 
 class Reminder(Record, frozen=True, kw_only=True):
@@ -64,6 +71,7 @@ class Reminder(Record, frozen=True, kw_only=True):
     lines: tuple[ReminderLine, ...]
     fee_cents: int = 0
     fee_number: int | None = None
+    fee_printed: str | UnsetType = UNSET
     by: str = ""
 
     @property
@@ -172,7 +180,11 @@ def _has_gap(books: Receivables, items: Sequence[OpenItem]) -> bool:
 def _line(books: Receivables, item: OpenItem) -> ReminderLine:
     issued_on = books.heads[item.number].issued_on
     return ReminderLine(
-        number=item.number, issued_on=issued_on, due_on=item.due_on, open_cents=item.open_cents
+        number=item.number,
+        issued_on=issued_on,
+        due_on=item.due_on,
+        open_cents=item.open_cents,
+        printed=item.printed,
     )
 
 

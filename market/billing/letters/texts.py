@@ -54,5 +54,5 @@ def fee_text(reminder: Reminder) -> str:
     return words.say(
         "Fee for reminder no. %(level)s of invoice %(number)s",
         level=reminder.level,
-        number=reminder.first_number,
+        number=next(each.printed_number for each in reminder.lines if each.open_cents > 0),
     )

@@ -5,10 +5,13 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Final
 
+from msgspec import UnsetType
+
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.billing.pdf.invoice_kinds import draw_instalments, draw_months
 from market.billing.pdf.paper import LEFT, PALE, WIDTH, PdfDocument
+from market.billing.vat import credited_percent, note_of
 from market.billing.wording import Wording, later
 from market.tariffs.invoice_lines import InvoiceLine
 from market.units import NANO
@@ -37,8 +40,9 @@ def draw_details(paper: PdfDocument, issued: IssuedInvoice, words: Wording, tabl
     """Write the details at the current position; `table` is the file name of the slot table."""
     details = _Details(paper, issued, words)
     details.meters()
-    details.charges()
-    if issued.invoice.self_billed:
+    if details.has_charges:
+        details.charges()
+    if issued.has_credit_note:
         details.self_billing()
     details.totals()
     draw_instalments(paper, issued, words)
@@ -52,6 +56,16 @@ class _Details:
     paper: PdfDocument
     issued: IssuedInvoice
     words: Wording
+
+    @property
+    def has_charges(self) -> bool:
+        """Whether the document is an invoice; with number ranges, a producer's may be a credit note alone."""
+        return not self.issued.numbers or bool(self.issued.numbers.invoice)
+
+    @property
+    def _charged(self) -> str:
+        is_exempt = note_of(self.issued.invoice.vat_treatment)
+        return self.words.say("Charges without VAT") if is_exempt else self.words.say("Charges with VAT")
 
     def meters(self) -> None:
         """Write each meter with its time, and the energy in each direction; earlier releases kept neither."""
@@ -76,22 +90,35 @@ class _Details:
     def charges(self) -> None:
         """Write the charges and their VAT."""
         invoice, words = self.issued.invoice, self.words
-        self.paper.heading(words.say("What you pay for"))
+        numbers = self.issued.numbers
+        self.paper.heading(
+            words.say("Invoice %(number)s: what you pay for", number=numbers.invoice)
+            if numbers
+            else words.say("What you pay for")
+        )
         self._lines(invoice.charges)
-        self._amount(words.say("Charges without VAT"), invoice.net_cents, ruled=True)
-        self._amount(self._vat(invoice.vat_percent), invoice.vat_cents)
-        if invoice.self_billed:
-            self._total(words.say("Charges with VAT"), invoice.net_cents + invoice.vat_cents)
+        if not (is_exempt := bool(note_of(invoice.vat_treatment))):
+            self._amount(words.say("Charges without VAT"), invoice.net_cents, ruled=True)
+            self._amount(self._vat(invoice.vat_percent), invoice.vat_cents)
+        if is_exempt or self.issued.has_credit_note:
+            self._total(self._charged, invoice.net_cents + invoice.vat_cents)
+        self._note(invoice.vat_treatment)
 
     def self_billing(self) -> None:
         """Write what the home has supplied as an invoice of its own, on one page: amounts are positive."""
         paper, issued, invoice, words = self.paper, self.issued, self.issued.invoice, self.words
-        paper.heading(words.say("Self-billing: what you have supplied"), room=95)
+        title = words.say("Self-billing: what you have supplied")
+        if issued.numbers and issued.numbers.credit_note:
+            title = words.say(
+                "Self-billing %(number)s: what you have supplied", number=issued.numbers.credit_note
+            )
+        paper.heading(title, room=95)
         period = words.span(issued.first, issued.last)
         paper.paragraph(words.say("We issue this part in your name, for %(period)s.", period=period))
         top, below = paper.y + 1, paper.y
+        is_business = invoice.self_billed or note_of(invoice.income_treatment)
         for x, role, party in (
-            (LEFT, words.say("Supplier"), issued.customer),
+            (LEFT, words.say("Supplier") if is_business else words.say("Supplied by"), issued.customer),
             (LEFT + WIDTH / 2, words.say("Recipient"), issued.utility),
         ):
             paper.set_xy(x, top)
@@ -99,18 +126,25 @@ class _Details:
             below = max(below, paper.y)
         paper.set_y(below + 1)
         self._lines([line for line in invoice.income if line.is_supplied], sign=-1)
-        self._amount(words.say("Supplies without VAT"), -invoice.supplied_cents, ruled=True)
-        self._amount(self._vat(invoice.vat_percent), -invoice.income_vat_cents)
-        self._total(words.say("Supplies with VAT"), -invoice.supplied_cents - invoice.income_vat_cents)
+        supplies = words.say("Supplies without VAT")
+        if invoice.self_billed:  # under reverse charge, a document must not state any VAT
+            self._amount(supplies, -invoice.supplied_cents, ruled=True)
+            self._amount(self._vat(credited_percent(invoice)), -invoice.income_vat_cents)
+            supplies = words.say("Supplies with VAT")
+        self._total(supplies, -invoice.supplied_cents - invoice.income_vat_cents)
+        self._note(invoice.income_treatment)
+        if not self.has_charges:
+            paper.ln(3)
+            return
         paper.heading(words.say("Both together"))
-        self._amount(words.say("Charges with VAT"), invoice.net_cents + invoice.vat_cents)
-        self._amount(words.say("Supplies with VAT"), invoice.supplied_cents + invoice.income_vat_cents)
+        self._amount(self._charged, invoice.net_cents + invoice.vat_cents)
+        self._amount(supplies, invoice.supplied_cents + invoice.income_vat_cents)
 
     def totals(self) -> None:
         """Write the lines without VAT, the month's total, and the steps from it to the bank payment."""
         issued, invoice, words = self.issued, self.issued.invoice, self.words
         for line in invoice.income:
-            if not (invoice.self_billed and line.is_supplied):
+            if not (issued.has_credit_note and line.is_supplied):
                 self._line(line)
         self._total(words.say("Total"), invoice.total_cents)
         steps = list(self._steps())
@@ -173,12 +207,16 @@ class _Details:
         issued, words = self.issued, self.words
         if issued.corrects is not None:
             yield (
-                words.say("Billed so far (invoice %(number)s)", number=issued.corrects),
+                words.say("Billed so far (invoice %(number)s)", number=issued.printed(issued.corrects)),
                 -issued.before_cents,
             )
         for each in issued.differences:
             if parts := ", ".join(self._parts(each)):
-                values = {"month": words.month(each.month), "number": each.corrects, "parts": parts}
+                values = {
+                    "month": words.month(each.month),
+                    "number": issued.printed(each.corrects),
+                    "parts": parts,
+                }
                 yield (
                     words.say("Correction of %(month)s (invoice %(number)s): %(parts)s", **values),
                     each.total_cents,
@@ -231,6 +269,10 @@ class _Details:
         if line.first and line.last:
             name += f", {words.span(line.first, line.last)}"
         self.paper.row((name, quantity, price, words.cents(sign * line.cents)), *LINES)
+
+    def _note(self, treatment: str | UnsetType) -> None:
+        if note := note_of(treatment):
+            self.paper.paragraph(self.words.say(note))
 
     def _vat(self, percent: Decimal) -> str:
         rate = f"{self.words.exact(percent)} %"

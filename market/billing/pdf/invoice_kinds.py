@@ -8,6 +8,7 @@ from typing import Final
 from market.billing.invoicing.corrections import whole_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.paper import PALE, PdfDocument
+from market.billing.vat import note_of
 from market.billing.wording import Wording, later
 
 TITLES: Final = {
@@ -34,7 +35,7 @@ def headline(issued: IssuedInvoice, words: Wording) -> str:
         case DocumentKind.CREDIT:
             return words.say("Your credit")
         case DocumentKind.CANCELLATION:
-            return words.say("We cancel invoice %(number)s", number=issued.extras.cancels)
+            return words.say("We cancel invoice %(number)s", number=issued.printed(issued.extras.cancels))
     if issued.extras.months:
         last = words.month(issued.last)
         return words.say("Your energy from %(first)s to %(last)s", first=month, last=last)
@@ -47,7 +48,7 @@ def special_payment(issued: IssuedInvoice, words: Wording) -> list[str]:
         return [
             words.say(
                 "Invoice %(number)s takes its place, with the same amounts. This changes no payment.",
-                number=issued.number + 1,
+                number=issued.printed(issued.number + 1),
             )
         ]
     if (first := issued.extras.copy_of) is None:
@@ -63,7 +64,7 @@ def special_payment(issued: IssuedInvoice, words: Wording) -> list[str]:
         words.say(
             "This amount counts only once. Payments for invoice %(number)s count for this invoice, and its "
             "due date stays: %(day)s.",
-            number=first,
+            number=issued.printed(first),
             day=words.day(issued.due_on),
         ),
         words.say("Payment reference: %(reference)s", reference=f"invoice-{first}"),
@@ -74,7 +75,7 @@ def document_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
     """Yield what a document cancels, replaces, deducts or belongs to."""
     extras = issued.extras
     if extras.old_date is not None:
-        old = {"number": extras.cancels, "day": words.day(extras.old_date)}
+        old = {"number": issued.printed(extras.cancels), "day": words.day(extras.old_date)}
         if extras.copy_of is None:
             yield words.say("Invoice %(number)s of %(day)s is cancelled in full.", **old)
         else:
@@ -83,7 +84,8 @@ def document_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say("This is a payment on account. Your next invoice deducts it, with its VAT.")
     if issued.corrects and extras.kind is not DocumentKind.INVOICE and not extras.is_reissued:
         yield words.say(
-            "We first set this off against what is open of invoice %(number)s.", number=issued.corrects
+            "We first set this off against what is open of invoice %(number)s.",
+            number=issued.printed(issued.corrects),
         )
     if extras.instalments:
         yield words.say(
@@ -95,8 +97,8 @@ def document_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
     for each in extras.reissued:
         yield words.say(
             "Invoice %(number)s has been issued again as invoice %(later)s.",
-            number=each.number,
-            later=each.reissued_as,
+            number=issued.printed(each.number),
+            later=issued.printed(each.reissued_as),
         )
 
 
@@ -123,6 +125,10 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
         if cents:
             paper.row((name, words.cents(cents)), *AMOUNTS)
     paper.row((words.say("Total"), words.money(issued.asked_cents)), *AMOUNTS, bold=True, ruled=True)
+    notes = [note_of(each.vat_treatment) for each in changes if each.net_cents]
+    notes += [note_of(each.income_treatment) for each in changes if each.income_cents]
+    for note in dict.fromkeys(filter(None, notes)):
+        paper.paragraph(words.say(note))
     if issued.utility.contact:
         paper.ln(6)
         paper.paragraph(words.say("Please ask us first: %(contact)s", contact=issued.utility.contact))
@@ -150,7 +156,7 @@ def draw_instalments(paper: PdfDocument, issued: IssuedInvoice, words: Wording) 
     heads = ("", words.say("Without VAT"), words.say("Rate"), words.say("VAT"), words.say("Total"))
     paper.row(heads, *SUMS, colour=PALE)
     for each in deducted:
-        title = words.say("Invoice %(number)s", number=each.corrects)
+        title = words.say("Invoice %(number)s", number=issued.printed(each.corrects))
         name = f"{words.month(each.month)} ({title})"
         net, vat, total = map(words.cents, (-each.net_cents, -each.vat_cents, -each.total_cents))
         paper.row((name, net, _rate(each.vat_percent, words), vat, total), *SUMS)

@@ -97,7 +97,8 @@ class _Invoice(PdfDocument):
         self.put(" · ".join((utility.name, *utility.address)), size=7, height=3.6, colour=PALE)
         self.ln(3.6)
         self.put(" · ".join(filter(None, (vat_id, *bank))), size=7, width=112, height=3.6, colour=PALE)
-        number = f"{title_of(self.issued, words)} · {self.page_no()}"
+        title = self.issued.printed_number if self.issued.numbers else title_of(self.issued, words)
+        number = f"{title} · {self.page_no()}"
         self.put(number, size=7, width=WIDTH - 112, height=3.6, colour=PALE, align="R")
 
     def letterhead(self) -> None:
@@ -118,6 +119,7 @@ class _Invoice(PdfDocument):
             words.say("Date"): words.day(issued.issued_on),
             words.say("Period"): words.span(issued.first, issued.last),
             words.say("Home"): issued.home,
+            words.say("Reference"): f"invoice-{issued.claim_number}" if issued.numbers else "",
             words.say("Tariff"): issued.tariff,
             words.say("Your VAT ID"): issued.customer.vat_id,
         }

@@ -16,10 +16,19 @@ MOST_DAYS: Final = 6
 
 def title_of(issued: IssuedInvoice, words: Wording) -> str:
     """Return the document's kind and number, such as Invoice 17."""
-    title = words.say(TITLES[issued.extras.kind], number=issued.number)
+    title, numbers = words.say(TITLES[issued.extras.kind], number=issued.printed_number), issued.numbers
+    if numbers and issued.extras.kind is DocumentKind.INVOICE:
+        parts = (
+            numbers.invoice and words.say("Invoice %(number)s", number=numbers.invoice),
+            numbers.credit_note
+            and words.say("Self-billed credit note %(number)s", number=numbers.credit_note),
+        )
+        title = " · ".join(filter(None, parts))
     if issued.corrects is not None and issued.extras.kind is DocumentKind.INVOICE:
-        title = words.say("%(invoice)s, corrects %(number)s", invoice=title, number=issued.corrects)
-    return " · ".join((title, words.say("Self-billing"))) if issued.invoice.self_billed else title
+        title = words.say(
+            "%(invoice)s, corrects %(number)s", invoice=title, number=issued.printed(issued.corrects)
+        )
+    return " · ".join((title, words.say("Self-billing"))) if issued.has_credit_note and not numbers else title
 
 
 def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
@@ -120,7 +129,7 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     """Yield what a correction changes, a line each; nothing for a month's first invoice."""
     if issued.corrects is None:
         return
-    values = {"number": issued.corrects, "total": words.money(issued.invoice.total_cents)}
+    values = {"number": issued.printed(issued.corrects), "total": words.money(issued.invoice.total_cents)}
     if issued.invoice.total_cents == issued.before_cents:
         yield words.say("This corrects invoice %(number)s. Its total stays %(total)s.", **values)
     else:
@@ -129,6 +138,8 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             before=words.money(issued.before_cents),
             **values,
         )
+    if issued.invoice.vat_treatment or issued.invoice.income_treatment:
+        yield words.say("It states the month anew, with its VAT, and replaces what was stated before.")
     now, earlier = ({each.day for each in days} for days in (issued.days, issued.before_days))
     if days := words.days(earlier - now):
         yield words.say("Days taken off: %(days)s", days=days)

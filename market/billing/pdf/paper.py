@@ -21,7 +21,7 @@ INK, PALE, RULE = (33, 43, 54), (100, 110, 120), (214, 220, 226)
 
 OWN_LETTERS: Final = (
     f"{string.ascii_letters}{string.digits}{string.punctuation} "
-    "ÄÖÜäöüßø€·…\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}"
+    "ÄÖÜäöüßø€§·…\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}"
 )
 """The characters that our own sentences and numbers need, in all languages."""
 

@@ -18,7 +18,11 @@ MOST_NAMED: Final = 5
 
 def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
     """Return a warning with its remedy for each detail that some of these invoices lack."""
-    taxed = [each for each in invoices if each.invoice.vat_cents or each.invoice.self_billed]
+    taxed = [
+        e
+        for e in invoices
+        if e.invoice.vat_cents or (e.invoice.self_billed and not e.invoice.income_treatment)
+    ]
     warnings = [
         f"invoices charge VAT, so they need the utility's {name}; add `{field}` under `utility` in "
         "customers.yaml"

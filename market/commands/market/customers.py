@@ -18,6 +18,7 @@ from market.office.home_cells import home_cells
 from market.office.home_table import read_home_table
 from market.office.homes import HomeState, find_homes
 from market.office.importing import ImportResult, Remark
+from market.office.member_cells import MEMBER_COLUMNS
 from market.office.today import market_now_s, market_today
 from market.town.folder import Town
 from wattloom.terminal import AsJson, Commands, fail, show_json, show_progress, show_table, tell, warn
@@ -155,9 +156,10 @@ def customer(
 ) -> None:
     """Show a home's customer and invoices, or change name, address, bank account and mandate."""
     town, cells = Town(folder), {}
+    columns = [*cells_of(None), *(MEMBER_COLUMNS if town.settings.is_official else ())]
     for column, equals, text in (each.partition("=") for each in change or ()):
-        if not equals or column not in cells_of(None):
-            fail(f"--set {column}: write COLUMN=TEXT with one of {', '.join(cells_of(None))}")
+        if not equals or column not in columns:
+            fail(f"--set {column}: write COLUMN=TEXT with one of {', '.join(columns)}")
         cells[column] = text
     with closing(town.records()) as records:
         if (household := records.household(home)) is None:

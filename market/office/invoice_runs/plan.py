@@ -15,6 +15,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, NewInvoice
 from market.billing.invoicing.months import days_of, months_later, name_days
 from market.billing.invoicing.numbering import LOST, require_resumed
+from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import InvoiceTerms, read_terms
 from market.billing.pdf.particulars import missing_particulars
 from market.office.invoice_runs.months import (
@@ -95,6 +96,7 @@ async def make_plan(
         unpaid_nano=unpaid_on_ledger(folder),
         terms=terms,
         through=through,
+        ranges=await asyncio.to_thread(NumberRanges, folder, customers.utility),
     )
     by_hand = _months_by_hand(office, months, issued, last)
     plan = RunPlan(

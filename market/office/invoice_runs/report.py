@@ -33,6 +33,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     differences_cents : the part of `asked_cents` that corrects earlier months
     tariff_days : how many of its days are billed by the tariff, without sharing
     cancels : the document that a cancellation takes back, or a reissue replaces
+    printed : its numbers in the ranges of invoices and credit notes, if there are ranges
     """
 
     number: int
@@ -47,6 +48,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     kind: DocumentKind = DocumentKind.INVOICE
     last_month: date | None = None
     cancels: int | None = None
+    printed: str | msgspec.UnsetType = msgspec.UNSET
 
     @classmethod
     def of(cls, issued: IssuedInvoice) -> "Document":
@@ -64,6 +66,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
             kind=issued.kind,
             last_month=last if (last := issued.last.replace(day=1)) > issued.first else None,
             cancels=issued.extras.cancels,
+            printed=issued.numbers.text if issued.numbers else msgspec.UNSET,
         )
 
     @property

@@ -24,7 +24,9 @@ from market.billing.invoicing.corrections import changes_of, standing_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import DAY
 from market.billing.invoicing.numbering import issued_numbers, last_number, require_resumed, writing
+from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
+from market.billing.vat import TREATMENTS, charged_percent
 from market.office.change_log import command_user, log_action
 from market.office.customers import customers_of
 from market.office.invoice_runs.report import ask_for_run
@@ -126,7 +128,9 @@ class DocumentDesk:
                     raise DocumentRefused("Only a credit can name an invoice, and only one of its home.")
                 self._require_same_customer(heading.customer, old)
             if vat_percent is None:
-                vat_percent = old.invoice.vat_percent if old else tariff.vat_percent
+                vat_percent = (
+                    old.invoice.vat_percent if old else charged_percent(heading.utility, tariff, day)
+                )
             new = others.make_charge(
                 heading, text, net_cents, vat_percent=vat_percent, currency=tariff.currency, day=day
             )
@@ -176,7 +180,9 @@ class DocumentDesk:
                     "first.",
                     number=number,
                 )
-            if new.invoice.self_billed and not (new.customer.vat_id and new.customer.address):
+            own = new.invoice.income_treatment
+            needs_id = new.has_credit_note and TREATMENTS[own].needs_ids if own else new.invoice.self_billed
+            if needs_id and not (new.customer.vat_id and new.customer.address):
                 raise DocumentRefused("Self-billing needs the customer's VAT ID and address.")
             cancellation = others.make_cancellation(heading, old, changes_of(sent)[number], is_reissued=True)
             return self._keep([cancellation, new], write)
@@ -298,7 +304,8 @@ class DocumentDesk:
             )
 
     def _keep(self, new: Sequence[IssuedInvoice], write: bool) -> list[IssuedInvoice]:
-        signed = [replace(each, special=replace(each.extras, by=self.by)) for each in new]
+        ranges = NumberRanges(self.town.invoices, customers_of(self.town, self.records).utility)
+        signed = [ranges.numbered(replace(each, special=replace(each.extras, by=self.by))) for each in new]
         if write:
             ask_for_run(self.town)  # first, so that a crash leaves no payment without its bank file
             for each in signed:
@@ -317,7 +324,7 @@ def finish_reissue(folder: Path, customers: Customers) -> None:
         heading = others.Heading(
             number + 1, last.issued_on, old.party_id, customers.utility, customer, last.payment
         )
-        _write(folder, others.make_reissue(heading, old))
+        _write(folder, NumberRanges(folder, customers.utility).numbered(others.make_reissue(heading, old)))
 
 
 def _documents_of(folder: Path, home: str) -> list[IssuedInvoice]:

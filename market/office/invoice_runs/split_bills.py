@@ -20,10 +20,12 @@ from chaincode.metering.records import MAX_HOMES, PageOfPeriod
 from chaincode.metering.split_records import BillSplit, SplitAmount, SplitBill, StateSplit
 from market.billing.bills.key import NANO_PER_WH_OF_CENT, BillingError
 from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatement, SplitStatement
+from market.billing.choices import chosen
 from market.billing.customers import Customers
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of, name_days
 from market.billing.invoicing.split_invoice import bill_split_month
+from market.billing.vat import charged_percent
 from market.data.curves.quality import Quality
 from market.data.splits.points import PointDirection
 from market.office.invoice_runs.months import Office
@@ -75,26 +77,31 @@ class SplitPricing:
     """Prices members' values of a month without the ledger: for invoices, and for each member's own page."""
 
     def __init__(self, town: Town, customers: Customers, tariff: Tariff, values: SplitMonth) -> None:
-        self._town, self._customers, self._tariff, self._values = town, customers, tariff, values
-        self._prices = cache(tariff.prices)
+        self._town, self._customers, self._values = town, customers, values
+        taxed = replace(tariff, vat_percent=charged_percent(customers.utility, tariff, values.first))
+        self._tariff = cache(lambda member, point: taxed.named(member).named(point))
+        self._prices = cache(lambda member, point, slots: self._tariff(member, point).prices(slots))
 
     def price(self, home: str, own: Sequence[OwnValues]) -> tuple[SplitStatement, HomeMonth]:
-        """Return a member's statement and invoice.
+        """Return a member's statement and invoice, so far without the VAT on what it gives.
 
         Raises
         ------
         BillingError : it is no customer
-        NoPrice : the tariff does not cover its days
+        NoPrice : the tariff does not cover its days, or lacks one that the member names
         """
-        if home not in self._customers.homes:
+        if (customer := self._customers.homes.get(home)) is None:
             raise BillingError(NO_CUSTOMER)
         calendar, party_id = self._values.calendar, self._town.party(home)
         start_s = calendar.slots_of(self._values.first).start
         provisional = {day for each in own for day in each.days_of(Quality.ESTIMATED, calendar)}
-        points = tuple(_priced(each, self._prices(each.slots)) for each in own)
+        name = chosen(customer.tariffs, self._values.first) if own else ""
+        points = tuple(_priced(each, self._prices(name, each.point.tariff, each.slots)) for each in own)
         salt = self._town.secret_of(f"{party_id}/{start_s}/split")
         statement = SplitStatement(party_id=party_id, slot_start_s=start_s, salt=salt, points=points)
-        return statement, bill_split_month(self._tariff, statement, provisional)
+        fees = [self._tariff(name, each.point.tariff).meter_fees or () for each in own]
+        joined_on = None if customer.joining_fee_paid else customer.since
+        return statement, bill_split_month(self._tariff(name, ""), statement, provisional, fees, joined_on)
 
 
 async def make_split_bills(
@@ -166,7 +173,7 @@ def _make(
     stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
     values, start_s = read_split_month(town, records, first, stays), town.settings.slots_of(first).start
     stated = town.stated_tariff()
-    found = SplitBills(values, (records.split_tariff(start_s) if billed else None) or stated)
+    found = SplitBills(values, kept_tariff(records.split_tariff(start_s) if billed else None, stated))
     by_home = {home: list(own) for home, own in groupby(values.values, lambda each: each.home)}
     pricing = SplitPricing(town, customers, found.tariff, values)
     for home in stays:
@@ -192,6 +199,14 @@ def _make(
         found.warnings.append(f"{first:%Y-%m}: earlier months have no values, and are not invoiced")
     found.warnings += [f"{first:%Y-%m}: {each}" for each in _doubts(found, stated)]
     return found
+
+
+def kept_tariff(billed: Tariff | None, stated: Tariff) -> Tariff:
+    """Return the tariff by which a month was billed, with the named tariffs that are new in the file."""
+    if billed is None:
+        return stated
+    added = [each for each in stated.tariffs or () if billed.find(each.name) is None]
+    return replace(billed, tariffs=(*(billed.tariffs or ()), *added)) if added else billed
 
 
 def _obstacles(values: SplitMonth, own: Sequence[OwnValues], *, takes_provisional: bool) -> Iterator[str]:
@@ -221,7 +236,9 @@ def _doubts(found: SplitBills, stated: Tariff) -> Iterator[str]:
     """Yield what the treasurer should know before the month's new bills are written."""
     days = [day.toordinal() for day in days_of(found.values.first)]
     days = [day for day in days if stated.covers(day) and found.tariff.covers(day)]
-    if any(stated.lines_on(day) != found.tariff.lines_on(day) for day in days):
+    names = ["", *(each.name for each in stated.tariffs or ())] if stated != found.tariff else []
+    pairs = [(stated.named(name), found.tariff.named(name)) for name in names]
+    if any(now.lines_on(day) != kept.lines_on(day) for now, kept in pairs for day in days):
         yield "keeps the tariff by which it was billed; in the tariff file, give new prices a valid_from"
     if not found.new:
         return

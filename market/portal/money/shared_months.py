@@ -14,11 +14,12 @@ from chaincode.metering.split_records import SplitBill
 from market.agents.household import Household
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.months import name_days
+from market.billing.invoicing.self_billing import self_billed
 from market.data.curves.quality import Quality
 from market.data.splits.points import PointDirection
 from market.local_time import Ints, SlotCalendar
 from market.office.customers import customers_of
-from market.office.invoice_runs.split_bills import SplitPricing
+from market.office.invoice_runs.split_bills import SplitPricing, kept_tariff
 from market.portal.context import Portal
 from market.portal.money.stated_prices import COMMUNITY, StatedPrices
 from market.tariffs.errors import TariffError
@@ -104,8 +105,12 @@ def shared_months(
         cost_cents = digest = None
         if customers and stated:
             with suppress(BillingError, TariffError):
-                pricing = SplitPricing(town, customers, records.split_tariff(start_s) or stated, month)
+                pricing = SplitPricing(
+                    town, customers, kept_tariff(records.split_tariff(start_s), stated), month
+                )
                 statement, figures = pricing.price(home, month.values)
+                taxed = self_billed(figures, customers.homes[home], customers.utility, first)
+                figures = figures if isinstance(taxed, list) else taxed
                 cost_cents, digest = figures.invoice.total_cents, statement.bill().digest
         yield SharedMonth(
             month=first,

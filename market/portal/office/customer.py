@@ -1,5 +1,6 @@
 """A customer's page: name, address, bank and mandate, with the home's meters, invoices and account."""
 
+from contextlib import suppress
 from datetime import date
 
 import msgspec
@@ -8,18 +9,23 @@ from flask.typing import ResponseReturnValue
 
 from market.agents.household import FormerMeter, Household
 from market.billing.bank.items import OpenItem, open_items
-from market.billing.customers import Customer
+from market.billing.customers import Customer, Language
+from market.billing.vat import TREATMENTS
+from market.billing.wording import Wording
 from market.local_time import local_time
 from market.office.customer_cells import cells_of
 from market.office.customers import customer_of
 from market.office.homes import HomeState, state_of
 from market.office.importing import one_row
+from market.office.member_cells import MEMBER_COLUMNS
 from market.office.second_person import waiting_for_approval
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
+from market.portal.language import language
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.people.access import require_staff
+from market.tariffs.tariff import TariffError
 
 bp = Blueprint("customer", __name__)
 bp.before_request(require_staff)
@@ -65,7 +71,8 @@ def customer(name: str) -> PageResponse[CustomerPage]:
 def change(name: str) -> ResponseReturnValue:
     """Show what the form changes; with the digest of that preview, change it."""
     household = _opened(name)
-    cells = {column: request.form[column] for column in cells_of(None) if column in request.form}
+    columns = [*cells_of(None), *(MEMBER_COLUMNS if the_portal().town.settings.is_official else ())]
+    cells = {column: request.form[column] for column in columns if column in request.form}
     if "address" in cells:  # the line break keeps a line with a comma whole
         cells["address"] = cells["address"].replace("\r\n", "\n").strip() + "\n"
     result = preview_or_apply(one_row(name, cells))
@@ -75,6 +82,26 @@ def change(name: str) -> ResponseReturnValue:
     typed = _form_of(figures.customer) | cells
     page = render_template("customer_change.html", figures=figures, result=result, cells=typed)
     return page, status_of(result)
+
+
+@bp.app_template_global()
+def vat_treatments(*, of_community: bool = False) -> dict[str, str]:
+    """Return the labels of a member's VAT treatments, or of the community's, by their names."""
+    words = Wording(Language(language()), "")
+    return {
+        name: words.say(each.label) + (f", {words.exact(each.percent)} %" if each.percent else "")
+        for name, each in TREATMENTS.items()
+        if each.of_community or not of_community
+    }
+
+
+@bp.app_template_global()
+def tariff_names(own: str) -> dict[str, str]:
+    """Return the options of a member's tariff: those of the tariff file, and the one that it has."""
+    names = [own] if own else []
+    with suppress(TariffError):
+        names += [each.name for each in the_portal().town.stated_tariff().tariffs or ()]
+    return {name: name for name in sorted(names)}
 
 
 def _opened(name: str) -> Household:

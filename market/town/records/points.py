@@ -35,13 +35,17 @@ ROUNDING_MILLI_WH: Final = 1_000
 
 
 class MeteringPoint(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A member's metering point from its first to its last day; `cents_per_kwh` replaces the tariff's."""
+    """A member's metering point from its first to its last day.
+
+    Its `tariff` goes before its member's, and `cents_per_kwh` before the price of either.
+    """
 
     point: str
     direction: PointDirection
     since: date
     until: date | None = None
     cents_per_kwh: Decimal | None = None
+    tariff: str = ""
 
     @property
     def key(self) -> PointKey:

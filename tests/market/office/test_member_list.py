@@ -105,6 +105,22 @@ def test_a_community_with_the_official_split_gets_each_member_with_all_metering_
     }
 
 
+def test_tariffs_and_reverse_charge_come_along_and_no_joining_fee_is_charged_again(tmp_path):
+    firm = OTTO.replace("|||||AT61", "||||ATU12345675|AT61")
+    rows = [*MEMBERS[:4], exported(firm, 4, "GENERATION")]
+    table = read_home_table(workbook(tmp_path / "eeg.xlsx", Mitglieder=rows), by_point=True)
+    with closing((town := official_town(tmp_path)).records()) as records:
+        result = take((town, records), table)
+        ida, otto = records.customers().values()
+        assert {each.tariff for own in records.points().values() for each in own} == {"Standard"}
+        assert len(take((town, records), table).unchanged) == 2
+    assert [(each.tariffs[0].name, each.joining_fee_paid) for each in (ida, otto)] == [("Basis", True)] * 2
+    assert (bool(ida.vat_treatments), otto.vat_treatments[0].name) == (False, "at-reverse-charge")
+    said = " ".join(each.sentence for each in result.warnings)
+    for text in ("has no tariff Basis", "has no tariff Standard", "B2B mandate", "without a VAT ID; choose"):
+        assert text in said
+
+
 def test_the_template_is_read_between_its_filler_rows_and_namesakes_stay_apart(tmp_path):
     filler = "[### Leerzeile für Importer ###]|Erforderlich"
     rows = [

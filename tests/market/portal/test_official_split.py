@@ -20,7 +20,7 @@ from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
 from market.store.views import Views
 from tests.market.data.splits.samples import community, point_id, report_csv
-from tests.market.office.official import INSTALLED_S, MEMBERS, make_community
+from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, make_community
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger
 
 
@@ -40,6 +40,26 @@ def upload(browser, path, name, text):
     """Send a file from memory; the test client would leave a large one's temporary file open."""
     boundary, body = encode_multipart({"file": FileStorage(io.BytesIO(text.encode()), name)})
     return browser.post(path, data=body, content_type=f"multipart/form-data; boundary={boundary}")
+
+
+def test_the_treasurer_chooses_a_members_vat_from_a_month_on(portal, sign_in, monkeypatch):
+    monkeypatch.setattr("market.portal.office.importing.market_now_s", lambda *_: INSTALLED_S)
+    import_members(portal.town)
+    staff, page = sign_in("", Role.STAFF), "/office/homes/home0005"
+    assert '<option value="at-flat-rate-13">Austria: farmers&#39; flat rate, 13 %' in staff.get(page).text
+    for form in (
+        {"vat_treatment": "private", "vat_treatment_since": ""},
+        {"vat_treatment": "at-flat-rate-13", "vat_treatment_since": "2025-02-01"},
+    ):
+        preview = staff.post(page, data=form)
+        assert ("invoiced already are corrected" in preview.text) == (not form["vat_treatment_since"])
+        assert staff.post(page, data=hidden_fields(preview)).status_code == 303
+    assert staff.get(f"{page}.json").json["customer"]["vat_treatments"] == [
+        {"name": "private", "since": None},
+        {"name": "at-flat-rate-13", "since": "2025-02-01"},
+    ]
+    assert "<dt>VAT before that</dt><dd>private</dd>" in staff.get(page).text
+    assert staff.post(page, data={"vat_treatment_since": "2025-02-02"}).status_code == 422
 
 
 def dead_links(browser, start):

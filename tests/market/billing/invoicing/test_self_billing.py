@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank.files import write_bank_files
+from market.billing.choices import Choice
 from market.billing.customers import Language
 from market.billing.invoicing.documents import write_invoice
 from market.billing.invoicing.self_billing import vat_status
@@ -116,3 +117,16 @@ def test_a_month_without_supplies_is_an_ordinary_invoice(tmp_path):
     tariff, delivered = march(tmp_path)
     delivered.metered_wh[:] = 100
     assert not with_producer_vat(make_invoice(tariff, delivered)).self_billed
+
+
+async def test_a_swiss_group_that_supplies_in_full_has_the_treatment_that_fits_its_tariff(hamlet):
+    async def month(treatment, percent):
+        hamlet.tariff = replace(hamlet.tariff, vat_percent=Decimal(percent))
+        utility = replace(CUSTOMERS.utility, vat_treatments=(Choice(name=treatment),))
+        return await hamlet.month(customers=replace(customers(CUSTOMERS.homes["sun"]), utility=utility))
+
+    assert "another rate than the tariff's" in (await month("ch-exempt", "8.1")).wrong["ann"][0]
+    exempt, taxed = [(await month(*e)).new[0].issued for e in (("ch-exempt", "0"), ("ch-vat-8.1", "8.1"))]
+    assert (exempt.invoice.vat_cents, "Not liable for VAT" in printed(exempt)) == (0, True)
+    assert taxed.invoice.vat_cents == cents(taxed.invoice.net_cents * Decimal("0.00081")) > 0
+    assert "VAT 8.1 %" in printed(taxed)

@@ -201,7 +201,7 @@ def test_every_amount_of_the_reconciliation_is_printed():
 
 
 def test_every_sentence_has_a_translation_with_its_values_and_none_is_left_over():
-    readers = [(f"{name}.py", "python") for name in ("pdf/invoice_*", "wording", "letters/*")]
+    readers = [(f"{name}.py", "python") for name in ("pdf/invoice_*", "vat", "wording", "letters/*")]
     sentences = {
         found[2] for found in extract_from_dir(BILLING, readers, keywords={"say": None, "later": None})
     }

@@ -1,0 +1,119 @@
+"""Number ranges: invoices such as RE-2026-0001, and credit notes such as GS-2026-0001.
+
+These numbers are printed; a document's `number` still names its files and its payment. They follow from the
+documents that were sent, so there is no counter that a crash could leave a step ahead.
+"""
+
+import re
+from bisect import bisect_right
+from collections.abc import Sequence
+from datetime import date
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from market.billing.bills.key import BillingError
+from market.billing.customers import Utility
+from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
+from market.billing.invoicing.numbering import ISSUED
+
+PRINTED: Final = re.compile(
+    r"(?<![A-Z])([A-Z]{1,8})[ -]?(2[0-9]{3})[ -]?([0-9]{4,9})(?![0-9])", re.IGNORECASE
+)
+"""Matches prefix, year and serial number, also as people type them."""
+
+
+def printed_in(text: str) -> list[str]:
+    """Return the numbers of ranges that a text names."""
+    return [
+        _printed(prefix.upper(), int(year), int(serial)) for prefix, year, serial in PRINTED.findall(text)
+    ]
+
+
+class _Head(msgspec.Struct):
+    number: int
+    issued_on: date
+    numbers: PrintedNumbers = PrintedNumbers()
+
+
+def read_printed(folder: Path) -> dict[int, PrintedNumbers]:
+    """Return the printed numbers of all documents; raise `BillingError`."""
+    return {each.number: each.numbers for each in _heads(folder)}
+
+
+class NumberRanges:
+    """Gives new documents their printed numbers, in the order of their `number`; raises `BillingError`."""
+
+    def __init__(self, folder: Path, utility: Utility) -> None:
+        self._prefixes = utility.invoice_prefix or "", utility.credit_note_prefix or ""
+        self._known: dict[int, PrintedNumbers] = {}
+        self._numbers: list[int] = []
+        self._last_of_year: dict[int, int] = {}
+        self._last: dict[tuple[str, int], tuple[int, int]] = {}
+        for each in _heads(folder) if utility.invoice_prefix else ():
+            self._note(each.number, each.issued_on.year, each.numbers)
+
+    def numbered(self, new: IssuedInvoice, changes: Sequence[Difference] = ()) -> IssuedInvoice:
+        """Return the next document with its numbers; `changes` are what an invoice adds to the books."""
+        if not all(self._prefixes):
+            return new
+        sides, year, extras = self._sides(new, changes), new.issued_on.year, new.extras
+        own = self._next(sides, new.number, year)
+        self._note(new.number, year, own)
+        others = {new.corrects, extras.cancels, extras.first_corrects}
+        others |= {each.corrects for each in (*new.differences, *extras.instalments)}
+        others |= {each.reissued_as for each in extras.reissued}
+        named = {each: self._known[each] for each in sorted(filter(None, others)) if each in self._known}
+        if extras.is_reissued:
+            named[new.number + 1] = self._next(sides, new.number + 1, year)
+        return replace(
+            new, numbers=replace(own, named={str(at): each.text for at, each in named.items() if each.text})
+        )
+
+    def _sides(self, new: IssuedInvoice, changes: Sequence[Difference]) -> tuple[bool, bool]:
+        """Tell whether a document is an invoice, and whether it is a credit note; it can be both."""
+        if new.extras.cancels is not None:
+            old = self._known.get(new.extras.cancels, PrintedNumbers())
+            charges, credits_ = bool(old.invoice), bool(old.credit_note)
+        elif new.kind is DocumentKind.INVOICE:
+            charges = bool(new.invoice.charges) or any(each.net_cents or each.vat_cents for each in changes)
+            credits_ = new.invoice.has_supplies or any(each.income_cents for each in changes)
+        else:  # a single credit makes the utility's own sales less
+            charges, credits_ = True, False
+        return charges or not credits_, credits_
+
+    def _next(self, sides: tuple[bool, bool], number: int, year: int) -> PrintedNumbers:
+        invoice, credit_note = (
+            _printed(prefix, year, self._serial(prefix, year, number)) if is_due else ""
+            for prefix, is_due in zip(self._prefixes, sides, strict=True)
+        )
+        return PrintedNumbers(invoice=invoice, credit_note=credit_note)
+
+    def _serial(self, prefix: str, year: int, number: int) -> int:
+        """Return a range's next serial number; each document that a restore has lost may have used one."""
+        before = max((last for each, last in self._last_of_year.items() if each < year), default=0)
+        serial, at = self._last.get((prefix, year), (0, before))
+        kept = len(self._numbers) - bisect_right(self._numbers, at)
+        return serial + number - at - kept
+
+    def _note(self, number: int, year: int, own: PrintedNumbers) -> None:
+        self._known[number], self._last_of_year[year] = own, number
+        self._numbers.append(number)
+        for prefix, _, serial in PRINTED.findall(own.text):
+            self._last[prefix, year] = int(serial), number
+
+
+def _printed(prefix: str, year: int, serial: int) -> str:
+    return f"{prefix}-{year}-{serial:04}"
+
+
+def _heads(folder: Path) -> list[_Head]:
+    found, decoder = [], msgspec.json.Decoder(_Head)
+    for file in (folder / ISSUED).glob("*.json"):
+        try:
+            found.append(decoder.decode(file.read_bytes()))
+        except msgspec.DecodeError as error:
+            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+    return sorted(found, key=lambda each: each.number)

@@ -1,0 +1,74 @@
+"""The cells that only members of an official split have: tariff, VAT treatment and joining fee."""
+
+from collections.abc import Iterator
+from datetime import date
+from typing import Any, Final
+
+from msgspec import UNSET
+
+from market.billing.choices import with_choice
+from market.billing.customers import Customer
+from market.billing.vat import TREATMENTS
+from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
+from market.tariffs.tariff import Tariff
+
+CHOICES: Final = {"member_tariff": "tariffs", "vat_treatment": "vat_treatments"}
+"""The field of `Customer` behind each column. With `_since` the column has the month of the newest choice."""
+
+MEMBER_COLUMNS: Final = (*(f"{each}{end}" for each in CHOICES for end in ("", "_since")), "joining_fee_paid")
+
+
+def member_cells(customer: Customer) -> dict[str, str]:
+    """Return the cells that are not blank; those with `_before` list earlier choices, and are only shown."""
+    cells = {"joining_fee_paid": "yes" if customer.joining_fee_paid else ""}
+    for column, field in CHOICES.items():
+        if choices := getattr(customer, field):
+            earlier = (f"{each.name or '-'} {each.since or ''}".strip() for each in choices[:-1])
+            cells[column], cells[f"{column}_since"] = choices[-1].name, str(choices[-1].since or "")
+            cells[f"{column}_before"] = ", ".join(earlier)
+    return {column: cell for column, cell in cells.items() if cell}
+
+
+def read_member_cells(cells: Cells, fields: dict[str, Any], problems: list[CellProblem]) -> None:
+    """Change a customer's `fields` by the cells that a row has, and add what is wrong to `problems`."""
+    for column, field in CHOICES.items():
+        with noting(problems):
+            fields[field] = _choices(cells, column, fields[field]) or UNSET
+    if "joining_fee_paid" in cells:
+        with noting(problems):
+            fields["joining_fee_paid"] = read_yes(cells["joining_fee_paid"], "joining_fee_paid") or UNSET
+
+
+def doubts_of_member(customer: Customer, before: Customer | None) -> Iterator[CellProblem]:
+    """Yield a warning for each choice that is changed without a month."""
+    for column, field in CHOICES.items() if before else ():
+        now = getattr(customer, field)
+        if now != getattr(before, field) and not (now and now[-1].since):
+            yield CellProblem("has no first day, so months that are invoiced already are corrected", column)
+
+
+def unknown_tariffs(tariff: Tariff, names: set[str]) -> Iterator[CellProblem]:
+    """Yield a warning for each name that the tariff file lacks."""
+    for name in sorted(filter(None, names)):
+        if tariff.find(name) is None:
+            yield CellProblem(
+                "the tariff file has no tariff %(name)s; its members' invoices wait until you add it",
+                name=name,
+            )
+
+
+def _choices(cells: Cells, column: str, before: Any) -> Any:  # noqa: ANN401 - choices, or UNSET
+    newest, of_since = before[-1] if before else None, f"{column}_since"
+    known = newest.name if newest else ""
+    name = read_text(cells[column], column, longest=60) if column in cells else known
+    if column == "vat_treatment" and (name := name.casefold()) and name not in TREATMENTS:
+        names = ", ".join(TREATMENTS)
+        raise CellProblem("%(text)s is unknown; write one of %(names)s", column, text=name, names=names)
+    if name == known and of_since not in cells:
+        return before
+    since: date | None = read_day(cells.get(of_since, ""), of_since)
+    if since and since.day != 1:
+        raise CellProblem("%(day)s is not the first day of a month; write that", of_since, day=since)
+    if len(found := with_choice(before, name, since)) > 100:
+        raise CellProblem("has changed too often; write an earlier first day", of_since)
+    return found
