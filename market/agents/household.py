@@ -158,6 +158,12 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         """Whether the home has a battery, car or heat pump to steer."""
         return bool(self.battery or self.car or self.heat_pump)
 
+    @property
+    def could_join_balance(self) -> bool:
+        """Whether it has a device that can follow the live balance, and has not agreed to that."""
+        can_follow = self.car is not None or (self.battery is not None and not self.battery.has_modes_only)
+        return can_follow and self.allows(Purpose.DEVICES) and not self.allows(Purpose.BALANCE)
+
 
 def build_home_problem(
     household: Household,

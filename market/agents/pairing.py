@@ -126,6 +126,13 @@ class MemberFacts(msgspec.Struct, frozen=True, kw_only=True):
     consents: tuple[str, ...]
 
 
+class BalanceWorth(msgspec.Struct, frozen=True, kw_only=True):
+    """An estimate of what the whole community would have saved over recent days by the live balance."""
+
+    days: int
+    saved_nano: int
+
+
 class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The facts about its market that an agent at home needs.
 
@@ -135,6 +142,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_replayed : the market is a simulation, whose only clock is the ledger's
     battery_resale : whether batteries may buy energy to sell it to neighbours
     spot_nano_per_wh : what plans assume for each quarter hour of the days around today
+    balance_worth : None while too little is known, and from a utility of release 0.2.0
     """
 
     organisation: str
@@ -148,6 +156,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     member: MemberFacts
     tariff: Tariff
     spot_nano_per_wh: dict[date, list[int]]
+    balance_worth: BalanceWorth | None = None
 
     @property
     def calendar(self) -> SlotCalendar:

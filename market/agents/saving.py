@@ -3,6 +3,9 @@
 The first part is exact. The second compares the real day with a simulation of it alone; see `alone`.
 """
 
+from collections.abc import Collection
+from typing import NamedTuple
+
 import numpy as np
 
 from market.agents.household import Household
@@ -36,15 +39,42 @@ def day_of(household: Household, store: Store, slots: range, source: Source) -> 
     """Return a home's reading of a day from a source; None unless it is complete."""
     found = store.readings(slots.start, slots.start + 1, source=source, home=household.home)
     day = found.get(slots.start, {}).get(household.home)
-    return day if day is not None and len(day.load_wh) == len(slots) and not day.missing else None
+    return day if day is not None and _is_complete(day, slots) else None
+
+
+def days_of(homes: Collection[str], store: Store, slots: range, source: Source) -> dict[str, Reading]:
+    """Return the complete readings that some homes have of a day from a source, by home."""
+    found = store.readings(slots.start, slots.start + 1, source=source, homes=homes).get(slots.start, {})
+    return {home: day for home, day in found.items() if _is_complete(day, slots)}
+
+
+def _is_complete(day: Reading, slots: range) -> bool:
+    return len(day.load_wh) == len(slots) and not day.missing
+
+
+class DayAlone(NamedTuple):
+    """A home's meter and battery wear on a day without its community, and its real wear."""
+
+    metered_wh: Ints
+    wear_nano: int
+    real_wear_nano: int
+
+
+def day_alone(home: Household, metered_wh: Ints, lived: Reading | None, alone: Reading | None) -> DayAlone:
+    """Return a billed day as it would have been alone; as it was, if telemetry or simulation is missing."""
+    real_wear_nano = wear_nano(home, lived) if lived else 0
+    if lived is None or alone is None:
+        return DayAlone(metered_wh, real_wear_nano, real_wear_nano)
+    alone_wh = metered_wh - np.array(lived.net_wh, dtype=np.int64) + meter_alone_wh(alone, lived)
+    return DayAlone(alone_wh, wear_nano(home, alone), real_wear_nano)
 
 
 def wear_nano(household: Household, day: Reading) -> int:
     """Return the cost of a day's battery wear."""
     if household.battery is None:
         return 0
-    moved_wh = np.abs(np.array(day.net_wh) - day.load_wh + day.sun_wh).sum()
-    return round(float(moved_wh) * household.battery.wear_per_kwh * NANO / WH_PER_KWH)
+    moved_wh = sum(map(abs, day.battery_wh))
+    return round(moved_wh * household.battery.wear_per_kwh * NANO / WH_PER_KWH)
 
 
 def meter_alone_wh(alone: Reading, lived: Reading) -> Ints:
@@ -53,6 +83,8 @@ def meter_alone_wh(alone: Reading, lived: Reading) -> Ints:
     A simulated car comes home every day and a simulated house is an average one. Without this, a real car
     that stayed away would count as a saving.
     """
+    if not (alone.steered_wh or lived.steered_wh):
+        return np.array(alone.net_wh, dtype=np.int64)
     net_wh = np.array(alone.net_wh, dtype=np.float64)
     for simulated_wh, real_wh in zip(_car_and_heat_pump(alone), _car_and_heat_pump(lived), strict=True):
         total_wh = simulated_wh.sum()

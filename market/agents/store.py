@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
-from operator import sub
+from operator import add, sub
 from typing import Literal, Protocol
 
 import msgspec
@@ -57,6 +57,11 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     def unsteered_wh(self) -> list[int]:
         """The load of each slot without car and heat pump, Wh; load forecasts are made from it."""
         return [*map(sub, self.load_wh, self.steered_wh), *self.load_wh[len(self.steered_wh) :]]
+
+    @property
+    def battery_wh(self) -> list[int]:
+        """What the battery took in each slot, Wh; negative: it gave."""
+        return [*map(add, map(sub, self.net_wh, self.load_wh), self.sun_wh)]
 
     @property
     def missing(self) -> list[int]:

@@ -356,6 +356,7 @@ class HomeProcess:
             check=self.check,
             private=None if self._dry_run else self._trading.site,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,
+            balance_worth=lambda: link.facts.balance_worth,
         )
 
 

@@ -12,7 +12,7 @@ LEFT_OUT: Final = frozenset(
     {
         *("today", "trading", "orders", "private_trades", "desk", "bill_pdf", "history"),
         *("home", "devices", "meter", "services", "consent", "keys", "agent_place", "agent_api"),
-        *("console.grid", "console.members", "console.utilities"),
+        *("console.grid", "console.members", "console.savings", "console.utilities"),
         *("office.moves", "office.meters", "office.tariff"),
     }
 )

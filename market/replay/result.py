@@ -12,7 +12,7 @@ import numpy as np
 from market.agents.alone import state_at_midnight
 from market.agents.household import Household
 from market.agents.ledger import Alone
-from market.agents.saving import day_of, meter_alone_wh, wear_nano
+from market.agents.saving import day_alone, day_of
 from market.agents.simulated import Surroundings
 from market.agents.store import Reading, Source, Store
 from market.billing.bills.archive import WithArchive
@@ -227,12 +227,8 @@ def _day(home: Household, store: Store, slots: range, bill: BilledPeriod | None)
     if bill is None or lived is None:
         load_wh, sun_wh = np.maximum([metered_wh, -metered_wh], 0).tolist()
         return _Day(Reading(net_wh=metered_wh.tolist(), load_wh=load_wh, sun_wh=sun_wh), metered_wh, 0.0, 0.0)
-    alone_wh = (
-        metered_wh
-        if alone is None
-        else metered_wh - np.array(lived.net_wh, dtype=np.int64) + meter_alone_wh(alone, lived)
-    )
-    return _Day(lived, alone_wh, wear_nano(home, lived) / NANO, wear_nano(home, alone or lived) / NANO)
+    found = day_alone(home, metered_wh, lived, alone)
+    return _Day(lived, found.metered_wh, found.real_wear_nano / NANO, found.wear_nano / NANO)
 
 
 def _around(days: Sequence[_Day], slots: range, ledger: Alone) -> Surroundings:

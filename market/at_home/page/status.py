@@ -8,7 +8,7 @@ import msgspec
 
 from chaincode.services.records import EventRef
 from market.agents.devices import CarWish
-from market.agents.pairing import SettledDay
+from market.agents.pairing import BalanceWorth, SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
 from market.at_home.balance_link import BalanceStatus
@@ -65,6 +65,7 @@ class PageBackend:
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
     check : the check of the running agent's devices; None without devices
     private : the home's private trades; None if the agent makes none
+    balance_worth : the utility's estimate for the community
     """
 
     home: str
@@ -81,6 +82,7 @@ class PageBackend:
     handed_over_s: int = 0
     check: DeviceCheck | None = None
     private: Callable[[], DeskSite] | None = None
+    balance_worth: Callable[[], BalanceWorth | None] = lambda: None
 
     @property
     def zone(self) -> tzinfo:

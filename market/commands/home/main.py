@@ -342,6 +342,7 @@ def _with_devices(
 
 
 def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
+    from market.commands.home.balance_offer import offer_in_words
     from market.devices.home_assistant.release import PACKAGE, release_package
 
     facts = home.facts()
@@ -360,6 +361,8 @@ def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
         )
         typer.echo("  it releases your devices if the agent falls silent, and nothing is steered without it")
     if settings.devices is not None:
+        if home.household(facts.member, settings.model).could_join_balance:
+            typer.echo(offer_in_words(facts, settings.portal))
         typer.echo(f"try it:     wattloom home run {home.path} --dry-run")
         typer.echo(f"check it:   wattloom home check {home.path}")
     typer.echo(f"then start: wattloom home run {home.path}")

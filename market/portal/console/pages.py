@@ -5,7 +5,17 @@ from typing import Final
 from flask import Blueprint, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
 
-from market.portal.console import explorer, grid, members, network, overview, proposals, utilities, words
+from market.portal.console import (
+    explorer,
+    grid,
+    members,
+    network,
+    overview,
+    proposals,
+    savings,
+    utilities,
+    words,
+)
 from market.portal.console.ledger import unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
@@ -14,7 +24,16 @@ from market.portal.official_split import IN_PLACE, LEFT_OUT
 from market.portal.people.access import require_office
 from network.client import ClientError
 
-PAGES: Final = (overview.bp, network.bp, explorer.bp, members.bp, utilities.bp, proposals.bp, grid.bp)
+PAGES: Final = (
+    overview.bp,
+    savings.bp,
+    network.bp,
+    explorer.bp,
+    members.bp,
+    utilities.bp,
+    proposals.bp,
+    grid.bp,
+)
 
 bp = Blueprint("console", __name__, template_folder="templates")
 bp.before_request(require_office)
@@ -29,6 +48,7 @@ def console_navigation() -> list[tuple[str, str]]:
     """Return endpoint and name of each entry in the console's navigation."""
     entries = [
         ("console.overview.show", gettext("Overview")),
+        ("console.savings.show", gettext("Savings")),
         ("console.network.show", gettext("Network")),
         ("console.explorer.show", gettext("Explorer")),
         ("console.members.show", gettext("Members")),

@@ -314,4 +314,5 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
         ),
         tariff=tariff,
         spot_nano_per_wh=spot,
+        balance_worth=portal.records.balance_worth(int(portal.now_s())),
     )

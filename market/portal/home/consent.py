@@ -45,6 +45,16 @@ def choose() -> ResponseReturnValue:
     return redirect(url_for("home.show", saved="consent", _anchor="consent"), code=303)
 
 
+@bp.post("/home/balance")
+def follow_balance() -> ResponseReturnValue:
+    """Give consent to the live balance, and leave the other purposes as they are."""
+    portal, household = the_portal(), own_household()
+    given = [Purpose.BALANCE, *filter(household.allows, Purpose)]
+    consents = chosen(household.consents, given, at_s=int(portal.now_s()))
+    portal.records.change_household(household.home, consents=consents)
+    return redirect(url_for("devices.show", _anchor="balance"), code=303)
+
+
 @bp.app_template_global()
 def consents_of(household: Household) -> list[Consent]:
     """Return a home's consent for every purpose; one that it never answered counts as refused."""

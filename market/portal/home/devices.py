@@ -10,8 +10,10 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from market.agents.bounds import steerable
+from market.agents.consent import Purpose
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery, Household
+from market.agents.pairing import BalanceWorth
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
@@ -32,7 +34,13 @@ class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
-    """An agent's devices and today's `prices`; an agent at home reports no devices."""
+    """An agent's devices and today's `prices`; an agent at home reports no devices.
+
+    Fields
+    ------
+    offers_balance : whether the home may have a device that could follow the live balance, and does not
+    balance_worth : for the whole community; None while too little is known
+    """
 
     battery: HomeBattery | None
     car: HomeCar | None
@@ -41,6 +49,9 @@ class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
     tariff: str
     prices: list[PricedTime]
     is_hosted: bool = True
+    follows_balance: bool = False
+    offers_balance: bool = False
+    balance_worth: BalanceWorth | None = None
 
 
 @bp.get("/home/devices", endpoint="show")
@@ -144,6 +155,7 @@ def _devices() -> DevicesPage:
             PricedTime(from_s=from_s, until_s=until_s, utility_nano_per_wh=asked, feed_in_nano_per_wh=paid)
         )
         from_s = until_s
+    follows = household.allows(Purpose.BALANCE)
     return DevicesPage(
         battery=household.battery,
         car=household.car,
@@ -152,4 +164,7 @@ def _devices() -> DevicesPage:
         tariff=portal.tariff_name(),
         prices=times,
         is_hosted=household.is_hosted,
+        follows_balance=follows,
+        offers_balance=household.could_join_balance if household.is_hosted else not follows,
+        balance_worth=portal.records.balance_worth(int(portal.now_s())),
     )

@@ -21,6 +21,7 @@ from market.billing.bills.signed_readings import commit, withdraw
 from market.billing.bills.statement import Statement
 from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
+from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late
 from market.service.duties.opening import AHEAD, admit_late
 from market.service.duties.private_trades import trades_of_day
@@ -112,6 +113,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         market, [each for each in statements if each.party_id in unsigned and each.digest not in vouched]
     )
     amounts = await settle(market.utility, statements, keep=market.records.put_statements)
+    await keep_community_day(market, period, households, statements, sum(amounts.values()))
     counts = {
         "by their meters": len(measured),
         "of them signed": len(signed),

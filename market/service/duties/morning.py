@@ -8,12 +8,12 @@ from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
 from market.agents.alone import relive_alone
-from market.agents.consent import Purpose
 from market.agents.ledger import Alone
 from market.holds.declarations import PrivateTrade
 from market.office.invoice_runs.report import note_change
 from market.service.duties.archive import archive_days
 from market.service.duties.bills import bill_day, bills_on_ledger
+from market.service.duties.community_day import is_coordinated
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
@@ -92,13 +92,7 @@ async def _set_spot_prices(morning: Morning) -> list[DutyResult]:
 async def _estimate_savings(morning: Morning) -> None:
     """Simulate yesterday without the community, for each hosted home whose devices it may have affected."""
     market, day = morning.market, morning.yesterday
-    plans_together = market.settings.trading.coordination != "none"
-    affected = [
-        each
-        for each in market.homes
-        if each.is_hosted
-        and (each.allows(Purpose.BALANCE) or (each.trades_on(day) and (plans_together or each.agent_orders)))
-    ]
+    affected = [each for each in market.homes if is_coordinated(market, each, day)]
     ledger = Alone(market.settings.calendar, market.tariff)
     try:
         await asyncio.to_thread(relive_alone, affected, ledger, market.records, day)

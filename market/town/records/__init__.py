@@ -18,6 +18,7 @@ from market.billing.customers import Customer
 from market.town.records.bills import BillRecords
 from market.town.records.change_log import ChangeLog
 from market.town.records.changes import Transaction, put_homes, read_households
+from market.town.records.community_days import CommunityRecords
 from market.town.records.journal import JournalRecords
 from market.town.records.meters import MeterRecords
 from market.town.records.plans import PlanRecords
@@ -32,7 +33,7 @@ _CUSTOMER: Final = select(customers).where(customers.c.home == bindparam("home")
 _HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("homes", expanding=True)))
 
 
-class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecords):
+class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecords, CommunityRecords):
     """The database, with its homes and customers; `url` is as in `wattloom.databases`."""
 
     def __init__(self, url: str) -> None:

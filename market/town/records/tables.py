@@ -75,6 +75,12 @@ statements = Table(
     Column("statement", LargeBinary, nullable=False),
     Index(None, "slot_start_s"),
 )
+community_days = Table(
+    "community_days",
+    metadata,
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("sums", LargeBinary, nullable=False),
+)
 plans = Table(
     "plans",
     metadata,

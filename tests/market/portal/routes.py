@@ -98,6 +98,7 @@ TABLE = {
         POST /home/agent-code
         POST /home/away
         POST /home/consent
+        POST /home/balance
         POST /home/devices/<name>
         POST /home/erasure
         POST /home/keys/hand-back
@@ -130,6 +131,7 @@ TABLE = {
         GET /console/network[.json]
         GET /console/proposals[.json]
         GET /console/proposals.csv
+        GET /console/savings[.json]
         GET /console/utilities[.json]
         GET /homes[.json]
         POST /homes

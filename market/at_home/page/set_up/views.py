@@ -7,7 +7,7 @@ import msgspec
 from flask import Blueprint, Response, abort, current_app, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.agents.pairing import HomeEquipment
+from market.agents.pairing import BalanceWorth, HomeEquipment
 from market.at_home.addon.home import AddonHome, Stage
 from market.at_home.page.ingress import USER_HEADER
 from market.at_home.page.set_up.wording import explain, is_open
@@ -37,6 +37,8 @@ class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):
     has_devices : whether the agent runs and has devices to check
     unchecked : the devices that have not passed a check
     check : the running or last check since the agent's start
+    offers_balance : whether a linked device could follow the live balance, and the family has not agreed
+    balance_worth : for the whole community; None while too little is known
     """
 
     stage: Stage
@@ -47,6 +49,8 @@ class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):
     has_devices: bool
     unchecked: tuple[str, ...]
     check: CheckReport | None
+    offers_balance: bool
+    balance_worth: BalanceWorth | None
 
 
 @bp.before_request
@@ -181,6 +185,7 @@ def _page(
 ) -> Response:
     home = _home()
     source, draft, found = home.source, home.draft, _check()
+    linked = source.store.household(source.home) if source and found else None
     figures = SetUpPage(
         stage=home.stage,
         portal=draft.portal if draft else source.portal_url if source else "",
@@ -190,6 +195,8 @@ def _page(
         has_devices=found is not None,
         unchecked=source.status().unchecked if source else (),
         check=found.report if found else None,
+        offers_balance=linked is not None and linked.could_join_balance,
+        balance_worth=source.balance_worth() if source else None,
     )
     return show("set_up.html", figures, problem=problem, detail=detail, questions=questions, given=_answers())
 

@@ -3,11 +3,15 @@
 import json
 import re
 import tomllib
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 import typer
 import yaml
 
+from market.agents.consent import WITH_BALANCE
+from market.agents.pairing import BalanceWorth
 from market.at_home.addon.home import AddonHome
 from market.at_home.addon.main import supervisor_address
 from market.at_home.folder import HomeFolder
@@ -15,6 +19,7 @@ from market.at_home.page.set_up.app import create_addon_page
 from market.at_home.settings import HomeError, HomeSettings
 from tests.market.at_home.addon.supervisor import OWN_ADDRESS, PREFIX
 from tests.market.at_home.harness import ROOT, wattloom_home
+from tests.market.at_home.page.family import Family
 from wattloom.cli import app
 from wattloom.ports import LOOPBACK, free_ports
 
@@ -95,6 +100,18 @@ def test_a_family_whose_browser_keeps_its_key_is_sent_to_the_portal_outside_the_
     page = client.get("/set-up", headers=INGRESS).text
     assert "confirm the key 0a1b2c3d" in page
     assert f'href="{url}/home/agent" target="_blank"' in page
+
+
+def test_linked_devices_bring_the_offer_of_the_live_balance_until_the_family_agrees(client, home):
+    family, worth = Family(), BalanceWorth(days=21, saved_nano=7_200_000_000)
+    source = replace(family.source, check=SimpleNamespace(report=None), balance_worth=lambda: worth)
+    home._is_admitted, home._agent = True, SimpleNamespace(source=source)
+    page = client.get("/set-up", headers=INGRESS).text
+    assert "about €7.20 more over 21 recent days" in page
+    assert 'href="https://portal.example.org/home/devices#balance" target="_blank"' in page
+    assert client.get("/set-up.json", headers=INGRESS).json["balance_worth"]["days"] == 21
+    family.change(consents=WITH_BALANCE)
+    assert "live balance" not in client.get("/set-up", headers=INGRESS).text
 
 
 def test_a_damaged_folder_is_named_on_the_page_that_pairs_anew(home, url):

@@ -6,11 +6,13 @@ import shutil
 import subprocess
 import threading
 import time
+from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
 from werkzeug.serving import make_server
 
+from market.agents.consent import ON_JOINING
 from market.agents.household import HomeBattery
 from market.agents.store import Source
 from market.at_home.folder import HomeFolder
@@ -18,6 +20,7 @@ from market.portal.app import create_app
 from tests.market.at_home.harness import pairing_code, wattloom_home
 from tests.market.devices.evcc_stand_in import running_evcc
 from tests.market.portal.conftest import billed_town, copy_of, portal, with_ledger  # noqa: F401
+from tests.market.portal.test_community_savings import put_days
 from wattloom.ports import LOOPBACK, free_ports
 
 HOME = "home0001"
@@ -88,11 +91,26 @@ def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_re
         done = wattloom_home("init", folder, *options)
     assert done.exit_code == 0, done.output
     assert f"wattloom home check {folder}" in done.output
+    assert "live balance" not in done.output  # a battery with modes only cannot follow it
     settings = HomeFolder(folder).settings()
     assert settings.devices.evcc.url == evcc.url
     assert settings.battery == HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
     assert wattloom_home("leave", folder).exit_code == 0
     assert portal.records.household(HOME).battery == HomeBattery(capacity_kwh=10, power_kw=4)
+
+
+@pytest.mark.long
+def test_init_offers_the_live_balance_with_its_worth_and_gives_no_consent(portal, url, tmp_path):
+    put_days(portal, portal.today() - timedelta(days=10), 8, balance_nano=500_000_000)
+    folder, code = tmp_path / "home", pairing_code(url, portal.accounts, HOME)
+    with patch("market.at_home.link.PATIENCE_S", 60):
+        assert "live balance" not in wattloom_home("init", folder, "--portal", url, "--code", code).output
+    with HomeFolder(folder).settings_file.open("a") as settings:
+        settings.write('\n[devices]\nlink = "mqtt"\nmqtt = { host = "localhost" }\n')
+    told = " ".join(wattloom_home("init", folder).output.split())
+    assert f"the live balance is off until you agree at {url}/home/devices#balance" in told
+    assert "about 4.00 EUR more over 8 recent days" in told
+    assert portal.records.household(HOME).consents == ON_JOINING
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,65 @@
+"""What sharing has saved the community, and what coordination has added to that, by month."""
+
+from collections.abc import Sequence
+from datetime import date
+from itertools import groupby
+
+import msgspec
+from flask import Blueprint
+
+from market.agents.pairing import BalanceWorth
+from market.portal.answers import PageResponse, show
+from market.portal.context import the_portal
+from market.town.records.community_days import CommunityCosts
+
+bp = Blueprint("savings", __name__)
+
+
+class ComparedCosts(CommunityCosts, frozen=True, kw_only=True):
+    """The costs of some billed days, and the steps between them; a negative step is a loss.
+
+    Fields
+    ------
+    month : its first day; None for the sum of all months
+    by_sharing_nano : `alone_nano` less `sharing_nano`
+    by_coordination_nano : `sharing_nano` less `actual_nano`
+    """
+
+    month: date | None
+    days: int
+    by_sharing_nano: int
+    by_coordination_nano: int
+
+
+class CommunitySavings(msgspec.Struct, frozen=True, kw_only=True):
+    """The community's costs by month, the latest first, and what the live balance would have added."""
+
+    total: ComparedCosts
+    months: list[ComparedCosts]
+    balance_worth: BalanceWorth | None
+
+
+@bp.get("/console/savings", endpoint="show")
+@bp.get("/console/savings.json", endpoint="as_json")
+def savings() -> PageResponse[CommunitySavings]:
+    """Show the community's cost alone, with plain sharing, and as it was, by month."""
+    portal = the_portal()
+    days = portal.records.community_days()
+    by_month = groupby(reversed(days), key=lambda start_s: portal.local(start_s).date().replace(day=1))
+    figures = CommunitySavings(
+        total=_compared(list(days.values()), None),
+        months=[_compared([days[each] for each in starts], month) for month, starts in by_month],
+        balance_worth=portal.records.balance_worth(int(portal.now_s())),
+    )
+    return show("community_savings.html", figures)
+
+
+def _compared(days: Sequence[CommunityCosts], month: date | None) -> ComparedCosts:
+    sums = {name: sum(getattr(each, name) for each in days) for name in CommunityCosts.__struct_fields__}
+    return ComparedCosts(
+        month=month,
+        days=len(days),
+        by_sharing_nano=sums["alone_nano"] - sums["sharing_nano"],
+        by_coordination_nano=sums["sharing_nano"] - sums["actual_nano"],
+        **sums,
+    )

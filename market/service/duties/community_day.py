@@ -1,0 +1,107 @@
+"""Compare a billed day with the same homes alone and with plain sharing, and keep the community's sums."""
+
+import asyncio
+from collections.abc import Sequence
+from datetime import date
+
+import numpy as np
+
+from chaincode.metering.billing import NO_TRADE, HomeEnergy, sums_of
+from chaincode.metering.prices import prices_of
+from chaincode.metering.records import Period, Rule
+from chaincode.metering.sharing import NANO_KWH_PER_WH
+from market.agents.balance_worth import balance_nano
+from market.agents.bounds import steerable
+from market.agents.consent import Purpose
+from market.agents.household import Household
+from market.agents.saving import day_alone, days_of
+from market.agents.store import Source
+from market.billing.bills.billed import read_traded
+from market.billing.bills.statement import Statement
+from market.homes.checks import FloatArray
+from market.local_time import Ints
+from market.service.market import Market
+from market.town.records.community_days import CommunityDay
+
+
+def is_coordinated(market: Market, home: Household, day: date) -> bool:
+    """Tell whether the community may have changed what a hosted home's devices did on a day."""
+    plans_together = market.settings.trading.coordination != "none"
+    return home.is_hosted and (
+        home.allows(Purpose.BALANCE) or (home.trades_on(day) and (plans_together or home.agent_orders))
+    )
+
+
+async def keep_community_day(
+    market: Market,
+    period: Period,
+    homes: Sequence[Household],
+    statements: Sequence[Statement],
+    billed_nano: int,
+) -> None:
+    """Store the sums of a day whose bills come to `billed_nano`.
+
+    A day under rules 1 has none, because its bills lack the fee on trades.
+    """
+    if not period.by_meter:
+        return
+    traded = await read_traded(market.utility, statements[0].period, period.slots)
+    paid_nano = billed_nano + sum(sum(each.private_nano or ()) for each in statements)
+    paid_nano += sum(sum(traded[each.party_id].paid_nano) for each in statements if each.party_id in traded)
+    by_name = {each.home: steerable(each)[0] if each.is_flexible else each for each in homes}
+    billed = [(by_name[each.home], each) for each in statements]
+    day = await asyncio.to_thread(_compare, market, period, billed, paid_nano)
+    market.records.put_community_day(period.slot_start_s, day)
+
+
+def _compare(
+    market: Market, period: Period, billed: Sequence[tuple[Household, Statement]], paid_nano: int
+) -> CommunityDay:
+    day = market.day(period.slot_start_s)
+    flexible = {home.home: home for home, _ in billed if home.is_hosted and home.is_flexible}
+    lived, alone = (
+        days_of(flexible, market.records, market.slots_of(day), source)
+        for source in (Source.LIVE, Source.ALONE)
+    )
+    meters_wh = np.array([statement.metered_wh.values for _, statement in billed], dtype=np.int64)
+    days = [
+        day_alone(home, metered_wh, lived.get(home.home), alone.get(home.home))
+        for (home, _), metered_wh in zip(billed, meters_wh, strict=True)
+    ]
+    alone_wh = np.array([each.metered_wh for each in days])
+    buy, sell, _, fee = np.array(prices_of(period), dtype=np.int64).T
+    alone_nano = int((alone_wh * np.where(alone_wh > 0, buy, sell)).sum())
+    alone_nano += sum(each.wear_nano for each in days)
+    shared_wh = _shared_wh(period, [statement.party_id for _, statement in billed], alone_wh)
+    simulated = lived.keys() & alone.keys()
+    undecided = [
+        (home.battery, lived[name])
+        for name, home in flexible.items()
+        if home.battery and name in lived and not home.allows(Purpose.BALANCE)
+    ]
+    return CommunityDay(
+        alone_nano=alone_nano,
+        sharing_nano=alone_nano - round(float(shared_wh @ (buy - fee - sell))),
+        actual_nano=paid_nano + sum(each.real_wear_nano for each in days),
+        home_days=len(billed),
+        simulated_home_days=len(simulated),
+        own_agent_home_days=sum(not home.is_hosted for home, _ in billed),
+        gap_home_days=sum(
+            is_coordinated(market, flexible[name], day) for name in flexible.keys() - simulated
+        ),
+        balance_nano=balance_nano(
+            undecided, meters_wh.sum(axis=0), buy=buy, sell=sell, fee=fee, slot_s=period.slot_s
+        ),
+    )
+
+
+def _shared_wh(period: Period, parties: Sequence[str], meters_wh: Ints) -> FloatArray:
+    """Return the energy that the contract shares in each slot, among homes with these meters, (N, T)."""
+    if period.sharing is None or set(period.sharing.rounds) != {Rule.FIXED}:
+        # A round by use shares all that it can, so one consumer and one producer can stand for all homes.
+        parties = ["consumer", "producer"]
+        meters_wh = np.array([meters_wh.clip(min=0).sum(axis=0), meters_wh.clip(max=0).sum(axis=0)])
+    no_trades = [NO_TRADE] * period.slots
+    homes = [HomeEnergy(*each, no_trades) for each in zip(parties, meters_wh.tolist(), strict=True)]
+    given = [each.given_nano_kwh.values for each in sums_of(period, homes).rounds]
+    return np.asarray(np.sum([[0] * period.slots, *given], axis=0) / NANO_KWH_PER_WH)
