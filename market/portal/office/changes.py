@@ -67,7 +67,7 @@ def posted() -> ResponseReturnValue:
 
 
 @bp.app_template_global()
-def field_text(column: str, text: str) -> str:
+def logged_text(column: str, text: str) -> str:
     """Return a field's text with the market's own words translated; what people have typed stays."""
     match column:
         case "invoice_period":

@@ -26,7 +26,7 @@ from market.office.change_log import follow_files
 from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
-from market.portal.office.changes import field_text
+from market.portal.office.changes import logged_text
 from market.portal.people.accounts import Accounts, Role
 from market.replay.meters import example_manufacturer
 from market.service.mailing import keep_logging
@@ -314,7 +314,7 @@ def test_a_renewal_is_logged_with_its_authority_and_the_homes_that_it_takes_back
 )
 def test_the_markets_own_words_are_translated_and_names_are_not(app, column, text, shown):
     with app.test_request_context(headers={"Accept-Language": "de"}):
-        assert field_text(column, text) == shown
+        assert logged_text(column, text) == shown
 
 
 def test_a_metering_points_new_price_is_logged_and_erased_with_its_member(tmp_path):
