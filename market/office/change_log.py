@@ -352,8 +352,10 @@ def _without_secret(text: str) -> str:
 
 
 def _texts(fields: Mapping[str, object]) -> dict[str, str]:
-    return {
-        name: ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
-        for name, value in fields.items()
-        if value is not None
-    }
+    return {name: _text(value) for name, value in fields.items() if value is not None}
+
+
+def _text(value: object) -> str:
+    if isinstance(value, dict):
+        return "(" + ", ".join(f"{name}: {text}" for name, text in _texts(value).items()) + ")"
+    return ", ".join(map(_text, value)) if isinstance(value, list | tuple) else str(value)

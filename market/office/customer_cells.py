@@ -60,7 +60,7 @@ def customer_from(cells: Cells, before: Customer | None = None) -> Customer:
         fields["language"] = _language(cells.get("language", "")) or fields["language"]
     with noting(problems):
         fields["mandate"] = _mandate({**known, **cells}, fields["mandate"])
-    read_member_cells(cells, fields, problems)
+    read_member_cells(cells, fields, problems, is_new=before is None)
     if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in problems):
         problems.append(CellProblem("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
     if problems:

@@ -21,6 +21,7 @@ from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReading
 from market.data.tables.workbooks import TypedCell
 from market.office.cells import CellProblem, day_of, printable
 from market.office.damage import as_seen, damage_of, doubts_of_cells
+from market.office.member_cells import OF_NEW_MEMBERS
 from market.office.member_list import as_own_table
 
 MOST_ROWS: Final = 20_000
@@ -64,6 +65,7 @@ MEMBER_HEADINGS: Final = {
     "vat_treatment": "ust-regelung",
     "vat_treatment_since": "ust-regelung seit",
     "joining_fee_paid": "beitrittsgebühr bezahlt",
+    **{column: column for column in OF_NEW_MEMBERS},
 }
 """The further columns of a market that bills by the official split."""
 

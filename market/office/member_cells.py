@@ -17,6 +17,9 @@ CHOICES: Final = {"member_tariff": "tariffs", "vat_treatment": "vat_treatments"}
 
 MEMBER_COLUMNS: Final = (*(f"{each}{end}" for each in CHOICES for end in ("", "_since")), "joining_fee_paid")
 
+OF_NEW_MEMBERS: Final = {"new_vat_treatment": "vat_treatment", "new_joining_fee_paid": "joining_fee_paid"}
+"""Columns that count only for a new member: another program's list must not undo the treasurer's choices."""
+
 
 def member_cells(customer: Customer) -> dict[str, str]:
     """Return the cells that are not blank; those with `_before` list earlier choices, and are only shown."""
@@ -29,8 +32,12 @@ def member_cells(customer: Customer) -> dict[str, str]:
     return {column: cell for column, cell in cells.items() if cell}
 
 
-def read_member_cells(cells: Cells, fields: dict[str, Any], problems: list[CellProblem]) -> None:
+def read_member_cells(
+    cells: Cells, fields: dict[str, Any], problems: list[CellProblem], *, is_new: bool
+) -> None:
     """Change a customer's `fields` by the cells that a row has, and add what is wrong to `problems`."""
+    if is_new:
+        cells = {**{own: cells[each] for each, own in OF_NEW_MEMBERS.items() if each in cells}, **cells}
     for column, field in CHOICES.items():
         with noting(problems):
             fields[field] = _choices(cells, column, fields[field]) or UNSET

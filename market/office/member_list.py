@@ -36,7 +36,7 @@ COLUMNS: Final = {
 """Our heading for each of theirs. Of two alike the first counts; the second address is the plant's."""
 TARIFFS: Final = {"Tarif": ("zptarifname",), "Mitgliedstarif": ("mitgliedstarif",)}
 """The further headings for a market that bills by the official split."""
-TREATMENT, FEE_PAID = "USt-Regelung", "Beitrittsgebühr bezahlt"
+TREATMENT, FEE_PAID = "new_vat_treatment", "new_joining_fee_paid"
 ADDRESS: Final = ("Straße", "Hausnummer", "PLZ", "Ort")
 OF_POINT: Final = ("Zählpunkt", "Energierichtung", "Beginn")
 FEED_IN: Final = "Einspeisezählpunkt"

@@ -8,7 +8,7 @@ import pytest
 
 from market.billing.customers import Customer, Language, Mandate
 from market.office.home_table import read_home_table
-from market.office.importing import import_homes
+from market.office.importing import import_homes, one_row
 from tests.market.data.splits.samples import point_id
 from tests.market.service.town import OPENS, make_town, start_s
 from tests.market.town.readings.test_messages import official_town
@@ -113,7 +113,9 @@ def test_tariffs_and_reverse_charge_come_along_and_no_joining_fee_is_charged_aga
         result = take((town, records), table)
         ida, otto = records.customers().values()
         assert {each.tariff for own in records.points().values() for each in own} == {"Standard"}
-        assert len(take((town, records), table).unchanged) == 2
+        for home in records.customers():
+            take((town, records), one_row(home, {"vat_treatment": "private", "joining_fee_paid": "no"}))
+        assert len(take((town, records), table).unchanged) == 2  # the treasurer's choices stay
     assert [(each.tariffs[0].name, each.joining_fee_paid) for each in (ida, otto)] == [("Basis", True)] * 2
     assert (bool(ida.vat_treatments), otto.vat_treatments[0].name) == (False, "at-reverse-charge")
     said = " ".join(each.sentence for each in result.warnings)
