@@ -77,11 +77,13 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True):
     at_s : when it was made, Unix seconds
     share : of the home's own offer; -1 asks for all of `less_w`, 1 for all of `more_w`
     relief : by `Room.groups`; after that, -1 asks to go all the way to `lowest_w`, and 1 to `highest_w`
+    is_metered : whether a meter at the transformer corrects the reports
     """
 
     at_s: int
     share: Annotated[float, Meta(ge=-1, le=1)]
     relief: dict[int, Annotated[float, Meta(ge=-1, le=1)]] = {}
+    is_metered: bool = False
 
     def is_fresh(self, at_s: int) -> bool:
         """Return whether the signal is recent enough to follow."""
@@ -171,7 +173,7 @@ class BalanceAggregator:
             groups: math.copysign(math.ceil(STEPS * abs(each)) / STEPS, each)
             for groups, each in relief.items()
         }
-        return Signal(at_s=at_s, share=share, relief=rounded)
+        return Signal(at_s=at_s, share=share, relief=rounded, is_metered=is_metered)
 
     def _fresh(self, at_s: int) -> list[_Received]:
         self._reports = {

@@ -16,6 +16,7 @@ from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.levels import Levels
 from market.agents.control.limiting import Reach, Steered
 from market.agents.control.slot_energy import SlotEnergy
+from market.agents.control.steadying import aimed, catch_up_w, may_aim, renew_aim, steadied, steers_battery
 from market.agents.control.switching import ModeChoice, car_can_w, car_goes_on_w, for_rest_of_slot
 from market.agents.control.targets import BatteryTargets, PowerBounds, SlotTargets
 from market.agents.grid.promises import MORE_USE
@@ -53,7 +54,10 @@ def report_of(
     """Return a home's report to the live balance. It does not depend on how the home follows the signal."""
     if targets is None:
         return BalanceReport(draw_w=float(round(telemetry.grid_w)))
-    targets = for_rest_of_slot(targets, energy, left_h=_hours_left(targets, telemetry))
+    left_h = _hours_left(targets, telemetry)
+    targets = for_rest_of_slot(targets, energy, left_h=left_h)
+    if energy is not None and energy.aim is not None and may_aim(targets, telemetry):
+        targets, telemetry = aimed(targets, telemetry, energy.aim, left_h=left_h)
     rest_w, battery, car = found = _choices(targets, telemetry)
     if battery is not None and _has_modes_only(targets):  # it cannot follow a share, so it offers nothing
         battery = _Choice(*[telemetry.battery_w or 0.0] * 3)
@@ -79,14 +83,20 @@ def set_points(
     """Return the set points for now. With targets of another slot, devices stay in normal mode.
 
     `energy` is the slot's energy so far; during a call, the set points make up for any shortfall in it.
+    With a signal they aim at the slot's energy, and note that aim in `energy`; see `steadying`.
     `before` are the set points in force; a battery with modes only keeps its mode while it can.
     """
     if not _applies(targets, telemetry):
         return SetPoints(until_s=until_s)
-    targets = for_rest_of_slot(targets, energy, left_h=_hours_left(targets, telemetry))
+    left_h = _hours_left(targets, telemetry)
+    targets = for_rest_of_slot(targets, energy, left_h=left_h)
     signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
-    if signal is None and energy is not None:
-        telemetry = _steadied(targets, telemetry, energy)
+    aim = None if energy is None else renew_aim(targets, telemetry, signal, energy)
+    firm_w, late_w = targets.firm_w, 0.0 if aim is None else catch_up_w(targets, aim, left_h=left_h)
+    if aim is not None:
+        targets, telemetry = aimed(targets, telemetry, aim, left_h=left_h)
+    elif signal is None and energy is not None:
+        telemetry = steadied(targets, telemetry, energy)
     rest_w, battery, car = found = _choices(targets, telemetry)
     share = None if signal is None else _clip(signal.share, -1.0, 1.0)
     car_w = None if car is None else car_can_w(targets.car, car.at(share or 0.0))
@@ -101,6 +111,10 @@ def set_points(
         if car is not None and car_w is not None:
             rest_w += min(telemetry.car_w or 0.0, car_w, car.own_w) - min(telemetry.car_w or 0.0, car.own_w)
             car = car._replace(own_w=min(car_w, car.own_w))
+    if aim is not None:
+        aim.aim_w = aim.expected_w + late_w + (battery_w or 0.0)
+        aim.own_w = rest_w + (battery.own_w if battery else 0.0) - firm_w
+        rest_w -= late_w  # an inverter in normal mode makes up for nothing
     if battery_w is not None and targets.battery is not None:
         car_more_w = car_w - min(telemetry.car_w or 0.0, car.own_w) if car and car_w else 0.0
         if _has_modes_only(targets):
@@ -108,19 +122,6 @@ def set_points(
         elif abs(battery_w - _usual_w(targets.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
             battery_w = None
     return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=targets.heat_pump_c)
-
-
-def _steadied(targets: SlotTargets, telemetry: Telemetry, energy: SlotEnergy) -> Telemetry:
-    """Return telemetry with the slot's mean use and sun so far, if the battery has a budget of writes.
-
-    A bill counts a slot's energy, so chasing each kettle would waste writes. Limits and promises need the
-    present power, and so does the choice of a mode.
-    """
-    is_bound = targets.duty is not None or (targets.bounds is not None and targets.bounds.groups != 0)
-    if "battery" not in telemetry.budgeted or not energy.heard_s or is_bound or _has_modes_only(targets):
-        return telemetry
-    mean_w = (energy.load_wh - energy.sun_wh) * 3600 / energy.heard_s
-    return replace(telemetry, grid_w=telemetry.grid_w + mean_w - (telemetry.load_w - telemetry.sun_w))
 
 
 def _has_modes_only(targets: SlotTargets) -> bool:
@@ -227,8 +228,7 @@ def _choices(targets: SlotTargets, telemetry: Telemetry) -> _Choices:
     rest_w, battery, car = telemetry.grid_w, None, None
     if not _applies(targets, telemetry):
         return _Choices(rest_w, None, None)
-    has_battery = None not in (targets.battery, telemetry.battery_w, telemetry.stored_wh)
-    has_battery &= "battery" not in telemetry.by_hand
+    has_battery = steers_battery(targets, telemetry)
     if has_battery:
         rest_w -= telemetry.battery_w or 0.0
     if (

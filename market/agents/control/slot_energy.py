@@ -11,6 +11,9 @@ from market.data.curves.quality import Quality
 LEAST_HEARD: Final = 0.5
 """Minimum share of a slot that telemetry must cover. The rest is extrapolated; with less it is missing."""
 
+RECENT_SHARE, FEWEST_READINGS = 1 / 3, 6
+"""The mean that predicts the rest of a slot goes back this share of that rest, and so many readings."""
+
 Number = TypeVar("Number")
 
 
@@ -18,6 +21,36 @@ def whole_wh(energy_wh: float) -> int:
     """Round to whole Wh, so that sums which differ only by floating-point error give the same result."""
     nearest_wh = round(energy_wh)  # rounding to decimals is slow, and matters only next to a half
     return nearest_wh if abs(energy_wh - nearest_wh) < 0.499 else round(round(energy_wh, 6))
+
+
+@dataclass(slots=True)
+class SlotAim:
+    """What a home that follows the live balance aims at in one slot, and how far it is off.
+
+    What it gives or takes because of the signal is in neither sum, so that no report undoes a signal.
+
+    Attributes
+    ----------
+    expected_w : use less sun in the rest of the slot, by their recent mean
+    aim_w : use less sun, with the battery, as the set point in force assumes them
+    own_w : the reported draw beyond the firm trade
+    missed_wh, own_wh : the energy so far beyond `aim_w`, and that of `own_w`
+    """
+
+    end_s: int
+    expected_w: float
+    aim_w: float = 0.0
+    own_w: float = 0.0
+    missed_wh: float = 0.0
+    own_wh: float = 0.0
+
+    def add(self, seen: Telemetry, for_s: int, *, heard_s: int) -> None:
+        """Add a reading that held for `for_s` seconds, of `heard_s` in the slot so far."""
+        need_w = seen.load_w - seen.sun_w
+        mean_s = min(heard_s, max(RECENT_SHARE * (self.end_s - seen.at_s), FEWEST_READINGS * for_s))
+        self.expected_w += (need_w - self.expected_w) * for_s / mean_s
+        self.missed_wh += (need_w + (seen.battery_w or 0.0) - self.aim_w) * for_s / 3600
+        self.own_wh += self.own_w * for_s / 3600
 
 
 @dataclass(slots=True)
@@ -29,6 +62,7 @@ class SlotEnergy:
     last : the newest telemetry
     load_wh : the use that nobody steers
     plugged_wh : what the car has taken since the slot began, or since it `was_unplugged` in it
+    aim : None while the home steers by its present power
     """
 
     last: Telemetry
@@ -40,6 +74,12 @@ class SlotEnergy:
     heat_pump_wh: float = 0.0
     plugged_wh: float = 0.0
     was_unplugged: bool = False
+    aim: SlotAim | None = None
+
+    @property
+    def mean_need_w(self) -> float:
+        """The mean of use less sun so far, W."""
+        return (self.load_wh - self.sun_wh) * 3600 / max(self.heard_s, 1)
 
     def add(self, seen: Telemetry, for_s: int) -> None:
         """Add the powers of a reading, held for `for_s` seconds."""
@@ -52,6 +92,8 @@ class SlotEnergy:
         self.car_wh += (seen.car_w or 0.0) * hours
         self.plugged_wh += (seen.car_w or 0.0) * hours
         self.heat_pump_wh += (seen.heat_pump_w or 0.0) * hours
+        if self.aim is not None:
+            self.aim.add(seen, for_s, heard_s=self.heard_s)
 
     def unplug(self) -> None:
         """Reset the car's charged energy: it has left."""

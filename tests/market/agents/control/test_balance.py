@@ -147,4 +147,5 @@ def test_a_meter_that_falls_silent_no_longer_counts():
     for at_s in (0, 60):
         balance.meter(9_000, at_s=at_s)
     assert balance.signal(FRESH_S).share < -0.1
+    assert [balance.signal(at_s).is_metered for at_s in (FRESH_S, 61 + FRESH_S)] == [True, False]
     assert balance.signal(61 + FRESH_S).share == 0

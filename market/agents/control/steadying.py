@@ -1,0 +1,86 @@
+"""Steer by the slot's energy, which is what a bill counts, and not by the present power.
+
+A battery that chases each kettle wastes losses and writes, and is always a reading late. So the control gets
+telemetry with a steadier use and sun. Power is in W, and positive where it is drawn.
+"""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.agents.control.balance import Signal
+from market.agents.control.slot_energy import SlotAim, SlotEnergy
+from market.agents.control.targets import SlotTargets
+from market.agents.ports import Telemetry
+
+CATCH_UP_SHARE: Final = 0.25
+"""Share of its connection that a home uses at most to make up for missed energy; a battery may not obey."""
+
+
+def steadied(targets: SlotTargets, telemetry: Telemetry, energy: SlotEnergy) -> Telemetry:
+    """Return telemetry with the slot's mean use and sun so far, if the battery has a budget of writes."""
+    if "battery" not in telemetry.budgeted or not energy.heard_s or _needs_present_power(targets):
+        return telemetry
+    more_w = energy.mean_need_w - (telemetry.load_w - telemetry.sun_w)
+    return replace(telemetry, grid_w=telemetry.grid_w + more_w)
+
+
+def renew_aim(
+    targets: SlotTargets, telemetry: Telemetry, signal: Signal | None, energy: SlotEnergy
+) -> SlotAim | None:
+    """Begin, keep or end the slot's aim, and return it. A home has one while it follows a signal.
+
+    A meter at the transformer makes up for missed energy too, and both together overshoot. That costs less
+    than to spend a budget of writes on the present power.
+    """
+    pays = signal is not None and (not signal.is_metered or "battery" in telemetry.budgeted)
+    if not (pays and energy.heard_s and may_aim(targets, telemetry)):
+        energy.aim = None
+    elif energy.aim is None:
+        energy.aim = SlotAim(targets.end_s, energy.mean_need_w)
+    return energy.aim
+
+
+def may_aim(targets: SlotTargets, telemetry: Telemetry) -> bool:
+    """Return whether no device follows the present power, as a charger does, or a battery left to itself."""
+    is_plugged_in = telemetry.car_is_plugged_in is not False
+    may_charge = targets.car is not None and targets.car.with_sun_w > 0 and is_plugged_in
+    is_left_alone = telemetry.battery_w is not None and not steers_battery(targets, telemetry)
+    is_over = telemetry.at_s >= targets.end_s
+    return not (may_charge or is_left_alone or is_over or _needs_present_power(targets))
+
+
+def steers_battery(targets: SlotTargets, telemetry: Telemetry) -> bool:
+    """Return whether the home has a battery that is planned, answers, and is not steered by a person."""
+    is_known = None not in (targets.battery, telemetry.battery_w, telemetry.stored_wh)
+    return is_known and "battery" not in telemetry.by_hand
+
+
+def catch_up_w(targets: SlotTargets, aim: SlotAim, *, left_h: float) -> float:
+    """Return the power that makes up for the missed energy by the end of the slot."""
+    most_w = CATCH_UP_SHARE * targets.connection_w
+    return min(max(aim.missed_wh / left_h, -most_w), most_w)
+
+
+def aimed(
+    targets: SlotTargets, telemetry: Telemetry, aim: SlotAim, *, left_h: float
+) -> tuple[SlotTargets, Telemetry]:
+    """Return targets and telemetry for the rest of the slot: with the expected and the missed energy.
+
+    The home first offsets what it has drawn or fed in unasked. Connection and peak bound the present power.
+    """
+    more_w = aim.expected_w + catch_up_w(targets, aim, left_h=left_h) - (telemetry.load_w - telemetry.sun_w)
+    targets = replace(
+        targets,
+        firm_w=targets.firm_w - aim.own_wh / left_h,
+        peak_w=targets.peak_w + min(more_w, 0.0),
+        connection_w=targets.connection_w - max(more_w, 0.0),
+    )
+    return targets, replace(telemetry, grid_w=telemetry.grid_w + more_w)
+
+
+def _needs_present_power(targets: SlotTargets) -> bool:
+    """Return whether the home has a limit of the grid, a promise, or a mode to choose."""
+    is_limited = targets.bounds is not None and targets.bounds.groups != 0
+    has_modes_only = targets.battery is not None and targets.battery.battery.has_modes_only
+    return is_limited or targets.duty is not None or has_modes_only
