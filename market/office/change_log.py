@@ -208,6 +208,20 @@ def changing_tariff(town: Town, records: Records, by: ChangeAuthor) -> Iterator[
         _follow_tariff(town, transaction.log, by)
 
 
+@contextmanager
+def changing_utility(town: Town, records: Records, by: ChangeAuthor) -> Iterator[None]:
+    """Log what the block changes under `utility` in `customers.yaml` as an author's work."""
+    with records.transaction() as transaction:
+        log = transaction.log
+        _follow_customers(town, records, log)
+        before = log.seen(ChangeSubject.UTILITY).get("", {})
+        yield
+        if written := customers_in_file(town):
+            after = _texts(msgspec.to_builtins(written.utility))
+            _log_whole(log, by, ChangeSubject.UTILITY, before, after)
+            log.put_seen(ChangeSubject.UTILITY, {"": after})
+
+
 def _log_customers(
     town: Town, log: ChangeLog, by: ChangeAuthor, changes: Mapping[str, tuple[Texts, Texts]]
 ) -> None:

@@ -39,14 +39,18 @@ FIVE_DIGITS: Final = frozenset({"DE", "ES", "FI", "FR", "IT"})
 """Countries whose postcodes have five digits, and may begin with a zero."""
 
 
-def customer_from(cells: Cells, before: Customer | None = None) -> Customer:
+def customer_from(
+    cells: Cells, before: Customer | None = None, *, language: Language = Language.ENGLISH
+) -> Customer:
     """Return the customer that cells describe; a blank cell empties its field, a missing one leaves it.
+
+    A new customer whose cells name no language gets `language`.
 
     Raises
     ------
     BadCells : with a problem for each cell that cannot be used
     """
-    fields: dict[str, Any] = asdict(before or Customer(name=""))
+    fields: dict[str, Any] = asdict(before or Customer(name="", language=language))
     known, problems = cells_of(before), list[CellProblem]()
     for column, (field, read) in _FIELDS.items():
         if column in cells and cells[column] != known[column]:

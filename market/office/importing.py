@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from identity import files
 from market.agents.household import Household
 from market.billing.bank.swiss import FRANCS
-from market.billing.customers import Customer
+from market.billing.customers import Customer, Language
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
 from market.office.change_log import command_user, follow_files, log_homes, log_points
 from market.office.customer_cells import cells_of, customer_from
@@ -207,7 +207,7 @@ class _ImportPlan:
         self.points: dict[str, list[MeteringPoint]] = {}
         self.point_changes: dict[str, Sequence[FieldChange]] = {}
         self._points_before, self._members = records.points(), Members(table.rows, {}, {})
-        self._is_official = town.settings.is_official
+        self._is_official, self._language = town.settings.is_official, Language(town.settings.language)
         if table.by_point:
             self._members = fold_members(table.rows, self._points_before, self._roster.customers)
         for line, problems in self._members.faults.items():
@@ -270,7 +270,7 @@ class _ImportPlan:
             problems += roster.problems_of_home(home, before) if home != before else ()
         with noting(problems):
             if customer_before or _names_a_customer(row.cells):
-                customer = customer_from(row.cells, customer_before)
+                customer = customer_from(row.cells, customer_before, language=self._language)
                 problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
         if problems or home is None:
             raise BadCells(problems)

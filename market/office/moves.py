@@ -16,7 +16,7 @@ from market.office.change_log import command_user, log_homes
 from market.office.customers import customers_in_file
 from market.office.today import market_now_s
 from market.town.folder import Town
-from market.town.periods import HomesEdit, earliest_day, named, own_meters, with_days
+from market.town.periods import HomesEdit, named, own_meters, with_days
 from market.town.readings.inbox import take_again
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
@@ -118,7 +118,7 @@ def move(
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
         homes = _moved(reported, town.settings.calendar, known)
-        earliest, opened = earliest_day(today), min(town.tariffs.first_days(), default=today)
+        earliest, opened = town.earliest_day(today), min(town.tariffs.first_days(), default=today)
         for each in homes:
             if each.home not in known and max(each.since or date.min, opened) < earliest:
                 raise ChangeTooLate(home=each.home, earliest=earliest)

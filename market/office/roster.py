@@ -14,7 +14,7 @@ from market.data.meter_ids import ByMeter, ungrouped
 from market.office.cells import CellProblem, Cells, lost_zeros, read_day, read_id
 from market.office.customers import homes_customers
 from market.town.folder import Town
-from market.town.periods import LATE_DAYS, MeterTaken, require_own_meters
+from market.town.periods import MeterTaken, require_own_meters
 from market.town.records import Records
 
 METERS: Final = ("meter", "feed_in_meter")
@@ -29,6 +29,7 @@ class ImportRoster:
         self.homes: Final = {each.home: each for each in records.households()}
         self.customers: Final = homes_customers(town, records)
         self._has_run, self._read = records.last_entry() is not None, records.last_read_days()
+        self._earliest = town.earliest_day(today)
         self._opened = min(town.tariffs.first_days(), default=date.max)
         self._by_meter: dict[str, set[str]] = defaultdict(set)
         self._by_mandate: dict[str, set[str]] = defaultdict(set)
@@ -127,7 +128,7 @@ class ImportRoster:
                 )
             else:
                 yield from self._others_with(meter, home, column)
-        earliest = self._today - timedelta(days=LATE_DAYS)
+        earliest = self._earliest
         if before is None and max(home.since or date.min, self._opened) < earliest:
             yield CellProblem(
                 "days before %(day)s cannot be billed any more; write a later one", "since", day=earliest

@@ -112,6 +112,8 @@ def create_app(portal: Portal, *, url: str = "") -> Flask:
     wording.speak(app)
     access.protect(app)
     app.jinja_env.globals["is_official"] = portal.town.settings.is_official
+    app.jinja_env.globals["has_agenda"] = portal.town.settings.has_agenda
+    app.jinja_env.globals["has_key"] = bool(portal.town.settings.sharing)
     if portal.town.settings.is_official:
         leave_out_trading(app)
     follow_tariff(app)

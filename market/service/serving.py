@@ -18,6 +18,7 @@ from market.service.live_balance import open_transformer
 from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
 from market.service.official_split import keep_house
+from market.service.on_demand import keep_billing
 from market.service.private_trading import keep_trading
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
@@ -87,8 +88,9 @@ async def serve_market(
                 step = partial(asyncio.to_thread, declare_release, town, endpoint, "service", tasks)
                 await tasks.repeat(DECLARING["service"], step, every_s=DECLARE_EVERY_S)
 
-        if town.settings.is_official:
-            async with running(watch(), declare(), keep_mailing(market, tasks), keep_logging(market, tasks)):
+        if not town.settings.has_agenda:
+            beside = [watch(), declare(), keep_mailing(market, tasks), keep_logging(market, tasks)]
+            async with running(*beside, *([keep_billing(market)] if town.settings.day.on_demand else [])):
                 await keep_house(market)
             return
         started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over

@@ -28,6 +28,7 @@ from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
 from market.town.membership import GATEWAY_CA, Membership
+from market.town.on_demand import read_rounds
 from market.town.periods import HomesEdit, NameTaken, PeriodChange
 from market.town.records import Records
 from market.town.records.changes import Transaction
@@ -216,13 +217,24 @@ class Town:
         """Read the tariff for days to come: a local file or a published one; raise `TariffError`."""
         beside = self.path / self.settings.tariff
         found = read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
-        require_clock(found, self.settings.zone)
-        self.tariffs.require_fit(found)
-        if self.settings.is_official:
-            require_shared_only(found)
-        else:
-            require_one_tariff(found)
+        self.require_usable(found)
         return found
+
+    def require_usable(self, tariff: Tariff) -> None:
+        """Raise `TariffError` unless a tariff fits the market's clock, its history and its way of billing."""
+        require_clock(tariff, self.settings.zone)
+        kept = self.tariffs.newest() if self.settings.day.on_demand else None  # billed months keep their VAT
+        self.tariffs.require_fit(replace(tariff, vat_percent=kept.vat_percent) if kept else tariff)
+        if self.settings.is_official:
+            require_shared_only(tariff)
+        else:
+            require_one_tariff(tariff)
+
+    def earliest_day(self, today: date) -> date:
+        """Return the first day whose bills a change of homes or meters can still correct."""
+        if not self.settings.day.on_demand:
+            return periods.earliest_day(today)
+        return max(read_rounds(self.path).first_correctable(today), self.tariff().valid_from)
 
     def require_full_supply(self, remedy: str) -> None:
         """Raise `SettingsError` with a remedy if the market bills by the official split."""
@@ -329,14 +341,17 @@ class Town:
 
     def _checked(self, known: Mapping[str, Household], plan: HomesEdit, today: date) -> PeriodChange:
         homes, calendar = plan(known), self.settings.calendar
-        opened = min(self.tariffs.first_days(), default=today)
+        opened, earliest = min(self.tariffs.first_days(), default=today), self.earliest_day(today)
         periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)
         for each in homes:
             if each.home in known:
-                periods.require_correctable(known[each.home], each, calendar, opened=opened, today=today)
+                periods.require_correctable(
+                    known[each.home], each, calendar, opened=opened, earliest=earliest
+                )
             elif not self.is_free_name(each.home):
                 raise NameTaken(home=each.home)
-        return PeriodChange(known, homes, periods.changed_days(known, homes, calendar, today=today))
+        days = periods.changed_days(known, homes, calendar, today=today, earliest=earliest)
+        return PeriodChange(known, homes, days)
 
     def is_free_name(self, name: str) -> bool:
         """Tell whether a name without a home's record is free: not an officer's, and not an erased home's.

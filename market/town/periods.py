@@ -107,21 +107,25 @@ def _shown_end(end_s: int, calendar: SlotCalendar) -> str:
 
 
 def require_correctable(
-    before: Household, after: Household, calendar: SlotCalendar, *, opened: date, today: date
+    before: Household, after: Household, calendar: SlotCalendar, *, opened: date, earliest: date
 ) -> None:
     """Raise `ChangeTooLate` if a change touches a day from `opened` on that can no longer be billed again."""
-    earliest = earliest_day(today)
     closed = calendar.slots_of(opened).start, calendar.slots_of(earliest).start
     if own_meters(before, calendar, *closed) != own_meters(after, calendar, *closed):
         raise ChangeTooLate(home=after.home, earliest=earliest)
 
 
 def changed_days(
-    before: Mapping[str, Household], after: Sequence[Household], calendar: SlotCalendar, *, today: date
+    before: Mapping[str, Household],
+    after: Sequence[Household],
+    calendar: SlotCalendar,
+    *,
+    today: date,
+    earliest: date,
 ) -> dict[date, list[Household]]:
     """Return the correctable days up to today that a change affects, each with the affected homes."""
     found = {}
-    for day in (today - timedelta(days=back) for back in range(LATE_DAYS, -1, -1)):
+    for day in (today - timedelta(days=back) for back in range((today - earliest).days, -1, -1)):
         slots = calendar.slots_of(day)
         if homes := [each for each in after if _differs(before.get(each.home), each, day, slots)]:
             found[day] = homes

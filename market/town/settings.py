@@ -85,6 +85,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     bill_closed_days_from : days that the ledger never opened are invoiced by the tariff from this one on;
         None: from the market's first day
     open_late : whether those days are opened when their readings come, so that they keep their sharing
+    on_demand : whether the market has no agenda, and bills days only when somebody asks; needs `open_late`
     correct_spot_prices : whether invoices bill a day with substitute spot prices by its own, once they come
     invoice_period : of homes that have no terms of their own
     first_invoiced_month : any day of it; None: that of each home's first bill
@@ -95,9 +96,14 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
     bill_closed_days_from: date | None = None
     open_late: bool = False
+    on_demand: bool = False
     correct_spot_prices: bool = False
     invoice_period: Literal["month", "quarter", "year"] = "month"
     first_invoiced_month: date | None = None
+
+    def __post_init__(self) -> None:
+        if self.on_demand and not self.open_late:
+            raise WrongField("on_demand", "such a market opens all days late; add open_late = true")
 
 
 class AccountsSettings(_Section, frozen=True, kw_only=True):
@@ -228,6 +234,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     time_zone: Annotated[str, Meta(description="a time zone such as Europe/Vienna")]
     tariff: Annotated[str, Meta(description="a published tariff's name, or a file such as tariff.yaml")]
     billing: Literal["full-supply", "official-split"] = "full-supply"
+    language: Literal["en", "de"] = "en"
     sharing: str = ""
     slot_minutes: Literal[15, 30, 60] = 15
     credit: Annotated[int, Meta(ge=1, le=100_000)] = 500
@@ -251,11 +258,18 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
             raise wrong
         if self.is_official and self.slot_minutes != 15:
             raise WrongField("slot_minutes", "the official split comes in quarter hours; write 15")
+        if self.is_official and self.day.on_demand:
+            raise WrongField(("day", "on_demand"), "the official split is always billed on demand; remove it")
 
     @property
     def is_official(self) -> bool:
         """Whether members keep their suppliers, and pay only for the energy that the grid operator shares."""
         return self.billing == "official-split"
+
+    @property
+    def has_agenda(self) -> bool:
+        """Whether the service has duties at fixed times; else it may rest until the treasurer bills."""
+        return not (self.is_official or self.day.on_demand)
 
     @property
     def zone(self) -> tzinfo:

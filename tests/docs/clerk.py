@@ -23,9 +23,18 @@ PATIENCE_MS = 600_000
 PART = re.compile(
     r"^```(?P<language>\w+)\n(?P<block>.*?)^```$|^\d+\. (?P<step>[^\n]+)", re.MULTILINE | re.DOTALL
 )
+GERMAN = {
+    "folgen sie": "follow",
+    "öffnen sie": "open",
+    "drücken sie": "press",
+    "geben sie": "enter",
+    "wählen sie": "choose",
+    "stellen sie": "select",
+    "laden sie": "download",
+}
 WORD = re.compile(
     r"\*\*(?P<bold>.+?)\*\*|\*(?P<shown>.+?)\*|`(?P<typed>.+?)`"
-    r"|\b(?P<verb>go to|open|press|enter|choose|tick|download)\b",
+    rf"|\b(?P<verb>go to|follow|open|press|enter|choose|select|tick|download|{'|'.join(GERMAN)})\b",
     re.IGNORECASE,
 )
 
@@ -35,8 +44,9 @@ class Clerk:
 
     def __init__(self, tab, folder):
         self.tab, self.folder, self.said = tab, folder, ""
-        self.log, self.server = folder / "practice.log", None
-        [self.port] = free_ports(1)
+        self.log, self.server, self.link = folder / "practice.log", None, ""
+        self.port, self.ledger_port = free_ports(2)
+        self.log.touch()
         tab.set_default_timeout(PATIENCE_MS)
 
     def follow(self, text):
@@ -51,17 +61,23 @@ class Clerk:
     def run(self, words):
         assert words[0] == "wattloom"
         if words[1:3] == ["market", "practice"]:
-            return self.start([*words[1:], "--address", f"127.0.0.1:{self.port}"])
+            return self.start([*words[1:], "--address", f"127.0.0.1:{self.port}"], "sign in as")
+        if words[1:3] == ["market", "serve"]:
+            settings = self.folder / words[3] / "market.toml"
+            settings.write_text(settings.read_text("utf-8").replace(":7460", f":{self.ledger_port}"), "utf-8")
+            return self.start([*words[1:], "--address", f"127.0.0.1:{self.port}"], "its ledger is at")
         with chdir(self.folder):  # a new process for each would load all libraries again
             result = CliRunner().invoke(app, words[1:], catch_exceptions=False)
         assert result.exit_code == 0, result.output + self.log.read_text("utf-8")
+        if words[1:3] == ["market", "invite"]:
+            self.link = result.output.strip()
         return result.output
 
-    def start(self, words):
+    def start(self, words, ready):
         with self.log.open("w") as log:
             command = [Path(sys.executable).with_name("wattloom"), *words]
             self.server = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=subprocess.STDOUT)
-        while "sign in as" not in (said := self.log.read_text("utf-8")):
+        while ready not in (said := self.log.read_text("utf-8")):
             assert self.server.poll() is None, said
             time.sleep(0.1)
         return said
@@ -81,7 +97,10 @@ class Clerk:
         verb, typed = "", ""
         for word in WORD.finditer(step):
             verb, typed = (word["verb"] or verb).lower(), word["typed"] or typed
-            if word["typed"] and verb == "go to":
+            verb = GERMAN.get(verb, verb)
+            if word["verb"] and verb == "follow":
+                self.tab.goto(self.link.replace("8470", str(self.port)))
+            elif word["typed"] and verb == "go to":
                 self.tab.goto(typed.replace("8470", str(self.port)))
             elif word["bold"]:
                 self.use(verb, word["bold"], typed)
@@ -98,6 +117,8 @@ class Clerk:
             coming.value.save_as(self.folder / typed / coming.value.suggested_filename)
         elif verb == "tick":
             self.tab.get_by_label(name, exact=True).check()
+        elif verb == "select":
+            self.tab.get_by_label(name, exact=True).select_option(label=typed)
         elif verb == "choose":
             self.tab.get_by_label(name, exact=True).set_input_files(self.folder / typed)
         else:

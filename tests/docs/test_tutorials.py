@@ -27,15 +27,15 @@ USUAL = TUTORIALS / "first-transactions.md"
 AT_HOME = TUTORIALS / "agent-at-home.md"
 """The page whose reader has a Home Assistant."""
 
-IN_A_BROWSER = TUTORIALS / "clerks-month.md"
-"""The page of `test_clerks_month.py`."""
+IN_A_BROWSER = {TUTORIALS / f"{name}.md" for name in ("clerks-month", "austria", "austria.de", "switzerland")}
+"""The pages of `test_clerks_month.py` and `test_countries.py`."""
 
 WALKED = [
     USUAL,
     *(
         pytest.param(page, marks=pytest.mark.long)
         for page in [
-            *sorted(set(TUTORIALS.glob("*.md")) - {USUAL, AT_HOME, IN_A_BROWSER}),
+            *sorted(set(TUTORIALS.glob("*.md")) - {USUAL, AT_HOME, *IN_A_BROWSER}),
             *(HOW_TO / name for name in GUIDES),
         ]
     ),

@@ -2,7 +2,7 @@
 
 import shutil
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import date, datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -30,7 +30,7 @@ from market.commands.market.letters import mail, remind
 from market.commands.market.moves import change_meter, move
 from market.commands.market.proof import proof
 from market.commands.market.replay import replay
-from market.commands.market.split import begin_official
+from market.commands.market.split import begin_community
 from market.commands.market.status import bills, status
 from market.commands.market.tariff import change_tariff
 from market.commands.market.utilities import utilities
@@ -43,6 +43,7 @@ from market.tariffs.files import read_tariff, tariff_file
 from market.tariffs.history import require_clock
 from market.tariffs.marketable import require_marketable, require_shared_only
 from market.tariffs.mistakes import no_prices
+from market.town.countries import COUNTRIES, ON_DEMAND_TEMPLATE, settings_in
 from market.town.folder import Town
 from market.town.membership import membership, remote_membership
 from market.town.settings import OFFICIAL_TEMPLATE, TEMPLATE
@@ -55,7 +56,7 @@ app = Commands(
     "market",
     help="Run a community's energy market and its web portal, or simulate one.",
     panels={
-        "Try it (simulations only)": ("demo", "replay", "practice", "advance"),
+        "Try it (simulations only)": ("demo", "replay", "practice", "advance", "samples"),
         "Run a real market": (
             "init",
             "serve",
@@ -115,8 +116,11 @@ def init(
         str, typer.Option(help="Name of the utility on the ledger, such as north.")
     ] = "town",
     time_zone: Annotated[
-        str, typer.Option(help="Time zone of the market, such as Europe/Berlin.")
-    ] = "Europe/Vienna",
+        str | None,
+        typer.Option(
+            help="Time zone of the market, such as Europe/Berlin. Default: the country's, or Europe/Vienna."
+        ),
+    ] = None,
     tariff: Annotated[
         str | None,
         typer.Option(
@@ -157,8 +161,22 @@ def init(
             "Default: the market supplies its homes in full.",
         ),
     ] = False,
+    country: Annotated[
+        str | None,
+        typer.Option(
+            metavar="|".join(COUNTRIES),
+            help="Country of a community that its treasurer bills now and then: AT bills by the official "
+            "split, and CH as a vZEV, or with --official-split as a LEG. Default: a utility's market that "
+            "runs all day.",
+        ),
+    ] = None,
 ) -> None:
     """Create a market: its settings, its keys, and its own ledger or a connection to a network."""
+    profile = None if country is None else COUNTRIES.get(country.upper())
+    if country is not None and profile is None:
+        fail(f"--country {country}: write {' or '.join(COUNTRIES)}; elsewhere, leave it out")
+    time_zone = time_zone or (profile.time_zone if profile else "Europe/Vienna")
+    official_split = official_split or (profile is not None and profile.is_official)
     place = None if network is None else membership(network, organisation)
     if gateway:
         if gateway_ca is None or authority is None:
@@ -174,9 +192,11 @@ def init(
         require_marketable(stated)
         if official_split:
             require_shared_only(stated)
+        if profile and (stated.currency != profile.currency or stated.spot):
+            fail(f"--tariff {tariff}: name one in {profile.currency} without spot prices")
         for doubt in () if official_split else no_prices(stated):
             warn(doubt)
-    text = (OFFICIAL_TEMPLATE if official_split else TEMPLATE).substitute(
+    text = (OFFICIAL_TEMPLATE if official_split else ON_DEMAND_TEMPLATE if profile else TEMPLATE).substitute(
         organisation=organisation,
         chain_id=organisation if place is None else place.chain_id,
         time_zone=time_zone,
@@ -184,12 +204,14 @@ def init(
         slot_minutes=15,
         address="127.0.0.1:7460",
     )
-    Town.create(folder, text, now_s=int(time.time()), membership=place)
+    town = Town.create(
+        folder, settings_in(profile, text) if profile else text, now_s=int(time.time()), membership=place
+    )
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
-    if official_split:
+    if not town.settings.has_agenda:
         if tariff is not None:
             shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
-        begin_official(folder, time_zone, has_tariff=tariff is not None)
+        begin_community(town, profile, has_tariff=tariff is not None)
         return
     if tariff is None:
         first = date(date.today().year, 1, 1)  # noqa: DTZ011 - any clock's year will do
@@ -272,7 +294,7 @@ def add_home(
     with closing(town.records()) as records:
         log_home(town, records, None, home)
     typer.echo(f"{name}: takes part from {home.since} on; its keys are in {folder / 'keys' / name}")
-    if since is not None and since.date() < tomorrow:
+    if since is not None and since.date() < tomorrow and town.settings.has_agenda:
         warn(
             "a market bills up to 58 days back, and not before it first ran; earlier readings make forecasts"
         )
@@ -296,11 +318,16 @@ def serve(
             help="Loopback port for Prometheus metrics and /healthz, such as 9480. Default: no metrics.",
         ),
     ] = None,
+    portal: Annotated[
+        bool, typer.Option("--portal", help="Also serve the web pages, for a browser on this machine.")
+    ] = False,
+    address: portal_commands.Address = portal_commands.ADDRESS,
 ) -> None:
     """Run the market until interrupted: trade, import readings, and bill, day after day.
 
     This process plans for all homes, so it holds their data and keys. It steers their devices if
-    market.toml names an MQTT broker. Run `wattloom market portal` beside it for the web pages.
+    market.toml names an MQTT broker. For the web pages add --portal, or on a server run
+    `wattloom market portal` beside it.
     """
     from market.devices.hosted import MqttHouses
     from market.service.hosting import SilentHouses
@@ -312,7 +339,10 @@ def serve(
         fail(f"{folder}: is a practice market; run it with `wattloom market practice {folder}`")
     run = partial(serve_market, town, metrics_port=metrics_port, tell=tell)
     try:
-        with town.take_duties(tell):
+        with town.take_duties(tell), ExitStack() as stack:
+            if portal:
+                stack.enter_context(portal_commands.portal_beside(town, address, is_replayed=False))
+                tell(f"open http://localhost:{address.rpartition(':')[2]}")
             if (broker := town.settings.mqtt) is None:
                 run_until_stopped(run(SilentHouses()))
             else:

@@ -157,10 +157,10 @@ def invite(
 
 @contextmanager
 def portal_beside(
-    town: Town, address: str, *, ledger: "Callable[[], Endpoint] | None" = None
+    town: Town, address: str, *, ledger: "Callable[[], Endpoint] | None" = None, is_replayed: bool = True
 ) -> Iterator["Server"]:
-    """Serve a simulation's pages from a thread, by its clock, while the context lasts."""
-    with _server(town, address, is_replayed=True, ledger=ledger) as server:
+    """Serve pages from a thread while the context lasts; a simulation's go by its clock."""
+    with _server(town, address, is_replayed=is_replayed, ledger=ledger) as server:
         pages = threading.Thread(target=server.run, daemon=True)
         pages.start()
         try:
@@ -175,7 +175,8 @@ def last_url(town: Town) -> str:
     try:
         return (town.path / LAST_URL).read_text(encoding="utf-8").strip()
     except FileNotFoundError:
-        warn(f"the portal has not run yet, so the link assumes {URL}; --url names another address")
+        if town.settings.has_agenda:  # else a treasurer opens it on the same machine
+            warn(f"the portal has not run yet, so the link assumes {URL}; --url names another address")
         return URL
 
 

@@ -10,7 +10,7 @@ import typer
 
 from market.commands.market.portal import ADDRESS, Address, portal_beside
 from market.town.agenda import Duty
-from market.town.folder import SETTINGS
+from market.town.folder import SETTINGS, Town
 from wattloom.processes import run_until_stopped, until_stopped
 from wattloom.terminal import Commands, show_progress, tell, warn
 
@@ -20,7 +20,7 @@ CUSTOMERS: Final = 200
 
 def add_to(app: Commands) -> None:
     """Add these commands to `wattloom market`."""
-    for command in (practice, advance):
+    for command in (practice, advance, samples):
         app.command()(command)
 
 
@@ -94,3 +94,20 @@ def advance(
                 typer.echo(f"{name}: {entry.note}")
     for sentence in sentences:
         typer.echo(sentence)
+
+
+def samples(
+    folder: Annotated[
+        Path, typer.Argument(help="Folder of a market that was made with --country, such as eeg.")
+    ],
+) -> None:
+    """Write made-up files to try a community's quarter, into the folder FOLDER-samples.
+
+    They are a list of members, and the grid operator's values of the last quarter. Once these members have
+    invoices, there is also the bank's statement in which all are paid. See docs/tutorials/austria.md.
+    """
+    from market.replay.practice.samples import write_samples
+
+    town = Town(folder)
+    for file in write_samples(town, town.settings.calendar.day(int(time.time()))):
+        typer.echo(file)

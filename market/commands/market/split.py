@@ -2,13 +2,13 @@
 
 from datetime import UTC, date, datetime
 from decimal import Decimal
-from pathlib import Path
 from typing import Final
 
 import msgspec
 import typer
 
 from market.billing.bills.split_statement import MILLI_WH_PER_KWH
+from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, CountryProfile, example_tariff
 from market.town.folder import Town
 from market.town.readings.split_months import month_qualities
 from market.town.records import Records
@@ -20,16 +20,20 @@ MOST_MONTHS, MOST_GAPS = 18, 20
 QUALITIES: Final = ("measured", "substituted", "provisional", "missing")
 
 
-def begin_official(folder: Path, time_zone: str, *, has_tariff: bool) -> None:
-    """Write an example tariff into a new market unless it has one, and print the next steps."""
+def begin_community(town: Town, country: CountryProfile | None, *, has_tariff: bool) -> None:
+    """Write example prices into a new market without an agenda, and print the next steps."""
+    folder, settings = town.path, town.settings
     if not has_tariff:
-        first = date(datetime.now(UTC).year - 1, 1, 1)  # its first files are of the past
-        text = OFFICIAL_TARIFF.substitute(time_zone=time_zone, valid_from=first)
+        template = OFFICIAL_TARIFF if settings.is_official else ON_DEMAND_TARIFF
+        text = example_tariff(template, country, settings.time_zone, datetime.now(UTC).date())
         (folder / "tariff.yaml").write_text(text, encoding="utf-8")
-    typer.echo(f"{folder / 'tariff.yaml'}: see that it has your prices and your VAT")
-    typer.echo(f"add members: wattloom market import-homes {folder} FILE, with a row for each metering point")
-    typer.echo(f"add values:  wattloom market readings {folder} FILE, from the grid operator")
-    typer.echo(f"then start:  wattloom market serve {folder}")
+    if settings.sharing:
+        (folder / settings.sharing).write_text(
+            "rounds: [use]\n" if has_tariff else EXAMPLE_KEY, encoding="utf-8"
+        )
+    typer.echo(f"make your account: wattloom market invite {folder} --role staff")
+    typer.echo(f"then start:        wattloom market serve {folder} --portal")
+    typer.echo("enter the community, its prices and its members in the browser")
 
 
 def show_months(town: Town, records: Records, today: date, *, as_json: bool) -> None:

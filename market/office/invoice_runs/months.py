@@ -30,6 +30,7 @@ from market.town.records import Records
 from network.client import Refused, whole
 
 NO_READINGS: Final = "readings are missing; import them"
+NOT_SHARED: Final = "readings are not billed yet; bill the days that wait"
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,13 +137,16 @@ async def read_month(
     from_day = first_closed_day(town)
     left_out = {day for day in never_opened if is_by_hand or day < from_day}
     by_tariff: dict[str, dict[date, TariffDay]] = defaultdict(dict)
-    reasons = {}
+    reasons, due = {}, {calendar.day(start_s) for start_s in records.due_days()}
     for day in sorted([*never_opened, *closed]):
         start_s, reasons[day] = town.settings.slots_of(day).start, NO_READINGS
         unbilled = [
             each.home for each in homes if each.takes_part(day) and (each.home, start_s) not in has_bill
         ]
         if not unbilled or (day in left_out and day not in invoiced):
+            continue
+        if town.settings.day.on_demand and day in due:  # by the tariff it would lose its sharing
+            reasons[day] = NOT_SHARED
             continue
         try:
             await asyncio.to_thread(_require_prices, town, tariff, day, prices)
@@ -151,7 +155,6 @@ async def read_month(
             continue
         for home, found in (await _tariff_days(office, day, unbilled, periods[day])).items():
             by_tariff[home][day] = found
-    due = {calendar.day(start_s) for start_s in records.due_days()}
     prices.late.update(late := await asyncio.to_thread(_late_prices, office, first))
     on_ledger = tariff.with_spot(town.spot_prices) if late else None
     organisation = town.settings.organisation

@@ -63,6 +63,13 @@ def save_job(folder: Path, job: Job) -> None:
     files.replace(folder / JOB_FILE, msgspec.json.encode(job), mode=files.PRIVATE)
 
 
+def forget_preview(town: Town) -> None:
+    """Drop the latest job unless it still runs: its preview is of other bills or prices."""
+    if (lock := lock_job(town, tries=1)) is not None:
+        with lock:
+            (town.path / JOB_FILE).unlink(missing_ok=True)
+
+
 def progress_saver(town: Town, job: Job) -> Progress:
     """Return a callback that saves a job's progress: after each month, and twice a second for invoices."""
     saved_s = 0.0

@@ -30,6 +30,7 @@ from market.office.invoice_runs.report import (
     last_change,
 )
 from market.office.invoice_runs.single_documents import finish_reissue
+from market.office.waiting_days import bill_waiting_days
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
 from market.town.records import Records
@@ -41,6 +42,8 @@ async def clerks_run(
     """Preview or write a run for a clerk, and note a written one in the journal; raises as `write_run`."""
     last = records.last_entry()
     now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
+    if not is_preview:
+        await bill_waiting_days(town, records, town.settings.calendar.day(now_s))
     async with ledger.client(town.member("utility")) as utility:
         office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
         run = await (preview_run if is_preview else write_run)(office, progress=progress)

@@ -63,6 +63,14 @@ def console_navigation() -> list[tuple[str, str]]:
         ("office.changes.show", gettext("Changes")),
         ("account.show", gettext("Account")),
     ]
+    if not the_portal().town.settings.has_agenda:  # a treasurer's pages come first
+        own = [
+            ("office.community.show", gettext("Community")),
+            ("office.community.prices", gettext("Prices")),
+        ]
+        of_ledger = [each for each in entries[1:] if each[0].startswith("console.")]
+        of_office = [each for each in entries if not each[0].startswith(("console.", "office.tariff"))]
+        entries = [entries[0], *own, *of_office, *(each for each in of_ledger if "grid" not in each[0])]
     if not the_portal().town.settings.is_official:
         return entries
     return [

@@ -2,6 +2,7 @@
 
 import tempfile
 from contextlib import ExitStack
+from datetime import date
 from typing import Final
 
 import msgspec
@@ -15,9 +16,10 @@ from market.office.bank_files import state_of
 from market.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
 from market.office.invoice_runs.months import NO_READINGS
 from market.office.invoice_runs.process import start_job
-from market.office.invoice_runs.progress import Job, latest_job
+from market.office.invoice_runs.progress import Job, forget_preview, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
 from market.office.invoice_runs.split_bills import NO_VALUES, NOT_FINAL
+from market.office.waiting_days import ask_for_bills, waiting_days
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
@@ -26,6 +28,7 @@ from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
 from market.portal.refusals import translated
+from market.town.on_demand import is_asked, read_rounds
 
 bp = Blueprint("invoices", __name__)
 bp.before_request(require_staff)
@@ -43,6 +46,11 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     """The latest job of a clerk, the last run of anybody, and one page of the invoices that are found.
 
     A job's preview is left out once the day is over, or an invoice has been written since.
+
+    Fields
+    ------
+    waiting_days, is_billing, billing_notes : of a market that bills on demand: the days with new readings,
+        whether the service is billing them, and what it has left undone the last time
     """
 
     job: Job | None
@@ -51,6 +59,9 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     page: int
     pages: int
     listed: list[Listed]
+    waiting_days: list[date] = []
+    is_billing: bool = False
+    billing_notes: list[str] = []
 
 
 @bp.get("/office/invoices", endpoint="show")
@@ -61,6 +72,9 @@ def invoices() -> PageResponse[InvoicesPage]:
     pages = max(-(-len(found) // PAGE), 1)
     page = min(max(request.args.get("page", 1, type=int), 1), pages)
     figures = InvoicesPage(
+        is_billing=is_asked(town.path),
+        waiting_days=waiting_days(town, the_portal().records, the_portal().today()),
+        billing_notes=read_rounds(town.path).notes,
         job=_job(),
         last_run=last_run(town),
         found=len(found),
@@ -71,14 +85,21 @@ def invoices() -> PageResponse[InvoicesPage]:
     answer = answers.show(
         "invoices.html", figures, reason_of=_reason, left_of=_left_of, most_packed=MOST_PACKED
     )
-    if figures.job is not None and figures.job.is_running:
+    if figures.is_billing or (figures.job is not None and figures.job.is_running):
         answer.headers["Refresh"] = "2"
     return answer
 
 
 @bp.post("/office/invoices")
 def start() -> ResponseReturnValue:
-    """Start a preview; with `write`, the run that the latest preview has shown."""
+    """Start a preview; with `write`, the run that the latest preview has shown.
+
+    With `bill`, have the service bill the days that wait.
+    """
+    if "bill" in request.form and the_portal().town.settings.day.on_demand:
+        ask_for_bills(the_portal().town)
+        forget_preview(the_portal().town)
+        return redirect(url_for(".show"), 303)
     portal, job, is_preview = the_portal(), _job(), "write" not in request.form
     if job is None or not job.is_running:  # else the button was pressed twice
         if not is_preview and (job is None or job.preview is None):

@@ -13,7 +13,6 @@ from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
-from market.town.periods import earliest_day
 from market.town.refusals import ChangeRefused
 
 bp = Blueprint("moves", __name__)
@@ -115,5 +114,5 @@ def _figures(name: str) -> PeriodsPage:
     return PeriodsPage(
         home=tenancy_of(known[name], calendar),
         next_home=None if after is None else tenancy_of(after, calendar),
-        earliest=earliest_day(the_portal().today()),
+        earliest=the_portal().town.earliest_day(the_portal().today()),
     )

@@ -17,6 +17,7 @@ from market.portal.office import (
     bank,
     bank_files,
     changes,
+    community,
     customer,
     documents,
     grid_fee,
@@ -39,6 +40,7 @@ from network.client import ClientError
 from wattloom.errors import WattloomError
 
 PAGES: Final[tuple[Blueprint, ...]] = (
+    community.bp,
     customer.bp,
     moves.bp,
     readings.bp,

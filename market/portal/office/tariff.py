@@ -4,7 +4,7 @@ from contextlib import suppress
 from datetime import date
 
 import msgspec
-from flask import Blueprint, render_template, request
+from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
@@ -48,6 +48,8 @@ def enter() -> ResponseReturnValue:
     """Show what the `text` of a tariff changes; with the `digest` of that preview, enter it."""
     portal, digest = the_portal(), request.form.get("digest")
     text = request.form.get("text", "").replace("\r\n", "\n")
+    if not portal.town.settings.has_agenda:
+        return redirect(url_for("office.community.prices"), 303)
     try:
         preview = enter_tariff(
             portal.town,

@@ -65,7 +65,7 @@ def take_files(counter: Path, today: date) -> list[str]:
     ------
     FileRefused : one is no SEPA file; then none is taken
     """
-    handed_in = {file: list(_orders(file, today)) for file in sorted(counter.glob("*.xml"))}
+    handed_in = {file: list(orders_in(file, today)) for file in sorted(counter.glob("*.xml"))}
     for file in handed_in:
         (counter / str(today)).mkdir(exist_ok=True)
         file.replace(counter / str(today) / file.name)
@@ -81,13 +81,13 @@ def bookings(counter: Path, invoices: Iterable[IssuedInvoice]) -> list[AccountEn
     """Return all past and future bookings, by day; a file that was handed in twice counts once."""
     found: dict[str, AccountEntry] = {}
     for file in sorted(counter.glob("????-??-??/*.xml")):
-        for each in _orders(file, date.fromisoformat(file.parent.name)):
+        for each in orders_in(file, date.fromisoformat(file.parent.name)):
             found.setdefault(each.reference, each)
     ordered = sorted(found.values())
     return sorted([*ordered, *_returned(ordered), *_transfers(invoices)])
 
 
-def _orders(file: Path, taken_on: date) -> Iterator[AccountEntry]:
+def orders_in(file: Path, taken_on: date) -> Iterator[AccountEntry]:
     """Yield a booking for each batch of a pain.008 or pain.001 file."""
     try:
         document = ElementTree.parse(file).getroot()  # noqa: S314 - the reader's own file
@@ -143,7 +143,9 @@ def _weekday(day: date) -> date:
     return day if day.isoweekday() <= 5 else day + timedelta(days=8 - day.isoweekday())
 
 
-def statement(booked: Sequence[AccountEntry], first: date, last: date) -> bytes:
+def statement(
+    booked: Sequence[AccountEntry], first: date, last: date, *, iban: str = "", currency: str = "EUR"
+) -> bytes:
     """Return the camt.053 statement of some days."""
     name, made = f"statement-{first}-{last}", f"{last}T23:59:00"
     before = OPENING_BALANCE + sum(each.amount for each in booked if each.day < first)
@@ -153,7 +155,7 @@ def statement(booked: Sequence[AccountEntry], first: date, last: date) -> bytes:
         "Stmt",
         _element("Id", name),
         _element("CreDtTm", made),
-        _element("Acct", _element("Id/IBAN", iban_of(0)), _element("Ccy", "EUR")),
+        _element("Acct", _element("Id/IBAN", iban or iban_of(0)), _element("Ccy", currency)),
         *(
             _element("Bal", _element("Tp/CdOrPrtry/Cd", kind), *_money(amount), _element("Dt/Dt", str(day)))
             for kind, amount, day in balances
@@ -163,6 +165,8 @@ def statement(booked: Sequence[AccountEntry], first: date, last: date) -> bytes:
     header = _element("GrpHdr", _element("MsgId", name), _element("CreDtTm", made))
     document = _element("Document/BkToCstmrStmt", header, account)
     document.set("xmlns", CAMT)
+    for amount in document.iter("Amt"):
+        amount.set("Ccy", currency)
     ElementTree.indent(document)
     return bytes(ElementTree.tostring(document, encoding="UTF-8", xml_declaration=True))
 
@@ -195,9 +199,7 @@ def _details(item: Item, code: tuple[str, str]) -> Element:
 
 
 def _money(amount: Decimal) -> tuple[Element, Element]:
-    element = _element("Amt", f"{abs(amount):.2f}")
-    element.set("Ccy", "EUR")
-    return element, _element("CdtDbtInd", "DBIT" if amount < 0 else "CRDT")
+    return _element("Amt", f"{abs(amount):.2f}"), _element("CdtDbtInd", "DBIT" if amount < 0 else "CRDT")
 
 
 def _element(path: str, *content: Element | str) -> Element:

@@ -74,7 +74,7 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
         if any(each.home == home for each in run.unpaid):
             yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
-    elif town.settings.is_official:  # nothing is billed without a run
+    elif not town.settings.has_agenda:  # nothing is billed without a run
         yield "its last invoices are not written; run `wattloom market invoices`"
     if not desk_of(town, home).is_settled():
         yield "money of its private trades is still in purses; the service moves it once it is free"

@@ -140,7 +140,7 @@ def _tariff(moment: CheckMoment) -> Check:
         summary, last = tariff_standing(moment.town)
     except TariffError as error:
         return TARIFF.failing(f"cannot be used: {error}")
-    if moment.town.settings.is_official:  # a month without prices only waits
+    if not moment.town.settings.has_agenda:  # a month without prices only waits
         return TARIFF.ok(moment.town.stated_tariff().name)
     if doubts := no_prices(moment.town.stated_tariff()):
         return TARIFF.warning(doubts[0])

@@ -200,6 +200,10 @@ TABLE = {
         GET /office/reminders[.json]
         POST /office/reminders
         GET /office/reminders/<int:number>.pdf
+        GET /office/community[.json]
+        POST /office/community
+        GET /office/prices[.json]
+        POST /office/prices
         GET /office/tariff[.json]
         POST /office/tariff
         POST /office/grid-fee

@@ -1,0 +1,124 @@
+"""The community's own name, address and bank account: a form's cells, and their place in `customers.yaml`."""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+import stdnum.eu.at_02
+import stdnum.iban
+import yaml
+
+from identity import files
+from market.billing.bank.swiss import FRANCS
+from market.billing.customers import MAX_CUSTOMERS_BYTES, Utility, is_qr_iban
+from market.billing.invoicing.numbering import last_number
+from market.office import second_person
+from market.office.cells import BadCells, CellProblem, Cells, noting, read_text
+from market.office.change_log import changing_utility
+from market.office.customer_cells import customer_from
+from market.office.customers import CUSTOMERS, customers_in_file
+from market.town.folder import Town
+from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor
+from wattloom import form
+from wattloom.yaml_form import as_record, parse_texts
+
+LIKE_CUSTOMERS: Final = ("name", "address", "iban", "bic", "vat_id")
+TEXTS: Final = {"contact": 200, "complaints": 500, "creditor_id": 50, "qr_iban": 50}
+"""Further fields, and their largest lengths."""
+DAYS: Final = ("pay_within_days", "notice_days")
+ACCOUNT: Final = ("iban", "qr_iban")
+
+
+def community_cells(utility: Utility | None) -> dict[str, str]:
+    """Return the cells of the form; without a community, those of a new one."""
+    if utility is None:
+        return dict.fromkeys((*LIKE_CUSTOMERS, *TEXTS), "") | dict.fromkeys(DAYS, "14")
+    cells = {name: str(getattr(utility, name) or "") for name in (*LIKE_CUSTOMERS, *TEXTS, *DAYS)}
+    return cells | {"address": "\n".join(utility.address)}
+
+
+def is_account_locked(town: Town) -> bool:
+    """Tell whether only the operator may change where payments go: a clerk could divert them."""
+    return last_number(town.invoices) > 0 and (town.settings.has_agenda or second_person.is_needed(town))
+
+
+def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor) -> bool:
+    """Store and log the form's cells; tell whether anything has changed.
+
+    Raises
+    ------
+    BadCells : with a problem for each cell that cannot be used
+    BillingError : `customers.yaml` has a mistake
+    """
+    file = town.path / CUSTOMERS
+    with changing_utility(town, records, by):
+        written = customers_in_file(town)
+        before = written.utility if written else None
+        known = community_cells(before)
+        fields = _fields({**known, **cells})
+        if before and is_account_locked(town):
+            for name in ACCOUNT:
+                if stdnum.iban.compact(fields[name]) != stdnum.iban.compact(known[name]):
+                    raise BadCells([CellProblem("only the operator can change it, in customers.yaml", name)])
+        text = form.read_text(file, max_bytes=MAX_CUSTOMERS_BYTES) if written else ""
+        kept = parse_texts(text)["utility"] if written else _of_new_community(town)
+        tree = {name: value for name, value in (kept | fields).items() if value != ""}
+        try:
+            if as_record(tree, Utility) == before:
+                return False
+        except form.FieldError as error:
+            sentence = CellProblem("cannot be used: %(reason)s", re.split(r"[.\[]", error.field)[0])
+            sentence.values["reason"] = error.what
+            raise BadCells([sentence]) from error
+        mode = file.stat().st_mode & 0o777 if written else files.PRIVATE
+        files.replace(file, _with_utility(text, tree).encode(), mode=mode)
+    return True
+
+
+def _of_new_community(town: Town) -> dict[str, Any]:
+    return {"payouts_in_chf": "true"} if town.stated_tariff().currency == FRANCS else {}
+
+
+def _fields(cells: Cells) -> dict[str, Any]:
+    problems, fields = list[CellProblem](), dict[str, Any]()
+    with noting(problems):
+        typed = {name: cells[name] for name in LIKE_CUSTOMERS}
+        party = customer_from(typed | {"address": typed["address"].replace("\r\n", "\n").strip()})
+        fields = {name: msgspec.to_builtins(getattr(party, name)) for name in LIKE_CUSTOMERS}
+        fields["address"] = list(party.address)
+        if party.iban and is_qr_iban(party.iban):
+            raise CellProblem("is a QR-IBAN; enter the account's usual IBAN here", "iban")
+    problems += [
+        CellProblem("is blank; fill it in", name) for name in ("address", "iban") if not cells[name].strip()
+    ]
+    for name, longest in TEXTS.items():
+        with noting(problems):
+            fields[name] = read_text(cells[name], name, longest=longest)
+    if fields.get("creditor_id") and not stdnum.eu.at_02.is_valid(fields["creditor_id"]):
+        problems.append(CellProblem("is no creditor ID; compare it with your bank's letter", "creditor_id"))
+    if (qr_iban := fields.get("qr_iban")) and not (stdnum.iban.is_valid(qr_iban) and is_qr_iban(qr_iban)):
+        problems.append(CellProblem("is no QR-IBAN; ask your bank for it, or leave it blank", "qr_iban"))
+    for name in DAYS:
+        fields[name] = cells[name].strip()
+        if not (re.fullmatch(r"[0-9]{1,2}", fields[name]) and 1 <= int(fields[name]) <= 90):
+            problems.append(CellProblem("write a number of days from 1 to 90", name))
+    if problems:
+        raise BadCells(problems)
+    return fields
+
+
+def _with_utility(text: str, utility: Mapping[str, Any]) -> str:
+    """Return the file's text with another `utility`; the rest keeps its comments, if its layout allows."""
+    whole = (parse_texts(text) if text else {}) | {"utility": utility}
+    block = re.compile(r"^utility:.*\n?(?:(?:[ \t].*|#.*)?\n(?=[\s#]))*(?:[ \t].*\n?)?", re.MULTILINE)
+    edited = block.sub(lambda _: _dump({"utility": utility}), text, count=1)
+    try:
+        return edited if text and parse_texts(edited) == whole else _dump(whole)
+    except form.FieldError:
+        return _dump(whole)
+
+
+def _dump(tree: object) -> str:
+    return yaml.safe_dump(tree, sort_keys=False, allow_unicode=True, width=1_000)

@@ -1,0 +1,191 @@
+"""The prices of a community that has no agenda: a form's cells, and the tariff file that they make."""
+
+import re
+import tempfile
+from collections.abc import Iterable
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+import yaml
+from msgspec.structs import replace
+
+from identity import files
+from market.billing.bills.key import BillingError, SharingKey, make_period
+from market.billing.invoicing.months import months_later
+from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
+from market.office.change_log import changing_tariff, log_action
+from market.office.invoice_runs.progress import forget_preview
+from market.tariffs.charges import Charge, ChargePart, EnergyFrom, Fixed, Rate
+from market.tariffs.files import published_names, read_tariff
+from market.tariffs.history import followed_by
+from market.tariffs.marketable import require_marketable
+from market.tariffs.tariff import Tariff, TariffError
+from market.town.countries import EXAMPLE_PRICES, LINE_NAMES
+from market.town.folder import SETTINGS, Town
+from market.town.on_demand import is_asked, read_rounds
+from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor, ChangeSubject
+
+HIGHEST: Final = {
+    "energy_cents": 200,
+    "feed_in_cents": 200,
+    "inside_cents": 200,
+    "fee": 1_000,
+    "vat_percent": 30,
+}
+"""The form's numbers, and the largest of each."""
+
+SOURCE: Final = "entered in the console"
+
+
+class PriceRow(msgspec.Struct, frozen=True, kw_only=True):
+    """The prices from a day on, without VAT: cents per kWh, and the fee of a member for a month."""
+
+    first: date
+    energy_cents: Decimal
+    feed_in_cents: Decimal
+    fee: Decimal
+
+
+def price_rows(tariff: Tariff) -> list[PriceRow] | None:
+    """Return a row for each change of prices; None if the form cannot state them, as with times of day."""
+    rows = list[PriceRow]()
+    for day in tariff.changes():
+        charges, feed_in, fixed = ([e for e in part if e.covers(day)] for part in _parts(tariff))
+        if max(map(len, (charges, feed_in, fixed))) > 1 or tariff.peak or any(e.per_day for e in fixed):
+            return None
+        for each in (*charges, *feed_in):
+            plain = Rate(cents_per_kwh=each.cents_per_kwh)
+            if any(getattr(each.undated(), name) != getattr(plain, name) for name in plain.__struct_fields__):
+                return None
+        energy, given = (sum((e.cents_per_kwh for e in part), Decimal(0)) for part in (charges, feed_in))
+        fee = sum((each.per_month for each in fixed), Decimal(0))
+        rows.append(PriceRow(first=date.fromordinal(day), energy_cents=energy, feed_in_cents=given, fee=fee))
+    return rows
+
+
+def first_free_day(town: Town, records: Records) -> date:
+    """Return the first day whose prices can still change; earlier ones are billed."""
+    if not town.settings.is_official:
+        return read_rounds(town.path).first_free
+    billed_s = next(filter(records.split_tariff, reversed(records.value_months())), None)
+    return date.min if billed_s is None else months_later(town.settings.calendar.day(billed_s), 1)
+
+
+def save_prices(town: Town, records: Records, cells: Cells, by: ChangeAuthor) -> None:
+    """Let the form's prices hold from its first day on, in place of all later ones.
+
+    Raises
+    ------
+    BadCells : with a problem for each cell that cannot be used
+    TariffError, BillingError : a file has a mistake, or days are being billed
+    """
+    stated, is_official = town.stated_tariff(), town.settings.is_official
+    problems, numbers, first = list[CellProblem](), dict[str, Decimal](), None
+    for name in (each for each in HIGHEST if each != "inside_cents" or town.settings.sharing):
+        with noting(problems):
+            numbers[name] = _number(cells.get(name, ""), name)
+    with noting(problems):
+        first = _first_day(cells.get("first", ""), first_free_day(town, records))
+    if problems or first is None:
+        raise BadCells(problems)
+    inside = numbers.get("inside_cents")
+    if inside is not None and not numbers["feed_in_cents"] <= inside <= numbers["energy_cents"]:
+        raise BadCells([CellProblem("must lie between the two prices of the grid", "inside_cents")])
+    if price_rows(stated) is None:
+        raise TariffError(f"{stated.name}: has more prices than the form; edit the tariff file")
+    names = LINE_NAMES[town.settings.language]
+    charge = Charge(
+        name=stated.charges[-1].name,
+        part=ChargePart.ENERGY,
+        energy_from=EnergyFrom.ANY if is_official else EnergyFrom.UTILITY,
+        cents_per_kwh=numbers["energy_cents"],
+    )
+    fee = Fixed(name=stated.fixed[-1].name if stated.fixed else names["fee"], per_month=numbers["fee"])
+    tariff = replace(
+        stated,
+        source=SOURCE if stated.source == EXAMPLE_PRICES else stated.source,
+        valid_from=first,
+        valid_until=None,
+        vat_percent=numbers["vat_percent"],
+        charges=(charge,),
+        feed_in=(Rate(cents_per_kwh=numbers["feed_in_cents"]),),
+        fixed=(fee,) if fee.per_month else (),
+    )
+    if first > stated.valid_from and stated.source != EXAMPLE_PRICES:
+        tariff = followed_by(stated, tariff, first)
+    key = None if inside is None else replace(town.sharing_key(), inside_cents_per_kwh=inside)
+    save_tariff_text(town, records, _dump(tariff), by, key=key)
+
+
+def save_tariff_text(
+    town: Town, records: Records, text: str, by: ChangeAuthor, *, key: SharingKey | None = None
+) -> None:
+    """Replace the tariff file, and the sharing key if one is given; raise `TariffError` or `BillingError`."""
+    settings, file = town.settings, town.path / town.settings.tariff
+    if settings.tariff in published_names():
+        remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
+        raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
+    tariff, before = _parse(text, settings.tariff), town.sharing_key()
+    if tariff.spot is not None:
+        raise TariffError(f"{tariff.name}: this market has no spot prices; remove spot")
+    town.require_usable(tariff)
+    require_marketable(tariff)
+    free = max(first_free_day(town, records), tariff.valid_from)
+    later = (date.fromordinal(day) for day in tariff.changes() if day > free.toordinal())
+    for day in () if settings.is_official or not tariff.covers(free.toordinal()) else (free, *later):
+        make_period(tariff, key or before, first=day, days=1, slot_s=settings.slot_s, organisation="any")
+    with files.lock(town.path / "tariff.lock", wait=True):
+        if is_asked(town.path):
+            raise BillingError("days are being billed; wait until that is done")
+        with changing_tariff(town, records, by):
+            files.replace(file, text.encode(), mode=files.PUBLIC)
+        if key not in (None, before):
+            files.replace(town.path / settings.sharing, _dump(key).encode(), mode=files.PUBLIC)
+            old, new = (
+                {"inside_cents_per_kwh": str(e.inside_cents_per_kwh or "")} for e in (before, key or before)
+            )
+            log_action(records, by, ChangeSubject.TARIFF, "", old, new)
+    forget_preview(town)
+
+
+def _parts(tariff: Tariff) -> Iterable[Iterable[Any]]:
+    return tariff.charges, tariff.feed_in, tariff.fixed
+
+
+def _number(cell: str, column: str) -> Decimal:
+    text, most = cell.strip().replace(",", "."), HIGHEST[column]
+    if not re.fullmatch(r"[0-9]{1,4}(\.[0-9]{1,3})?", text) or Decimal(text) > most:
+        raise CellProblem("write a number from 0 to %(most)s, with at most three decimals", column, most=most)
+    return Decimal(text)
+
+
+def _first_day(cell: str, free: date) -> date:
+    if (first := read_day(cell, "first")) is None:
+        raise CellProblem("is blank; fill it in", "first")
+    if first < free:
+        raise CellProblem("days before %(day)s are billed, and keep their prices", "first", day=free)
+    return first
+
+
+def _parse(text: str, shown_as: str) -> Tariff:
+    with tempfile.TemporaryDirectory(prefix="wattloom-") as folder:
+        (file := Path(folder) / "tariff.yaml").write_text(text, encoding="utf-8")
+        try:
+            return read_tariff(file).with_spot(None)
+        except TariffError as error:
+            raise TariffError(str(error).replace(str(file), shown_as)) from error
+
+
+def _dump(record: object) -> str:
+    """Return a record as YAML, without the fields that are None."""
+
+    def stated(tree: object) -> object:
+        if isinstance(tree, dict):
+            return {name: stated(each) for name, each in tree.items() if each is not None}
+        return [stated(each) for each in tree] if isinstance(tree, list | tuple) else tree
+
+    return yaml.safe_dump(stated(msgspec.to_builtins(record)), sort_keys=False, allow_unicode=True)

@@ -1,0 +1,46 @@
+"""The days that wait for their bills in a market that bills on demand, and the request to bill them."""
+
+import asyncio
+from datetime import date
+from typing import Final
+
+from identity import files
+from market.billing.bills.key import BillingError
+from market.town.countries import EXAMPLE_PRICES
+from market.town.folder import Town
+from market.town.on_demand import ASKED, is_asked
+from market.town.records import Records
+
+LOOK_S: Final = 0.5
+"""Interval at which the service looks for a request, and a command for its end, s."""
+
+
+def waiting_days(town: Town, records: Records, today: date) -> list[date]:
+    """Return the days with new readings, in months that are over and from the tariff's first day on."""
+    if not town.settings.day.on_demand:
+        return []
+    first, end = town.tariff().valid_from, today.replace(day=1)
+    return sorted(day for day in map(town.settings.calendar.day, records.due_days()) if first <= day < end)
+
+
+def ask_for_bills(town: Town) -> None:
+    """Have the service bill the days that wait; raise `BillingError` if it is away, or lacks prices."""
+    if town.stated_tariff().source == EXAMPLE_PRICES:
+        raise BillingError("the prices are still an example; enter yours on the page Prices")
+    _require_service(town)
+    with files.lock(town.path / "tariff.lock", wait=True):  # prices are not saved meanwhile
+        files.replace(town.path / ASKED, b"", mode=files.PRIVATE)
+
+
+async def bill_waiting_days(town: Town, records: Records, today: date) -> None:
+    """Ask for the bills of the days that wait, if any, and return when the service is done."""
+    if waiting_days(town, records, today):
+        ask_for_bills(town)
+    while is_asked(town.path):
+        _require_service(town)
+        await asyncio.sleep(LOOK_S)
+
+
+def _require_service(town: Town) -> None:
+    if not town.is_served():
+        raise BillingError("the market is not running; start it, and try again")

@@ -1,0 +1,89 @@
+"""The service of a market that bills on demand: it opens days only to bill them, so a pause loses nothing."""
+
+import asyncio
+from datetime import date
+from typing import Final
+
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Party
+from market.billing.bills.key import BillingError, make_period
+from market.office.waiting_days import LOOK_S, waiting_days
+from market.service.duties.bills import bill_day
+from market.service.duties.credit_limits import follow_invoice_periods
+from market.service.duties.opening import gather
+from market.service.market import Market, submit_once
+from market.town.agenda import DONE
+from market.town.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
+from network.client import ClientError
+from wattloom.errors import WattloomError
+from wattloom.health import Part, reason_of
+from wattloom.supervision import Task
+
+BILLING: Final = Task(
+    Part.MARKET,
+    "billing",
+    "The treasurer: days are not billed, so their invoices wait.",
+    "Remove the cause that the check names. The service tries again.",
+    does="bills the days that wait, when it is asked to",
+)
+
+
+async def keep_billing(market: Market) -> None:
+    """Answer each request for bills, until cancelled; after a stop, the next start goes on with it."""
+
+    async def look() -> None:
+        if is_asked(market.town.path):
+            await answer_request(market)
+
+    await market.tasks.repeat(BILLING, look, every_s=LOOK_S)
+
+
+async def answer_request(market: Market) -> None:
+    """Share and bill the days that wait, note what is left undone, and end the request."""
+    folder, notes = market.town.path, list[str]()
+    try:
+        await _bill(market, notes)
+    except (WattloomError, ClientError) as error:  # the remaining days go on waiting
+        notes.append(reason_of(error))
+    keep_rounds(folder, replace(read_rounds(folder), notes=notes))
+    (folder / ASKED).unlink(missing_ok=True)
+
+
+async def _bill(market: Market, notes: list[str]) -> None:
+    town, records, today = market.town, market.records, market.day(int(market.clock.seconds()))
+    if not (days := waiting_days(town, records, today)):
+        return
+    due = records.due_days()
+    if new := [day for day in days if not records.billed_homes(market.slots_of(day).start)]:
+        await asyncio.to_thread(_fix_prices, market, new, today)
+    market.tariff = town.tariff()
+    await submit_once(market.utility, "accounts:open", Party(party_id=town.party("utility")))
+    await gather(market, today)
+    notes += [each.note for each in await follow_invoice_periods(market)]
+    for day in days:
+        start_s = market.slots_of(day).start
+        result = await bill_day(market, start_s, ())
+        if result.status != DONE:
+            notes.append(f"{day}: {result.note}")
+        records.settle_day(start_s, due[start_s])
+
+
+def _fix_prices(market: Market, days: list[date], today: date) -> None:
+    """Enter the tariff file into the history for days that are new; raise if one of them cannot be opened."""
+    town, settings = market.town, market.settings
+    stated, key, before = town.stated_tariff(), town.sharing_key(), read_rounds(town.path)
+    if stated.spot is not None:
+        raise BillingError(f"{stated.name}: a market that bills on demand has no spot prices; remove spot")
+    for day in days:  # first, so that a mistake fixes no price
+        tariff = (town.tariffs.of_day(day) if day < before.first_free else None) or stated
+        make_period(
+            tariff, key, first=day, days=1, slot_s=settings.slot_s, organisation=settings.organisation
+        )
+    if days[0] < min(town.tariffs.first_days(), default=date.max):
+        town.tariffs.add(town.tariffs.of_day(days[0]) or stated, days[0])
+    if stated != town.tariffs.newest() and days[-1] >= before.first_free:
+        first = min(day for day in days if day >= before.first_free)
+        town.tariffs.add(stated, max(first, stated.valid_from, *town.tariffs.first_days()))
+    done = BillingRound(on=today, first=days[0], last=days[-1])
+    keep_rounds(town.path, replace(before, rounds=[*before.rounds, done]))

@@ -1,0 +1,108 @@
+"""The treasurers' tutorials in a real browser; invoices must equal a calculation from the sample files."""
+
+import re
+import subprocess
+import zipfile
+from contextlib import closing
+from decimal import Decimal
+from xml.etree import ElementTree
+
+import pytest
+from python_calamine import CalamineWorkbook
+
+from market.billing.bank.items import open_items
+from market.portal.language import catalogue
+from market.service.health.checks import town_checks
+from market.town.folder import Town
+from tests.docs import recount
+from tests.docs.clerk import GERMAN, PART, WORD, Clerk
+from tests.docs.pages import ROOT
+from tests.market.portal.browsers import DESKTOP, running_chromium
+
+HOMES = [f"home000{number}" for number in (1, 2, 3, 4)]
+
+
+def tutorial(name):
+    return (ROOT / "docs" / "tutorials" / f"{name}.md").read_text("utf-8")
+
+
+def follow(name, folder, market, locale):
+    """Follow a tutorial; all invoices must then be paid, and no check may complain. Return their cents."""
+    with (
+        running_chromium() as browser,
+        closing(Clerk(browser.new_page(**DESKTOP | {"locale": locale}), folder)) as clerk,
+    ):
+        clerk.follow(tutorial(name))
+    town = Town(folder / market)
+    assert "error" not in clerk.log.read_text("utf-8")
+    assert [each for each in town_checks(town) if each.state != "ok" and each.name != "disk"] == []
+    assert [each.open_cents for home in HOMES for each in open_items(town.invoices, home)] == [0] * 4
+    header = re.search(r"```text\n(.*)", tutorial(name))[1]
+    assert (folder / f"{market}-samples" / "members.csv").read_text("utf-8-sig").splitlines()[0] == header
+    return {home: cents for home, cents, _ in recount.read_invoices(town.invoices / "issued").values()}
+
+
+def pdf_text(town, home):
+    [file] = town.glob(f"invoices/*/{home}-*.pdf")
+    return subprocess.run(["pdftotext", file, "-"], capture_output=True, text=True, check=True).stdout
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1_200)
+def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_german(tmp_path):
+    invoiced = follow("austria.de", tmp_path, "eeg", "de-AT")
+    sheet = CalamineWorkbook.from_path(tmp_path / "eeg-samples" / "report.xlsx").get_sheet_by_index(0)
+    _, points, _, _, _, titles, *rows = sheet.to_python()
+    cents, prices = dict.fromkeys(HOMES, 300), {"Eigendeckung": 12, "Erzeugung": -9, "Restüberschuss": 9}
+    for at, title in enumerate(titles):
+        if price := prices.get(title.partition(" ")[0]):
+            cents[f"home000{points[at][-1]}"] += price * sum(row[at] for row in rows)
+    assert invoiced == pytest.approx(cents, abs=3)  # each line of each month is rounded
+    assert invoiced["home0001"] < 0 < 1_000 < invoiced["home0004"]
+    assert "Mitgliedsbeitrag" in (text := pdf_text(tmp_path / "eeg", "home0002"))
+    assert "Rechnung" in text
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1_200)
+def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_statement(tmp_path):
+    invoiced, cents = follow("switzerland", tmp_path, "vzev", "en-GB"), dict.fromkeys(HOMES, Decimal(600))
+    with zipfile.ZipFile(tmp_path / "vzev-samples" / "sdat.zip") as archive:
+        days = [ElementTree.fromstring(archive.read(name)) for name in archive.namelist()]
+    for day in days:
+        series = [
+            [Decimal(e.text) for e in one.iterfind(".//{*}Volume")] for one in day.iterfind("{*}MeteringData")
+        ]
+        for *used, given in zip(*series, strict=True):
+            shared = min(sum(used), given)
+            cents["home0001"] -= 20 * shared + 7 * (given - shared)
+            for home, kwh in zip(HOMES, used, strict=True):
+                cents[home] += 27 * kwh - (27 - 20) * shared * kwh / sum(used)
+    assert len(days) >= 90
+    assert invoiced == pytest.approx({home: float(each) for home, each in cents.items()}, abs=6)  # whole Wh
+    assert "Zahlteil" in pdf_text(tmp_path / "vzev", "home0002")
+
+
+def actions(text):
+    """Yield a tutorial's commands, and of its steps each verb with what it uses, types or expects."""
+    for part in PART.finditer(text):
+        yield "block", part["block"]
+        verb = ""
+        for word in WORD.finditer(part["step"] or ""):
+            verb = (word["verb"] or verb).lower()
+            if not word["verb"]:
+                yield (GERMAN.get(verb, verb) if word["bold"] else word.lastgroup), word[word.lastgroup]
+
+
+def test_the_english_tutorial_for_austria_has_the_german_steps_in_the_consoles_english():
+    german = catalogue("de")
+    for (kind, english), found in zip(
+        actions(tutorial("austria")), actions(tutorial("austria.de")), strict=True
+    ):
+        assert kind == found[0]
+        if kind in ("block", "typed") or english == "IBAN" or english.endswith(".xml"):
+            assert english == found[1]
+        elif kind == "shown":  # it may be the first sentence of a longer text
+            assert any(a.startswith(english) and b.startswith(found[1]) for a, b in german.items()), english
+        else:
+            assert german[english] == found[1]

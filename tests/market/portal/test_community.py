@@ -1,0 +1,161 @@
+"""A treasurer enters the community and its prices in the console."""
+
+import time
+from contextlib import closing
+from datetime import date
+from decimal import Decimal
+
+import pytest
+from typer.testing import CliRunner
+
+from market.commands.market.main import app as commands
+from market.office.customers import customers_in_file
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.service.views import open_views
+from market.store.views import Views
+from market.town.folder import Town
+from market.town.on_demand import BillingRound, BillingRounds, keep_rounds
+
+COMMUNITY = {
+    "name": "No: 1 & <Co>",
+    "address": "Seestrasse 12a\r\n8002 Zürich",
+    "iban": "CH58 0079 1123 0008 8901 2",
+}
+PRICES = {
+    "energy_cents": "27,5",
+    "feed_in_cents": "7",
+    "inside_cents": "20",
+    "fee": "2",
+    "vat_percent": "0",
+    "first": "2026-01-01",
+}
+
+
+def init(folder, *options):
+    return CliRunner().invoke(commands, ["init", str(folder), *options])
+
+
+@pytest.fixture
+def portal(tmp_path):
+    assert init(tmp_path / "vzev", "--country", "CH").exit_code == 0
+    town = Town(tmp_path / "vzev")
+    with (
+        closing(town.records()) as records,
+        closing(open_views(town)) as views,
+        closing(Accounts(town.accounts_url)) as accounts,
+    ):
+        yield Portal(town, records, Views(views), accounts, time.time, None)
+
+
+@pytest.fixture
+def staff(sign_in):
+    return sign_in("", Role.STAFF)
+
+
+def logged(staff):
+    changes = staff.get("/office/changes.json").json["changes"]
+    return [(each["subject"], each["by"]["way"], len(each["fields"])) for each in reversed(changes)]
+
+
+@pytest.mark.parametrize(
+    ("options", "wanted"),
+    [
+        (["--country", "at"], ("official-split", False, "Europe/Vienna", "EUR", 20)),
+        (["--country", "CH"], ("full-supply", True, "Europe/Zurich", "CHF", Decimal("8.1"))),
+        (
+            ["--country", "CH", "--official-split"],
+            ("official-split", False, "Europe/Zurich", "CHF", Decimal("8.1")),
+        ),
+    ],
+)
+def test_a_country_gets_settings_and_a_tariff_that_fit(tmp_path, options, wanted):
+    assert init(tmp_path, *options).exit_code == 0
+    settings, tariff = Town(tmp_path).settings, Town(tmp_path).stated_tariff()
+    assert (
+        settings.billing,
+        settings.day.open_late,
+        tariff.time_zone,
+        tariff.currency,
+        tariff.vat_percent,
+    ) == wanted
+    assert (settings.language, settings.has_agenda, settings.day.invoice_period) == ("de", False, "quarter")
+
+
+def test_an_unknown_country_makes_no_folder(tmp_path):
+    result = init(tmp_path / "new", "--country", "DE")
+    assert (result.exit_code, "write AT or CH" in result.output, (tmp_path / "new").exists()) == (
+        2,
+        True,
+        False,
+    )
+
+
+def test_the_community_is_saved_and_logged_and_a_wrong_entry_changes_nothing(portal, staff):
+    file = portal.town.path / "customers.yaml"
+    for name, text in (
+        ("iban", "CH44 3199 9123 0008 8901 2"),
+        ("iban", ""),
+        ("qr_iban", "x"),
+        ("notice_days", "0"),
+    ):
+        refused = staff.post("/office/community", data=COMMUNITY | {name: text})
+        assert (refused.status_code, f'problem" id="about-{name}"' in refused.text, file.exists()) == (
+            422,
+            True,
+            False,
+        )
+    assert staff.post("/office/community", data=COMMUNITY).status_code == 303
+    utility = customers_in_file(portal.town).utility
+    assert (utility.name, utility.address[1], utility.payouts_in_chf) == ("No: 1 & <Co>", "8002 Zürich", True)
+
+    by_hand = "# who pays cash\nhomes:\n  ann: {name: Ann}  # the chair\n"
+    file.write_text(f"# ours\n{file.read_text()}  carry_below_cents: 50\n{by_hand}")
+    staff.post("/office/community", data=COMMUNITY | {"contact": "kasse@example.org"})
+    assert (file.read_text()[:7], file.read_text()[-len(by_hand) :]) == ("# ours\n", by_hand)
+    assert customers_in_file(portal.town).utility.carry_below_cents == 50
+    assert logged(staff)[-2:] == [("utility", "file", 1), ("utility", "portal", 1)]
+
+
+def test_one_of_two_clerks_cannot_divert_the_payments(portal, staff, monkeypatch):
+    staff.post("/office/community", data=COMMUNITY)
+    monkeypatch.setattr("market.office.community.last_number", lambda _: 1)
+    other = COMMUNITY | {"iban": "CH93 0076 2011 6238 5295 7"}
+    assert staff.post("/office/community", data=other).status_code == 303
+    portal.accounts.accept(
+        portal.accounts.invite(Role.STAFF, "", now_s=0), "chair", "three plain words", now_s=0
+    )
+    assert "only the operator can change it" in staff.post("/office/community", data=COMMUNITY).text
+    assert customers_in_file(portal.town).utility.iban == "CH9300762011623852957"
+
+
+def test_prices_are_saved_by_their_first_day_and_billed_days_keep_theirs(portal, staff):
+    town = portal.town
+    assert "still an example" in staff.post("/office/invoices", data={"bill": "yes"}).text
+    assert staff.post("/office/prices", data=PRICES).status_code == 303
+    billed = BillingRound(on=date(2026, 4, 9), first=date(2026, 1, 1), last=date(2026, 3, 31))
+    keep_rounds(town.path, BillingRounds(rounds=[billed]))
+    later, before = PRICES | {"first": "2026-04-01", "energy_cents": "30", "fee": "0"}, logged(staff)
+    files = {each: each.read_bytes() for each in town.path.glob("*.yaml")}
+    for name, text in (
+        ("first", "2026-03-31"),
+        ("fee", "-1"),
+        ("energy_cents", "1e3"),
+        ("inside_cents", "31"),
+    ):
+        refused = staff.post("/office/prices", data=later | {name: text})
+        assert (refused.status_code, f'problem" id="about-{name}"' in refused.text) == (422, True)
+    assert staff.post("/office/prices", data={"text": "name: x"}).status_code == 422
+    assert ({each: each.read_bytes() for each in files}, logged(staff)) == (files, before)
+
+    assert staff.post("/office/prices", data=later).status_code == 303
+    page = staff.get("/office/prices.json").json
+    assert [tuple(each.values()) for each in page["rows"]] == [
+        ("2026-01-01", "27.5", "7", "2"),
+        ("2026-04-01", "30", "7", "0"),
+    ]
+    assert (page["inside_cents"], {each[:2] for each in logged(staff)}) == ("20", {("tariff", "portal")})
+
+    by_night = page["text"].replace("cents_per_kwh: '7'", "cents_per_kwh: '7'\n  hours: 06:00-22:00")
+    assert staff.post("/office/prices", data={"text": by_night}).status_code == 303
+    assert "has more prices than the form" in staff.post("/office/prices", data=later).text

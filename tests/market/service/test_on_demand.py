@@ -1,0 +1,102 @@
+"""A vZEV whose treasurer starts the program for one evening in a quarter."""
+
+from contextlib import asynccontextmanager, closing
+from datetime import date
+
+import pytest
+
+from market.agents.household import Household
+from market.office.change_log import command_user
+from market.office.invoice_runs.months import NOT_SHARED, Office
+from market.office.invoice_runs.run import preview_run
+from market.office.prices import save_prices
+from market.office.waiting_days import waiting_days
+from market.service.health.checks import town_checks
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.service.on_demand import answer_request
+from market.town.clock import ReplayClock
+from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
+from market.town.folder import Town
+from market.town.ledger import running_ledger
+from market.town.on_demand import read_rounds
+from market.town.readings.inbox import take_inbox
+from market.town.refusals import ChangeTooLate
+from tests.market.office.official import UTILITY
+from tests.market.service.town import bill_of, start_s, write_readings
+
+JANUARY, APRIL = date(2024, 1, 2), date(2024, 4, 1)
+PRICES = {"energy_cents": "30", "feed_in_cents": "8", "inside_cents": "20", "fee": "0", "vat_percent": "0"}
+
+
+@asynccontextmanager
+async def evening(town, day):
+    clock = ReplayClock(start_s(day) + 18 * 3_600)
+    with closing(town.records()) as records:
+        async with running_ledger(town, clock) as endpoint:
+            market = Market(town, records, endpoint, clock, SilentHouses())
+            try:
+                yield market
+            finally:
+                await market.close()
+
+
+def hand_in(market, day, kwh="0.5"):
+    """Ann draws `kwh` in each hour, and Bob feeds in 0.25."""
+    write_readings(market.town.inbox / "ann.csv", day, meters=["AT1"], kwh=kwh)
+    sunny = write_readings(market.town.inbox / "bob.csv", day, meters=["AT2"], kwh="0,0.25")
+    sunny.write_text(sunny.read_text().replace("load_kwh", "load_kwh,pv_kwh"))
+    take_inbox(market.town, market.records)
+
+
+async def cents_of(market, day):
+    return (await bill_of(market, "ann", day)).amount_nano / 10**7
+
+
+@pytest.mark.long
+async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fault(tmp_path):
+    names = {"organisation": "town", "chain_id": "town", "tariff": "tariff.yaml", "address": "127.0.0.1:0"}
+    settings = ON_DEMAND_TEMPLATE.substitute(names, time_zone="+01:00").replace(
+        "\n[ledger]", "slot_minutes = 60\n[ledger]"
+    )
+    town = Town.create(tmp_path, settings, now_s=start_s(APRIL))
+    (tmp_path / "tariff.yaml").write_text(
+        ON_DEMAND_TARIFF.substitute(time_zone='"+01:00"', valid_from="2023-01-01")
+    )
+    (tmp_path / "sharing.yaml").write_text(EXAMPLE_KEY)
+    (tmp_path / "customers.yaml").write_text(f"{UTILITY}homes:\n  ann: {{name: Ann}}\n  bob: {{name: Bob}}\n")
+    town.add_homes(
+        [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")], now_s=start_s(APRIL)
+    )
+
+    async with evening(town, date(2024, 4, 20)) as market:
+        save_prices(town, market.records, PRICES | {"first": "2024-01-01"}, command_user())
+        hand_in(market, JANUARY)
+        hand_in(market, APRIL)  # its month is not over
+        await answer_request(market)
+        assert (await cents_of(market, JANUARY), await market.period(APRIL)) == (6 * 20 + 6 * 30, None)
+        hand_in(market, JANUARY, kwh="1")
+        await answer_request(market)
+        assert await cents_of(market, JANUARY) == 6 * 20 + 18 * 30
+
+    today = date(2024, 7, 25)
+    async with evening(town, today) as market:
+        records, dearer = market.records, {"first": "2024-04-01", "energy_cents": "40", "inside_cents": "25"}
+        save_prices(town, records, PRICES | dearer | {"vat_percent": "8.1"}, command_user())
+        office = Office(town, records, market.utility, market.member("bank"), int(market.clock.seconds()))
+        held = (await preview_run(office)).held
+        assert f"2024-04-01: {NOT_SHARED}" in [one for each in held for one in each.reasons]
+
+        with pytest.raises(ChangeTooLate):
+            town.change_home(records, "bob", until=date(2024, 1, 1), meter=None, today=today)
+        town.change_home(records, "bob", until=date(2024, 4, 10), meter=None, today=today)  # 106 days ago
+        hand_in(market, JANUARY, kwh="2")
+        assert waiting_days(town, records, today) == [JANUARY, APRIL]
+        await answer_request(market)
+        assert (await cents_of(market, APRIL), waiting_days(town, records, today)) == (6 * 25 + 6 * 40, [])
+        assert await cents_of(market, JANUARY) == 6 * 20 + 18 * 30
+        assert [each[:39] for each in read_rounds(tmp_path).notes] == [
+            "2024-01-02: readings came too late to c"
+        ]
+        assert [town.tariff(before=each).vat_percent > 0 for each in (APRIL, today)] == [False, True]
+    assert [each.name for each in town_checks(town) if each.state != "ok" and each.name != "disk"] == []
