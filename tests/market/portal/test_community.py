@@ -97,7 +97,7 @@ def test_the_community_is_saved_and_logged_and_a_wrong_entry_changes_nothing(por
         ("iban", "CH44 3199 9123 0008 8901 2"),
         ("iban", ""),
         ("qr_iban", "x"),
-        ("notice_days", "0"),
+        ("pay_within_days", "0"),
     ):
         refused = staff.post("/office/community", data=COMMUNITY | {name: text})
         assert (refused.status_code, f'problem" id="about-{name}"' in refused.text, file.exists()) == (
