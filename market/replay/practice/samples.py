@@ -113,8 +113,10 @@ def _series(town: Town, slots: range) -> list[_Series]:
     found.append(_Series(0, True, [max(-wh, 0) for wh in net_wh[0]], []))
     for *used, given in zip(*(each.metered_wh for each in found), strict=True):
         shared = min(sum(used), given)
-        for each, wh in zip(found, [*(wh * shared / max(sum(used), 1) for wh in used), shared], strict=True):
-            each.shared_wh.append(wh)
+        for series, wh in zip(
+            found, [*(wh * shared / max(sum(used), 1) for wh in used), shared], strict=True
+        ):
+            series.shared_wh.append(wh)
     return found
 
 
