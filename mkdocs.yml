@@ -36,6 +36,9 @@ nav:
   - Start: index.md
   - install.md
   - Tutorials:
+      - tutorials/austria.md
+      - tutorials/austria.de.md
+      - tutorials/switzerland.md
       - tutorials/running-market.md
       - tutorials/clerks-month.md
       - tutorials/agent-at-home.md

@@ -11,10 +11,11 @@ import yaml
 
 from identity import files
 from market.billing.bank.swiss import FRANCS
+from market.billing.choices import Choice, with_choice
 from market.billing.customers import MAX_CUSTOMERS_BYTES, Utility, is_qr_iban
 from market.billing.invoicing.numbering import last_number
 from market.office import second_person
-from market.office.cells import BadCells, CellProblem, Cells, noting, read_text
+from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.change_log import changing_utility
 from market.office.customer_cells import customer_from
 from market.office.customers import CUSTOMERS, customers_in_file
@@ -28,14 +29,20 @@ LIKE_CUSTOMERS: Final = ("name", "address", "iban", "bic", "vat_id")
 TEXTS: Final = {"contact": 200, "complaints": 500, "creditor_id": 50, "qr_iban": 50}
 """Further fields, and their largest lengths."""
 DAYS: Final = ("pay_within_days", "notice_days")
+PREFIXES: Final = {"invoice_prefix": "RE", "credit_note_prefix": "GS"}
+"""With those that a new community by the official split is offered."""
+VAT: Final = ("vat_treatment", "vat_treatment_since")
 ACCOUNT: Final = ("iban", "qr_iban")
 
 
-def community_cells(utility: Utility | None) -> dict[str, str]:
+def community_cells(utility: Utility | None, *, is_official: bool = False) -> dict[str, str]:
     """Return the cells of the form; without a community, those of a new one."""
     if utility is None:
-        return dict.fromkeys((*LIKE_CUSTOMERS, *TEXTS), "") | dict.fromkeys(DAYS, "14")
-    cells = {name: str(getattr(utility, name) or "") for name in (*LIKE_CUSTOMERS, *TEXTS, *DAYS)}
+        blank = dict.fromkeys((*LIKE_CUSTOMERS, *TEXTS, *PREFIXES, *VAT), "")
+        return blank | dict.fromkeys(DAYS, "14") | (PREFIXES if is_official else {})
+    cells = {name: str(getattr(utility, name) or "") for name in (*LIKE_CUSTOMERS, *TEXTS, *DAYS, *PREFIXES)}
+    last = (utility.vat_treatments or (Choice(name=""),))[-1]
+    cells |= dict(zip(VAT, (last.name, str(last.since or "")), strict=True))
     return cells | {"address": "\n".join(utility.address)}
 
 
@@ -49,7 +56,7 @@ def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor)
 
     Raises
     ------
-    BadCells : with a problem for each cell that cannot be used
+    BadCells, CellProblem : name the cells that cannot be used
     BillingError : `customers.yaml` has a mistake
     """
     file = town.path / CUSTOMERS
@@ -57,7 +64,9 @@ def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor)
         written = customers_in_file(town)
         before = written.utility if written else None
         known = community_cells(before)
-        fields = _fields({**known, **cells})
+        fields = _fields(cells := {**known, **cells})
+        if any(cells[name] != known[name] for name in VAT):
+            fields["vat_treatments"] = _treatments(before, cells)
         if before and is_account_locked(town):
             for name in ACCOUNT:
                 if stdnum.iban.compact(fields[name]) != stdnum.iban.compact(known[name]):
@@ -69,12 +78,22 @@ def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor)
             if as_record(tree, Utility) == before:
                 return False
         except form.FieldError as error:
-            sentence = CellProblem("cannot be used: %(reason)s", re.split(r"[.\[]", error.field)[0])
+            sentence = CellProblem("cannot be used: %(reason)s", re.split(r"s?[.\[]", error.field)[0])
             sentence.values["reason"] = error.what
             raise BadCells([sentence]) from error
         mode = file.stat().st_mode & 0o777 if written else files.PRIVATE
         files.replace(file, _with_utility(text, tree).encode(), mode=mode)
     return True
+
+
+def _treatments(before: Utility | None, cells: Cells) -> object:
+    """Return the community's VAT treatments as the file has them, with the form's from its month on."""
+    if (since := read_day(cells[VAT[1]], VAT[1])) and since.day != 1:
+        raise CellProblem("write the first day of a month", VAT[1])
+    choices = with_choice(before.vat_treatments if before else (), cells[VAT[0]], since)
+    return [
+        {"name": each.name} | ({"since": str(each.since)} if each.since else {}) for each in choices
+    ] or ""
 
 
 def _of_new_community(town: Town) -> dict[str, Any]:
@@ -100,6 +119,7 @@ def _fields(cells: Cells) -> dict[str, Any]:
         problems.append(CellProblem("is no creditor ID; compare it with your bank's letter", "creditor_id"))
     if (qr_iban := fields.get("qr_iban")) and not (stdnum.iban.is_valid(qr_iban) and is_qr_iban(qr_iban)):
         problems.append(CellProblem("is no QR-IBAN; ask your bank for it, or leave it blank", "qr_iban"))
+    fields |= {name: cells[name].strip().upper() for name in PREFIXES}
     for name in DAYS:
         fields[name] = cells[name].strip()
         if not (re.fullmatch(r"[0-9]{1,2}", fields[name]) and 1 <= int(fields[name]) <= 90):

@@ -2,7 +2,7 @@
 
 import re
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import date
 from decimal import Decimal
 from pathlib import Path
@@ -18,7 +18,7 @@ from market.billing.invoicing.months import months_later
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
 from market.office.change_log import changing_tariff, log_action
 from market.office.invoice_runs.progress import forget_preview
-from market.tariffs.charges import Charge, ChargePart, EnergyFrom, Fixed, Rate
+from market.tariffs.charges import Charge, ChargePart, EnergyFrom, Fixed, JoiningFee, MeterFee, Rate
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import followed_by
 from market.tariffs.marketable import require_marketable
@@ -34,36 +34,52 @@ HIGHEST: Final = {
     "feed_in_cents": 200,
     "inside_cents": 200,
     "fee": 1_000,
+    "meter_fee": 1_000,
+    "joining_fee": 1_000,
     "vat_percent": 30,
 }
 """The form's numbers, and the largest of each."""
+
+OF_SPLIT: Final = ("meter_fee", "joining_fee")
 
 SOURCE: Final = "entered in the console"
 
 
 class PriceRow(msgspec.Struct, frozen=True, kw_only=True):
-    """The prices from a day on, without VAT: cents per kWh, and the fee of a member for a month."""
+    """The prices from a day on, without VAT: cents per kWh, monthly fees of a member and a metering point."""
 
     first: date
     energy_cents: Decimal
     feed_in_cents: Decimal
     fee: Decimal
+    meter_fee: Decimal
+    joining_fee: Decimal
 
 
 def price_rows(tariff: Tariff) -> list[PriceRow] | None:
     """Return a row for each change of prices; None if the form cannot state them, as with times of day."""
     rows = list[PriceRow]()
-    for day in tariff.changes():
-        charges, feed_in, fixed = ([e for e in part if e.covers(day)] for part in _parts(tariff))
-        if max(map(len, (charges, feed_in, fixed))) > 1 or tariff.peak or any(e.per_day for e in fixed):
+    for day in tariff.changes(line for part in _parts(tariff) for line in part):
+        parts = [[each for each in part if each.covers(day)] for part in _parts(tariff)]
+        charges, feed_in, fixed, meter_fees, joining_fees = parts
+        if max(map(len, parts)) > 1 or tariff.peak or any(each.direction for each in meter_fees):
+            return None
+        if any(each.per_day for each in (*fixed, *meter_fees)):
             return None
         for each in (*charges, *feed_in):
             plain = Rate(cents_per_kwh=each.cents_per_kwh)
             if any(getattr(each.undated(), name) != getattr(plain, name) for name in plain.__struct_fields__):
                 return None
-        energy, given = (sum((e.cents_per_kwh for e in part), Decimal(0)) for part in (charges, feed_in))
-        fee = sum((each.per_month for each in fixed), Decimal(0))
-        rows.append(PriceRow(first=date.fromordinal(day), energy_cents=energy, feed_in_cents=given, fee=fee))
+        rows.append(
+            PriceRow(
+                first=date.fromordinal(day),
+                energy_cents=_amount(charges, "cents_per_kwh"),
+                feed_in_cents=_amount(feed_in, "cents_per_kwh"),
+                fee=_amount(fixed, "per_month"),
+                meter_fee=_amount(meter_fees, "per_month"),
+                joining_fee=_amount(joining_fees, "amount"),
+            )
+        )
     return rows
 
 
@@ -85,7 +101,8 @@ def save_prices(town: Town, records: Records, cells: Cells, by: ChangeAuthor) ->
     """
     stated, is_official = town.stated_tariff(), town.settings.is_official
     problems, numbers, first = list[CellProblem](), dict[str, Decimal](), None
-    for name in (each for each in HIGHEST if each != "inside_cents" or town.settings.sharing):
+    left_out = (*(() if is_official else OF_SPLIT), *(() if town.settings.sharing else ("inside_cents",)))
+    for name in (each for each in HIGHEST if each not in left_out):
         with noting(problems):
             numbers[name] = _number(cells.get(name, ""), name)
     with noting(problems):
@@ -97,14 +114,16 @@ def save_prices(town: Town, records: Records, cells: Cells, by: ChangeAuthor) ->
         raise BadCells([CellProblem("must lie between the two prices of the grid", "inside_cents")])
     if price_rows(stated) is None:
         raise TariffError(f"{stated.name}: has more prices than the form; edit the tariff file")
-    names = LINE_NAMES[town.settings.language]
+    names = dict(LINE_NAMES[town.settings.language])
     charge = Charge(
         name=stated.charges[-1].name,
         part=ChargePart.ENERGY,
         energy_from=EnergyFrom.ANY if is_official else EnergyFrom.UTILITY,
         cents_per_kwh=numbers["energy_cents"],
     )
-    fee = Fixed(name=stated.fixed[-1].name if stated.fixed else names["fee"], per_month=numbers["fee"])
+    for line, lines in zip(("fee", *OF_SPLIT), list(_parts(stated))[2:], strict=True):
+        names[line] = next((each.name for each in lines), names[line])
+    fee, meter_fee, joining_fee = (numbers.get(each) for each in ("fee", *OF_SPLIT))
     tariff = replace(
         stated,
         source=SOURCE if stated.source == EXAMPLE_PRICES else stated.source,
@@ -113,7 +132,11 @@ def save_prices(town: Town, records: Records, cells: Cells, by: ChangeAuthor) ->
         vat_percent=numbers["vat_percent"],
         charges=(charge,),
         feed_in=(Rate(cents_per_kwh=numbers["feed_in_cents"]),),
-        fixed=(fee,) if fee.per_month else (),
+        fixed=(Fixed(name=names["fee"], per_month=fee),) if fee else (),
+        meter_fees=(MeterFee(name=names["meter_fee"], per_month=meter_fee),) if meter_fee else msgspec.UNSET,
+        joining_fees=(JoiningFee(name=names["joining_fee"], amount=joining_fee),)
+        if joining_fee
+        else msgspec.UNSET,
     )
     if first > stated.valid_from and stated.source != EXAMPLE_PRICES:
         tariff = followed_by(stated, tariff, first)
@@ -153,13 +176,19 @@ def save_tariff_text(
 
 
 def _parts(tariff: Tariff) -> Iterable[Iterable[Any]]:
-    return tariff.charges, tariff.feed_in, tariff.fixed
+    return tariff.charges, tariff.feed_in, tariff.fixed, tariff.meter_fees or (), tariff.joining_fees or ()
+
+
+def _amount(lines: Sequence[object], field: str) -> Decimal:
+    return Decimal(getattr(lines[0], field) if lines else 0)
 
 
 def _number(cell: str, column: str) -> Decimal:
     text, most = cell.strip().replace(",", "."), HIGHEST[column]
     if not re.fullmatch(r"[0-9]{1,4}(\.[0-9]{1,3})?", text) or Decimal(text) > most:
         raise CellProblem("write a number from 0 to %(most)s, with at most three decimals", column, most=most)
+    if column == "joining_fee" and Decimal(text) * 100 % 1:
+        raise CellProblem("write whole cents", column)
     return Decimal(text)
 
 

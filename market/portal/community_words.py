@@ -75,11 +75,6 @@ SENTENCES: Final = {
         "is a billionth of the currency, _s is seconds since 1970 (UTC). Lists of energy have one value for "
         "each quarter hour. Passwords and secret keys are left out."
     ),
-    "The market writes the invoices by itself each month. A preview shows what is due today, and changes "
-    "nothing.": (
-        "You write the invoices when the values are complete. A preview shows what is due today, and "
-        "changes nothing."
-    ),
     "The terms are saved. The credit limit follows with the next morning's bills.": "The terms are saved.",
     "The statements of %(account)s are left out: it is not the utility's account.": (
         "The statements of %(account)s are left out: it is not the community's account."

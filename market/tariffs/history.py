@@ -85,6 +85,9 @@ def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
     """Join two tariffs at the day `first`; if the earlier one ends too soon, its last lines are extended."""
     last = min(first.toordinal(), earlier.end) - 1
     lines = {part: _join(getattr(earlier, part), getattr(later, part), last, first) for part in LINES}
+    for part in ("meter_fees", "joining_fees"):
+        if fees := _join(getattr(earlier, part) or (), getattr(later, part) or (), last, first):
+            lines[part] = fees
     return replace(later, valid_from=earlier.valid_from, spot=later.spot or earlier.spot, **lines)
 
 

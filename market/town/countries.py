@@ -32,8 +32,20 @@ COUNTRIES: Final = {
 }
 
 LINE_NAMES: Final = {
-    "en": {"shared": "Energy", "grid": "Energy from the grid", "fee": "Membership"},
-    "de": {"shared": "Energie", "grid": "Netzstrom", "fee": "Mitgliedsbeitrag"},
+    "en": {
+        "shared": "Energy",
+        "grid": "Energy from the grid",
+        "fee": "Membership",
+        "meter_fee": "Meter fee",
+        "joining_fee": "Joining fee",
+    },
+    "de": {
+        "shared": "Energie",
+        "grid": "Netzstrom",
+        "fee": "Mitgliedsbeitrag",
+        "meter_fee": "Zählpunktgebühr",
+        "joining_fee": "Beitrittsgebühr",
+    },
 }
 """What invoices call the lines of a simple tariff."""
 

@@ -11,6 +11,8 @@ import pytest
 from python_calamine import CalamineWorkbook
 
 from market.billing.bank.items import open_items
+from market.billing.customers import Language
+from market.billing.wording import Wording
 from market.portal.language import catalogue
 from market.service.health.checks import town_checks
 from market.town.folder import Town
@@ -60,7 +62,8 @@ def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_g
     assert invoiced == pytest.approx(cents, abs=3)  # each line of each month is rounded
     assert invoiced["home0001"] < 0 < 1_000 < invoiced["home0004"]
     assert "Mitgliedsbeitrag" in (text := pdf_text(tmp_path / "eeg", "home0002"))
-    assert "Rechnung" in text
+    assert re.search(r"Rechnung.*RE-\d{4}-000", text, re.DOTALL)
+    assert "Kleinunternehm" in text
 
 
 @pytest.mark.long
@@ -86,7 +89,7 @@ def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_stateme
 def actions(text):
     """Yield a tutorial's commands, and of its steps each verb with what it uses, types or expects."""
     for part in PART.finditer(text):
-        yield "block", part["block"]
+        yield "block", part["block"] or ""
         verb = ""
         for word in WORD.finditer(part["step"] or ""):
             verb = (word["verb"] or verb).lower()
@@ -100,7 +103,9 @@ def test_the_english_tutorial_for_austria_has_the_german_steps_in_the_consoles_e
         actions(tutorial("austria")), actions(tutorial("austria.de")), strict=True
     ):
         assert kind == found[0]
-        if kind in ("block", "typed") or english == "IBAN" or english.endswith(".xml"):
+        if english.startswith("Austria: "):
+            assert Wording(Language.GERMAN, "").say(english) == found[1]
+        elif kind in ("block", "typed") or english == "IBAN" or english.endswith(".xml"):
             assert english == found[1]
         elif kind == "shown":  # it may be the first sentence of a longer text
             assert any(a.startswith(english) and b.startswith(found[1]) for a, b in german.items()), english

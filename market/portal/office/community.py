@@ -10,8 +10,9 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bank.swiss import FRANCS
 from market.billing.bills.key import BillingError
+from market.billing.choices import chosen
 from market.billing.customers import Utility
-from market.office.cells import BadCells
+from market.office.cells import BadCells, CellProblem
 from market.office.community import community_cells, save_community
 from market.office.customers import CUSTOMERS, customers_in_file
 from market.office.prices import PriceRow, first_free_day, price_rows, save_prices, save_tariff_text
@@ -42,6 +43,7 @@ class PricesPage(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     rows : None if the tariff has more prices than the form, or a mistake, which `problem` then names
+    is_vat_chosen : whether the community's VAT treatment takes the place of `vat_percent`
     inside_cents : the price of the community's own energy, where it supplies its members in full
     first_free : the first day that is not billed; None if none is billed
     """
@@ -52,6 +54,7 @@ class PricesPage(msgspec.Struct, frozen=True, kw_only=True):
     is_example: bool = False
     currency: str = ""
     vat_percent: Decimal = Decimal(0)
+    is_vat_chosen: bool = False
     inside_cents: Decimal | None = None
     first_free: date | None = None
 
@@ -61,17 +64,17 @@ class PricesPage(msgspec.Struct, frozen=True, kw_only=True):
 def community() -> PageResponse[CommunityPage]:
     """Show the community's name, address and bank account."""
     page = _community()
-    return show("community.html", page, cells=community_cells(page.community), faults={})
+    return show("community.html", page, cells=_community_cells(page), faults={})
 
 
 @bp.post("/office/community")
 def save() -> ResponseReturnValue:
     """Store the community's name, address and bank account."""
     portal, page = the_portal(), _community()
-    cells = {name: request.form.get(name, text) for name, text in community_cells(page.community).items()}
+    cells = {name: request.form.get(name, text) for name, text in _community_cells(page).items()}
     try:
         save_community(portal.town, portal.records, cells, the_author())
-    except BadCells as bad:
+    except (BadCells, CellProblem) as bad:
         return render_template("community.html", figures=page, cells=cells, faults=_faults(bad)), 422
     return redirect(url_for(".show", saved=1), 303)
 
@@ -122,10 +125,15 @@ def first_steps() -> list[tuple[str, str]]:
     return steps
 
 
-def _faults(bad: BadCells) -> dict[str, str]:
-    for each in (each for each in bad.problems if "reason" in each.values):
+def _community_cells(page: CommunityPage) -> dict[str, str]:
+    return community_cells(page.community, is_official=the_portal().town.settings.is_official)
+
+
+def _faults(bad: BadCells | CellProblem) -> dict[str, str]:
+    problems = bad.problems if isinstance(bad, BadCells) else [bad]
+    for each in (each for each in problems if "reason" in each.values):
         each.values["reason"] = translated(each.values["reason"])
-    return {each.column: each.said(gettext) for each in reversed(bad.problems)}
+    return {each.column: each.said(gettext) for each in reversed(problems)}
 
 
 def _community() -> CommunityPage:
@@ -143,6 +151,7 @@ def _prices() -> PricesPage:
         text = read_text(town.path / town.settings.tariff)
     try:
         tariff, key = town.stated_tariff(), town.sharing_key()
+        written = customers_in_file(town) if town.settings.is_official else None
     except (TariffError, BillingError) as error:
         return PricesPage(text=text, problem=str(error))
     return PricesPage(
@@ -151,6 +160,7 @@ def _prices() -> PricesPage:
         is_example=tariff.source == EXAMPLE_PRICES,
         currency=tariff.currency,
         vat_percent=tariff.vat_percent,
+        is_vat_chosen=written is not None and bool(chosen(written.utility.vat_treatments, date.min)),
         inside_cents=key.inside_cents_per_kwh,
         first_free=None if free == date.min else free,
     )

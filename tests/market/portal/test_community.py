@@ -37,8 +37,8 @@ def init(folder, *options):
 
 
 @pytest.fixture
-def portal(tmp_path):
-    assert init(tmp_path / "vzev", "--country", "CH").exit_code == 0
+def portal(tmp_path, request):
+    assert init(tmp_path / "vzev", "--country", getattr(request, "param", "CH")).exit_code == 0
     town = Town(tmp_path / "vzev")
     with (
         closing(town.records()) as records,
@@ -151,11 +151,38 @@ def test_prices_are_saved_by_their_first_day_and_billed_days_keep_theirs(portal,
     assert staff.post("/office/prices", data=later).status_code == 303
     page = staff.get("/office/prices.json").json
     assert [tuple(each.values()) for each in page["rows"]] == [
-        ("2026-01-01", "27.5", "7", "2"),
-        ("2026-04-01", "30", "7", "0"),
+        ("2026-01-01", "27.5", "7", "2", "0", "0"),
+        ("2026-04-01", "30", "7", "0", "0", "0"),
     ]
     assert (page["inside_cents"], {each[:2] for each in logged(staff)}) == ("20", {("tariff", "portal")})
 
     by_night = page["text"].replace("cents_per_kwh: '7'", "cents_per_kwh: '7'\n  hours: 06:00-22:00")
     assert staff.post("/office/prices", data={"text": by_night}).status_code == 303
     assert "has more prices than the form" in staff.post("/office/prices", data=later).text
+
+
+@pytest.mark.parametrize("portal", ["AT"], indirect=True)
+def test_a_later_vat_treatment_and_later_fees_keep_the_earlier_ones(portal, staff):
+    details = COMMUNITY | {"iban": "AT611904300234573201", "vat_treatment": "at-small-business"}
+    later = details | {"vat_treatment": "at-vat-20", "vat_treatment_since": "2026-07-01"}
+    for wrong in (
+        {"vat_treatment_since": "2026-07-02"},
+        {"vat_treatment": "private"},
+        {"invoice_prefix": ""},
+    ):
+        assert (
+            f'problem" id="about-{next(iter(wrong))}"'
+            in staff.post("/office/community", data=later | wrong).text
+        )
+    assert [staff.post("/office/community", data=each).status_code for each in (details, later)] == [303, 303]
+    utility = customers_in_file(portal.town).utility
+    assert [(each.name, each.since) for each in utility.vat_treatments] == [
+        ("at-small-business", None),
+        ("at-vat-20", date(2026, 7, 1)),
+    ]
+    assert (utility.invoice_prefix, utility.credit_note_prefix) == ("RE", "GS")
+
+    staff.post("/office/prices", data=PRICES | {"meter_fee": "0,5", "joining_fee": "0"})
+    staff.post("/office/prices", data=PRICES | {"meter_fee": "0", "joining_fee": "20", "first": "2026-07-01"})
+    rows = staff.get("/office/prices.json").json["rows"]
+    assert [(each["meter_fee"], each["joining_fee"]) for each in rows] == [("0.5", "0"), ("0", "20")]
