@@ -20,6 +20,7 @@ from market.data.splits.points import PointDirection
 from market.office.invoice_runs.run import clerks_run
 from market.portal.app import create_app
 from market.portal.context import Portal
+from market.portal.money.shared_months import shared_months
 from market.portal.notices.sending import send_due
 from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
@@ -28,6 +29,8 @@ from market.town.readings.split_months import month_slots
 from market.town.records.points import PointValues
 from tests.market.billing.papers import read_pdf
 from tests.market.data.splits.samples import VIENNA, community, point_id
+from tests.market.office import test_community_invoices as austria
+from tests.market.office.austria_by_hand import quarter_by_member
 from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, import_values, make_community
 from tests.market.office.official_by_hand import cents_by_member
 from tests.market.portal.conftest import PASSWORD, with_ledger
@@ -137,6 +140,27 @@ def test_energy_and_saving_equal_a_calculation_by_hand_before_and_after_the_bill
         store(portal, 1, lambda *_: 7, lambda *_: 9)
         assert [each["has_changed"] for each in later.get(f"{PAGE}.json").json["months"]] == [True, False]
         assert "correct this bill" in later.get(PAGE).text
+
+
+@pytest.mark.long
+def test_the_months_cost_follows_each_members_tariff_fees_and_vat(tmp_path):
+    town = austria.make(
+        tmp_path, austria.MEMBERS, utility=f"{austria.SMALL}    - {{name: at-vat-20, since: 2025-03-01}}\n"
+    )
+    points = community(date(2025, 1, 1), 90, consumers=(100, 50, 100), producers=(100, 30, 60))
+    import_values(town, points)
+    austria.change(town, "home0001", vat_treatment="at-vat-20", vat_treatment_since="2025-02-01")
+    austria.change(town, "home0002", member_tariff="Sozial", member_tariff_since="2025-02-01")
+    with closing(town.records()) as records, closing(Accounts(town.accounts_url)) as accounts:
+        portal, customers = (
+            Portal(town, records, None, accounts, lambda: INSTALLED_S, None),
+            records.customers(),
+        )
+        shown = {
+            customers[each.home].name: sum(month.cost_cents for month in shared_months(portal, each, {}, []))
+            for each in records.households()
+        }
+    assert shown == {name: sum(each.values()) for name, each in quarter_by_member(points).items()}
 
 
 @pytest.mark.long
