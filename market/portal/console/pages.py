@@ -68,9 +68,10 @@ def console_navigation() -> list[tuple[str, str]]:
             ("office.community.show", gettext("Community")),
             ("office.community.prices", gettext("Prices")),
         ]
-        of_ledger = [each for each in entries[1:] if each[0].startswith("console.")]
+        of_network = ("network", "members", "proposals") if the_portal().town.settings.ledger.gateways else ()
+        of_ledger = [each for each in entries if each[0].split(".")[1] in ("explorer", *of_network)]
         of_office = [each for each in entries if not each[0].startswith(("console.", "office.tariff"))]
-        entries = [entries[0], *own, *of_office, *(each for each in of_ledger if "grid" not in each[0])]
+        entries = [entries[0], *own, *of_office, *of_ledger]
     if not the_portal().town.settings.is_official:
         return entries
     return [
