@@ -111,16 +111,14 @@ Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town
 
 @app.command()
 def init(
+    context: typer.Context,
     folder: Annotated[Path, typer.Argument(help="New or empty folder for the market, such as town.")],
     organisation: Annotated[
         str, typer.Option(help="Name of the utility on the ledger, such as north.")
     ] = "town",
     time_zone: Annotated[
-        str | None,
-        typer.Option(
-            help="Time zone of the market, such as Europe/Berlin. Default: the country's, or Europe/Vienna."
-        ),
-    ] = None,
+        str, typer.Option(help="Time zone of the market, such as Europe/Berlin; --country has its own.")
+    ] = "Europe/Vienna",
     tariff: Annotated[
         str | None,
         typer.Option(
@@ -175,7 +173,8 @@ def init(
     profile = None if country is None else COUNTRIES.get(country.upper())
     if country is not None and profile is None:
         fail(f"--country {country}: write {' or '.join(COUNTRIES)}; elsewhere, leave it out")
-    time_zone = time_zone or (profile.time_zone if profile else "Europe/Vienna")
+    if profile and (source := context.get_parameter_source("time_zone")) and source.name == "DEFAULT":
+        time_zone = profile.time_zone
     official_split = official_split or (profile is not None and profile.is_official)
     place = None if network is None else membership(network, organisation)
     if gateway:
