@@ -34,7 +34,7 @@ class Month:
     reasons : by day, why a home has neither a bill nor readings; by default `NO_BILL`
     left_out : days that are billed only if an earlier invoice already has them
     due : days that the ledger is about to bill again
-    organisation : that of the homes; needed with `by_tariff`
+    organisation : that of the homes; needed with `by_tariff`, and for instalments
     on_ledger : `tariff` with the substitutes by which the ledger has billed, if spot prices have come late
     by_split : in a market that bills by the official split, each home's figures or obstacles
     """

@@ -62,6 +62,7 @@ class SplitBills:
 
     values: SplitMonth
     tariff: Tariff
+    organisation: str
     figures: dict[str, HomeMonth | list[str]] = field(default_factory=dict)
     new: list[tuple[SplitAmount, SplitStatement]] = field(default_factory=list)
     moved_nano: dict[str, int] = field(default_factory=dict)
@@ -70,7 +71,9 @@ class SplitBills:
     @property
     def month(self) -> Month:
         """The month as the issuer of invoices takes it."""
-        return Month(self.values.first, self.tariff, (), by_split=self.figures)
+        return Month(
+            self.values.first, self.tariff, (), organisation=self.organisation, by_split=self.figures
+        )
 
 
 class SplitPricing:
@@ -173,7 +176,8 @@ def _make(
     stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
     values, start_s = read_split_month(town, records, first, stays), town.settings.slots_of(first).start
     stated = town.stated_tariff()
-    found = SplitBills(values, kept_tariff(records.split_tariff(start_s) if billed else None, stated))
+    tariff = kept_tariff(records.split_tariff(start_s) if billed else None, stated)
+    found = SplitBills(values, tariff, town.settings.organisation)
     by_home = {home: list(own) for home, own in groupby(values.values, lambda each: each.home)}
     pricing = SplitPricing(town, customers, found.tariff, values)
     for home in stays:

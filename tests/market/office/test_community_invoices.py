@@ -127,6 +127,7 @@ def test_a_quarter_equals_a_calculation_by_hand_and_each_range_has_no_gap(tmp_pa
     preview, written = run(town, preview_run), run(town)
     assert (written.held, written.invoices) == ([], preview.invoices)
     assert booked(town) == quarter_by_member(points)
+    assert [each.due_cents for each in written.invoices] == [each.asked_cents for each in written.invoices]
     assert run(town).invoices == []
     issued = read_issued(town.invoices)
     assert [each.numbers.invoice for each in issued if each.numbers.invoice] == [
@@ -223,6 +224,17 @@ def test_every_document_takes_its_range_and_payments_and_reminders_know_the_numb
         assert desk.charge("home0001", "Mehr", 100, write=True)[0].printed_number == "RE-2025-0010"
         next_year = DocumentDesk(town, records, date(2026, 1, 2))
         assert next_year.charge("home0001", "Mehr", -100)[0].printed_number == "RE-2026-0001"
+
+
+@pytest.mark.long
+def test_an_instalment_has_the_communitys_vat_and_a_number_of_an_invoice(tmp_path):
+    town = make(tmp_path, MEMBERS, utility=SMALL.replace("at-small-business", "at-vat-20"))
+    with closing(town.records()) as records:
+        DocumentDesk(town, records, date(2025, 3, 5)).set_terms("home0002", "year", 1_200, write=True)
+    run(town)
+    [asked] = [each for each in read_issued(town.invoices) if not each.months]
+    assert (asked.party_id, asked.printed_number) == ("eeg.home0002", "RE-2025-0001")
+    assert (asked.invoice.vat_cents, asked.invoice.vat_treatment) == (200, "at-vat-20")
 
 
 def test_members_wait_for_a_tariff_or_a_vat_id_that_is_missing(town):
