@@ -23,8 +23,9 @@ from market.office.invoice_runs.run import preview_run, write_run
 from market.service.health.checks import town_checks
 from market.tariffs.tariff import TariffError
 from market.town.proofs import prove_split
+from market.town.readings.split_import import take_split_file
 from market.town.readings.split_months import month_qualities
-from tests.market.data.splits.samples import community, point_id
+from tests.market.data.splits.samples import community, metering_data, point_id, sdat
 from tests.market.office.official import (
     HEADING,
     INSTALLED_S,
@@ -269,3 +270,25 @@ def test_erasure_takes_the_values_that_only_that_member_had(town):
         records.erase("home0003")
         left = {point for (point, _), _ in records.point_values(records.value_months()[0])}
     assert left == {point_id(2), point_id(3), point_id(5)}
+
+
+@pytest.mark.long
+def test_an_invoice_stands_while_values_are_cancelled_and_their_replacement_corrects_it(town):
+    points = community(date(2025, 3, 1), 31, **FACTORS)
+    import_values(town, points)
+    run(town)
+
+    def run_after(status, hours):
+        now_s = INSTALLED_S + hours * 3_600
+        series = metering_data(points[1].id, points[1].starts[0], [100], product="2404050010123")
+        created = f"2025-04-20T{8 + hours:02d}:00:00Z"
+        (file := town.path / "e66.xml").write_text(sdat(series, created=created, status=status))
+        with closing(town.records()) as records:
+            take_split_file(town, records, file, now_s=now_s)
+        return run(town, now_s=now_s)
+
+    cancelled, replaced = run_after(1, 1), run_after(5, 2)
+    assert (cancelled.invoices, [each.home for each in cancelled.held]) == ([], ["home0002"])
+    [correction] = replaced.invoices
+    assert (correction.home, correction.is_correction) == ("home0002", True)
+    assert correction.asked_cents == pytest.approx(100 * 9.99 * 1.2, abs=1)  # at night it had had no share
