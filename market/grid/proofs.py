@@ -18,6 +18,9 @@ from market.grid.baselines import Baseline
 FEWEST_WITNESSES: Final = 2
 """Fewest homes of a kind that can show weather; a single one could be a partner that takes load."""
 
+FENCE: Final = 3
+"""Weather explains a rise of so many interquartile ranges above the upper quartile (Tukey's outer fence)."""
+
 SMALLEST_W: Final = 100
 """Least typical import of a home, W; a battery can bring the real one to zero."""
 
@@ -65,6 +68,9 @@ def make_proof(
         }
     bounds_wh = [sum(map(sum, gave_wh.values())), sum(own_wh.values())]
     if event.terms.netting is Netting.COMMUNITY:
+        if rules_version >= 3:  # there a home can undo what one other has given, and no more
+            given_wh = max([0, *(below_wh[home] for home, wh in gave_wh.items() if any(wh))])
+            below_wh = Counter({home: max(wh, -given_wh) for home, wh in below_wh.items()})
         bounds_wh.append(sum(below_wh.values()))
     return Prove(event=event.ref, deliveries=deliveries, relief_wh=max(min(bounds_wh), 0))
 
@@ -102,13 +108,13 @@ class _Rise(NamedTuple):
 
     Attributes
     ----------
-    is_high : whether it has drawn above its high draw too
+    excess_wh : how far it has drawn above its high draw
     size_wh : the energy that weather acts on: the home's typical import, and its usual feed-in at that time
     feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others
     """
 
     energy_wh: int
-    is_high: bool
+    excess_wh: int
     size_wh: int
     feeds_in: bool
 
@@ -120,7 +126,7 @@ def _rise(
     typical_wh = max(typical_wh, delivery.energy_wh(SMALLEST_W, slot_s))
     return _Rise(
         energy_wh=sum(metered_wh[slots]) - sum(usual_wh[slots]),
-        is_high=sum(metered_wh[slots]) > sum(high_wh[slots]),
+        excess_wh=sum(metered_wh[slots]) - sum(high_wh[slots]),
         size_wh=sum(typical_wh + max(-each, 0) for each in usual_wh[slots]),
         feeds_in=min(usual_wh) < 0,
     )
@@ -130,9 +136,17 @@ def _weather_wh(rises: Mapping[str, _Rise]) -> dict[str, int]:
     """Return by how much weather raises the level of each home of one kind.
 
     It is weather if more than half of them draw above their high draw. Each level then rises by the median
-    rise for its size. So one home can neither make weather, nor hide more than the others show.
+    rise for its size. Weather is uneven, so a home that draws more is excused up to a fence, which the
+    others' scatter sets; what it leaves of that is of no use to another. So one home can neither make
+    weather, nor hide more than the others' scatter allows.
     """
-    if len(rises) < FEWEST_WITNESSES or 2 * sum(each.is_high for each in rises.values()) <= len(rises):
+    if len(rises) < FEWEST_WITNESSES or 2 * sum(each.excess_wh > 0 for each in rises.values()) <= len(rises):
         return {}
-    shared = median_low(Fraction(each.energy_wh, each.size_wh) for each in rises.values())
-    return {home: math.ceil(shared * each.size_wh) for home, each in rises.items()}
+    shares = sorted(Fraction(each.energy_wh, each.size_wh) for each in rises.values())
+    quarter = (len(shares) - 1) // 4
+    lower, upper = shares[quarter], shares[-1 - max(quarter, 1)]  # never the highest, which may be a partner
+    shared, fence = median_low(shares), upper + FENCE * (upper - lower)
+    return {
+        home: math.ceil(max(shared * each.size_wh, min(each.excess_wh, fence * each.size_wh)))
+        for home, each in rises.items()
+    }

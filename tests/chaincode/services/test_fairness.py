@@ -1,5 +1,7 @@
 """Idle homes and weather cost an honest home nothing, and nobody gains by the rules that see to that."""
 
+from random import Random
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -173,3 +175,37 @@ def test_friends_make_weather_only_if_they_are_most_homes_of_their_kind():
 
 def test_weather_pays_nothing_that_a_home_has_not_delivered():
     assert morning(FLAT, *CLOUDY) == 0
+
+
+def test_uneven_clouds_cut_no_pay():
+    draw, suns_wh = Random(1), [2_000, 3_000, 4_000, 4_000, 5_000, 6_000]
+    for _ in range(6):
+        rows = [solar(int(each * draw.uniform(0.15, 0.35))) for each in suns_wh]
+        assert morning(TESTED, *rows, suns_wh=suns_wh) == 26
+
+
+def evening_cents(deliver_w, others_wh):
+    """Return the pay of homes that keep their promises, while homes outside draw so much more than usual."""
+    feeder = opened([*deliver_w, *[0] * len(others_wh)])
+    rows = [day_with(dict.fromkeys((18, 19), 1_000 + wh)) for wh in (*(-w for w in deliver_w), *others_wh)]
+    return [each / CENT for each in paid(feeder, feeder.announce(), *rows)[: len(deliver_w)]]
+
+
+@pytest.mark.parametrize("others_wh", [[200, 200, 300, 2_000, 2_000], [200, 300, 600, 900]], ids=str)
+def test_an_uneven_cold_evening_cuts_no_pay(others_wh):
+    assert evening_cents([500], others_wh) == [50]
+
+
+@pytest.mark.parametrize(("friend_wh", "cents"), [(1_500, 200), (2_000, 150), (3_000, 50)])
+def test_uneven_weather_hides_a_friend_only_up_to_the_fence(friend_wh, cents):
+    # The quartiles are 200 and 400 Wh, so the fence is 1,000 Wh. Two homes are 500 Wh below the median.
+    assert evening_cents([2_000], [100, 200, 400, 400, friend_wh]) == [cents]
+
+
+def test_one_home_voids_no_more_than_one_delivery():
+    assert evening_cents([500] * 4, [43_000, 0, 0]) == [37.5] * 4
+
+
+def test_a_friend_takes_up_all_that_a_home_gives_also_beyond_its_promise():
+    feeder = opened([500, 0])
+    assert paid(feeder, feeder.announce(), KEPT, day_with({18: 3_000, 19: 3_000})) == [0, 0]

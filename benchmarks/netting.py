@@ -1,0 +1,94 @@
+"""How often netting cuts honest pay: `python -m benchmarks.netting HOMES.csv --days 360`.
+
+One home delivers 0.5 kW for two hours, which is the least promise and so the first to be cut. The other
+homes do nothing: first made-up solar homes under uneven clouds, then the measured ones on each day.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import date, timedelta
+from pathlib import Path
+from random import Random
+
+import typer
+
+from benchmarks.idle_promises import ZONE, Evening, evenings_of, events_of
+from chaincode.services import delivery
+from chaincode.services.records import Promise, Service
+from market.communities.measurements import read_homes
+from market.grid.baselines import OLDEST_DAYS
+from market.grid.proofs import make_proof
+from market.units import to_wh
+from wattloom import DAY_S
+
+POWER_W = 500
+SUNS_WH = ([2_000, 4_000, 6_000], [2_000, 3_000, 4_000, 4_000, 5_000, 6_000])
+MORNINGS = 200
+
+
+def events(homes: Mapping[str, Mapping[date, list[int]]], hour: int) -> Iterator[Evening]:
+    """Yield an event for each day with enough history; a home `giver` that uses 1 kW joins the others."""
+    days, slots = next((list(each), len(each[min(each)])) for each in homes.values())
+    slot_s = DAY_S // slots
+    weekly = (events_of(days[first:], Service.DEMAND_RESPONSE, slot_s, hour) for first in range(7))
+    giver = dict.fromkeys(days, [delivery.energy_wh(1_000, slot_s)] * slots)
+    daily = sorted((each for week in weekly for each in week), key=lambda each: each.start_s)
+    return evenings_of({**homes, "giver": giver}, daily)
+
+
+def cloudy(suns_wh: Sequence[int]) -> Iterator[Evening]:
+    """Yield mornings on which each home, which uses 1 kW, keeps a random 15 to 35 % of its sun."""
+
+    def day_wh(sun_wh: float) -> list[int]:
+        return [1_000 - int(sun_wh) * (8 <= hour < 16) for hour in range(24)]
+
+    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    suns = {f"home{number}": each for number, each in enumerate(suns_wh)}
+    [sunny] = events({home: dict.fromkeys(days, day_wh(wh)) for home, wh in suns.items()}, 10)
+    for _ in range(MORNINGS):
+        clouded = {home: day_wh(wh * draw.uniform(0.15, 0.35)) for home, wh in suns.items()}
+        yield sunny._replace(metered_wh={**sunny.metered_wh, **clouded})
+
+
+def paid_share(evening: Evening, rules: int, power_w: int = POWER_W, *, partner: str = "") -> float:
+    """Return the share of the giver's delivery that is paid; a `partner` takes all of it up."""
+    event, baselines, metered_wh = evening
+    moved_wh, [slots] = delivery.energy_wh(power_w, event.slot_s), delivery.slots_of(event)
+    rows = {home: list(each) for home, each in metered_wh.items()}
+    for place in range(slots.start, slots.stop):
+        rows["giver"][place] -= moved_wh
+        if partner:
+            rows[partner][place] += moved_wh
+    promise = Promise(party_id="town.giver", event=event.ref, power_w=power_w, most_w=power_w)
+    proof = make_proof(event, [promise], baselines, rows, ZONE, rules_version=rules)
+    return proof.relief_wh / sum(proof.deliveries[0].delivered_wh)
+
+
+def show(name: str, evenings: Sequence[Evening]) -> None:
+    """Print how many events are cut, and what a pair gets for 2 kW that go from one to the other."""
+    for rules in (2, 3):
+        honest = [paid_share(each, rules) for each in evenings]
+        pair = sum(paid_share(each, rules, 2_000, partner="home1") for each in evenings) / len(evenings)
+        typer.echo(
+            f"{name}, rules {rules}: of {len(honest)} events {sum(each < 1 for each in honest)} are cut, "
+            f"{honest.count(0)} to nothing; a pair is paid {pair:.0%}"
+        )
+
+
+def main(file: Path, days: int = 360) -> None:
+    """Print a line for each case and version of the rules."""
+    for suns_wh in (*SUNS_WH, SUNS_WH[1] * 4):
+        show(f"{len(suns_wh)} solar homes under clouds", list(cloudy(suns_wh)))
+    measured = read_homes(file, days=days)
+    dates = [measured.day + timedelta(days=number) for number in range(days)]
+    homes = {
+        f"home{number}": dict(
+            zip(dates, to_wh(each.load_kwh - each.pv_kwh).reshape(days, -1).tolist(), strict=True)
+        )
+        for number, each in enumerate(measured.homes)
+    }
+    for hour in (10, 18):
+        show(f"measured homes from {hour} h", list(events(homes, hour)))
+
+
+if __name__ == "__main__":
+    typer.run(main)
