@@ -3,6 +3,7 @@
 They obey set points as far as physics allows. In normal mode the battery follows an inverter's
 self-consumption rule, the car charges as soon as it is home, and the heat pump keeps the low end of its band.
 A battery with modes only charges at full power, and still stores spare sun while it holds.
+Devices that would together draw more than the connection give way: first battery, then car, then heat pump.
 """
 
 import math
@@ -135,6 +136,12 @@ class SimulatedDevices:
         pump_w = self._pump_w(points.heat_pump_c)
         spare_w = self._sun_w - self._load_w - car_w - pump_w
         battery_w = self._battery_w(points.battery_w, spare_w, for_s / 3600)
+        over_w = battery_w - spare_w - self._home.connection_kw * WH_PER_KWH
+        powers_w = [battery_w, car_w, pump_w]
+        for place, power_w in enumerate(powers_w):
+            cut_w = max(min(over_w, power_w), 0.0)
+            powers_w[place], over_w = power_w - cut_w, over_w - cut_w
+        battery_w, car_w, pump_w = powers_w
         return self._load_w, self._sun_w, battery_w, car_w, pump_w
 
     def _battery_w(self, asked_w: float | None, spare_w: float, hours: float) -> float:

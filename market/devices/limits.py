@@ -53,7 +53,7 @@ def within_limits(
             lag_s=lag_s,
         ),
         car_w=car_w,
-        heat_pump_c=_heat_pump_c(wanted, now, household),
+        heat_pump_c=_heat_pump_c(wanted, now, household, free_w=connection_w - rest_w),
     )
 
 
@@ -118,10 +118,12 @@ def _normal_car_w(now: Telemetry, household: Household) -> float:
     return now.car_w or 0.0
 
 
-def _heat_pump_c(wanted: SetPoints, now: Telemetry, household: Household) -> float | None:
+def _heat_pump_c(wanted: SetPoints, now: Telemetry, household: Household, *, free_w: float) -> float | None:
     pump, target_c = household.heat_pump, _number(wanted.heat_pump_c)
     if pump is None or target_c is None or now.indoor_c is None:
         return None
+    if 1_000 * pump.power_kw > free_w + (now.heat_pump_w or 0.0):  # heating ahead may take its full power
+        return pump.low_c
     return max(min(target_c, pump.high_c), pump.low_c)
 
 

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, plan_slot, steer, step
-from market.agents.devices import CarWish, HeatPump, HomeCar
+from market.agents.devices import CarWish, DeviceState, HeatPump, HomeCar
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.household import HomeBattery, Household
 from market.agents.ledger import Alone, OwnLedger
-from market.agents.ports import DeviceError
+from market.agents.ports import DeviceError, SetPoints
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Reading, Source
 from market.local_time import SlotCalendar, time_zone
@@ -232,3 +232,18 @@ def test_a_stop_releases_a_set_point_that_is_under_way(ledger):
     steer([agent], at(20))
     stopping.join()
     assert (done[0], done[-1]) == ("apply", "release")
+
+
+@pytest.mark.parametrize("points", [{}, {"battery_w": 100_000.0, "car_w": 100_000.0, "heat_pump_c": 30.0}])
+def test_simulated_devices_together_stay_within_the_connection(points):
+    home = replace(
+        ANN,
+        battery=HomeBattery(capacity_kwh=1_000, power_kw=100),
+        car=HomeCar(need_kwh=200, power_kw=100),
+        heat_pump=HeatPump(low_c=29, high_c=30, power_kw=100),
+    )
+    devices = SimulatedDevices(home, AROUND, state=DeviceState(indoor_c=20.0), at_s=at(18))
+    devices.apply(SetPoints(until_s=at(19), **points))
+    seen = devices.read(at(19))
+    assert devices.counted_wh == 14_000
+    assert (seen.heat_pump_w, seen.car_w, seen.battery_w) == pytest.approx((13_500, 0, 0))

@@ -269,3 +269,11 @@ def test_a_dry_run_shows_what_the_limits_allow_and_sends_nothing():
     assert str(guard.status) == "Would discharge the battery with 5.0 kW, heat to 22.0 °C"
     guard.close()
     assert link.sent == ["closed"]
+
+
+@pytest.mark.parametrize(
+    ("grid_w", "heat_pump_w", "target_c"), [(400, 0, 22), (10_500, 0, 20), (10_500, 3_000, 22)]
+)
+def test_a_heat_pump_heats_ahead_only_if_the_connection_has_room(grid_w, heat_pump_w, target_c):
+    link = Link(grid_w=grid_w, heat_pump_w=heat_pump_w)
+    assert tick(guarded(link), heat_pump_c=22).heat_pump_c == target_c
