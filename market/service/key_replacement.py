@@ -10,10 +10,12 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from chaincode.api import Page
+from chaincode.registry.homes import NO_CERTIFICATE
 from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents
 from identity import digests, files
 from identity.certificates import Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey, load_pem, to_pem
+from market.agents.household import Household
 from market.endpoint import Endpoint
 from market.office.change_log import log_new_key
 from market.service.market import submit_once
@@ -38,8 +40,10 @@ class ReplacedKey(NamedTuple):
     may_act: bool = True
 
 
-async def replace_key(town: Town, endpoint: Endpoint, name: str) -> ReplacedKey:
+async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: bool = False) -> ReplacedKey:
     """Replace the key of an officer, or of the hosted agent of a home, while the service is stopped.
+
+    `take_back` also ends a home's keys on computers and in browsers; the market then hosts its agent.
 
     Raises
     ------
@@ -51,10 +55,12 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str) -> ReplacedKey:
         home = next((each for each in homes_with_keys(town, records) if each.home == name), None)
         if home is None and name not in officers:
             raise RenewalRefused(f"{name}: is no home, and none of the officers {', '.join(officers)}")
-        if home is not None and not home.is_hosted:
+        if home is None and take_back:
+            raise RenewalRefused(f"--take-back: is for homes, and {name} is an officer; leave it out")
+        if home is not None and not (home.is_hosted or take_back):
             raise RenewalRefused(
                 f"{name}: its agent runs at home, where its key is; the family revokes it in the portal "
-                "under Keys, and pairs a new one"
+                "under Keys, and pairs a new one; or end all of the home's keys with --take-back"
             )
         if home is None and (town.keys / name / "client.key").read_bytes().startswith(b"pkcs11:"):
             raise RenewalRefused(
@@ -70,7 +76,12 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str) -> ReplacedKey:
                     "the organisation has handed over to another authority; name its folder to "
                     "`wattloom market renew-keys --authority` first"
                 )
-            replaced = await (_of_officer if home is None else _of_agent)(town, renewal, name)
+            if home is None:
+                replaced = await _of_officer(town, renewal, name)
+            else:
+                replaced = await _of_agent(town, renewal, home, take_back=take_back)
+                if not home.is_hosted:
+                    records.change_household(name, own_agent="")
         log_new_key(records, name, replaced.old_id, replaced.new_id, is_home=home is not None)
     shutil.rmtree(town.keys / name / NEXT)
     return replaced
@@ -95,12 +106,15 @@ async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey
     return ReplacedKey(old_id, new.client_id)
 
 
-async def _of_agent(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey:
+async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, take_back: bool) -> ReplacedKey:
     """Give a new key the old one's mandate and end; an agent that was revoked stays without any."""
+    name = household.home
+    if take_back:
+        await _end_browser_key(town, renewal, name)
     if not await renewal.is_accepted(name):
         raise RenewalRefused(
             f"{name}: has left, or keeps its own key in a browser, which alone can authorise an agent; let "
-            "it give that key back, or take it by `wattloom market renew-keys --take-back`"
+            "it give that key back, or end it with --take-back"
         )
     folder, home, old = town.keys / name, town.member(name), town.agent(name)
     if not (folder / NEXT).exists():
@@ -110,20 +124,41 @@ async def _of_agent(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey:
     new = AgentIdentity(SigningKey.load(folder / NEXT / "agent.key"), old.party_id)
     client = renewal.registrar.acting_as(home)
     listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
-    live = {each.client_id: each for each in listed.items if each.authorised_by == home.client_id}
+    old_id = old.client_id
+    if household.own_agent:
+        old_id = digests.agent_id(old.party_id, bytes.fromhex(household.own_agent))
+    live = {
+        each.client_id: each for each in listed.items if take_back or each.authorised_by == home.client_id
+    }
+    if take_back:  # first, for a home may have as many agents as the ledger allows
+        for other_id in sorted(live.keys() - {old_id, new.client_id}):
+            await submit_once(client, "registry:revoke_agent", ClientId(client_id=other_id))
     may_act = new.client_id in live
-    if old.client_id != new.client_id:
-        if (known := live.get(old.client_id)) is not None and known.mandate is not None:
+    if old_id != new.client_id:
+        if (known := live.get(old_id)) is not None and known.mandate is not None:
             ledger, until_s = await client.describe(), known.not_after_s
             until_s = until_s if ledger.market_clock is None else ledger.market_clock.market_s(until_s)
             if may_act := until_s > ledger.block_time_s + LAST_MOMENTS_S:
                 again = AgentKey(public_key=new.key.public_key.spki, mandate=known.mandate, until_s=until_s)
                 await client.submit("registry:authorise_agent", again)
-        if any(each.client_id == old.client_id for each in listed.items):
-            await submit_once(client, "registry:revoke_agent", ClientId(client_id=old.client_id))
+        if any(each.client_id == old_id for each in listed.items):
+            await submit_once(client, "registry:revoke_agent", ClientId(client_id=old_id))
     files.replace(folder / "agent.key", new.key.to_pem(), mode=files.PRIVATE)
     files.sync_folder(folder)
-    return ReplacedKey(old.client_id, new.client_id, may_act)
+    return ReplacedKey(old_id, new.client_id, may_act)
+
+
+async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
+    """Let a home act through its key in the market folder again, and through no other."""
+    own = town.member(name)
+    bound = await renewal.bound_to(name, own)
+    if bound == NO_CERTIFICATE:
+        raise RenewalRefused(f"{name}: has left, so all its keys have ended already")
+    if bound is not None:
+        binding = Binding(party_id=town.party(name), client_id=own.client_id)
+        await submit_once(renewal.registrar, "registry:replace_client", binding)
+    for file in (town.keys / name).glob("*.der"):
+        file.unlink()  # so that the browser cannot take over again
 
 
 def _draft(folder: Path) -> Path:

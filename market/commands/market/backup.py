@@ -286,6 +286,13 @@ def replace_key(
         str,
         typer.Argument(help="Officer, such as bank; or home whose agent the market hosts, such as home0007."),
     ],
+    take_back: Annotated[
+        bool,
+        typer.Option(
+            "--take-back",
+            help="Also end the home's keys on computers and in browsers; the market then hosts its agent.",
+        ),
+    ] = False,
     as_json: AsJson = False,
 ) -> None:
     """Give an officer or a home's hosted agent a new private key, and revoke the old one on the ledger.
@@ -300,7 +307,7 @@ def replace_key(
 
     async def main() -> "ReplacedKey":
         async with running_ledger(town, LiveClock()) as endpoint:
-            return await key_replacement.replace_key(town, endpoint, name)
+            return await key_replacement.replace_key(town, endpoint, name, take_back=take_back)
 
     with _while_stopped(town), show_progress() as shown:
         shown.show("the key is replaced on the ledger")

@@ -78,7 +78,8 @@ def remove_user(
     if has_keys:
         warn(
             f"{account.home} has a key on a computer or in a browser, which goes on working; "
-            "if this person has it, another resident must end it under Home, Keys"
+            "if this person has it, stop the service and run "
+            f"`wattloom market replace-key {folder} {account.home} --take-back`"
         )
 
 

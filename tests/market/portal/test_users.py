@@ -1,6 +1,7 @@
 """Removing accounts and ending links: what goes, what stays, and the page and commands for it."""
 
 import json
+import re
 import time
 from types import SimpleNamespace
 
@@ -177,6 +178,7 @@ def test_commands_list_remove_and_withdraw(office):
     shown = office.run("remove-user", "eva", "--dry-run")
     assert shown.stdout == "would remove eva (home, ann)\nwould remove gran (guest, ann)\n"
     assert "ann has a key on a computer" in shown.stderr
+    assert re.search(r"market replace-key \S+ ann --take-back", " ".join(shown.stderr.split()))
     assert len(office.names()) == 3
     assert [office.run("remove-user", name).exit_code for name in ("eva", "boss")] == [0, 0]
     assert office.names() == set()

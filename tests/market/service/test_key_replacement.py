@@ -9,7 +9,7 @@ import pytest
 from chaincode.registry.records import Binding
 from identity import files
 from identity.certificates import Authority
-from identity.credentials import SigningKey
+from identity.credentials import AgentIdentity, SigningKey
 from market.agents.household import Household
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalRefused
@@ -104,6 +104,34 @@ async def test_what_the_market_cannot_replace_is_refused_and_stays(tmp_path):
         assert {file: file.read_bytes() for file in town.keys.rglob("*.*")} == before
 
 
+@pytest.mark.parametrize("in_browser", [False, True])
+async def test_taking_back_ends_the_keys_that_a_former_resident_has(tmp_path, in_browser):
+    town, at_home, helper = make_town(tmp_path / "town"), SigningKey.generate(), SigningKey.generate()
+    kept = [AgentIdentity(each, "town.ann") for each in (at_home, helper)]
+    async with opened(town) as market:
+        home = market.member("ann")
+        await authorise(home, helper)  # it would work again once the market's key is back
+        if in_browser:
+            authority = Authority.load(town.keys / "ca")
+            kept.append(browser := authority.issue_client("ann", role="home", not_before_s=start_s(OPENS)))
+            (town.keys / "ann" / f"{browser.client_id}.der").write_bytes(browser.certificate)
+            binding = Binding(party_id="town.ann", client_id=browser.client_id)
+            await market.member("registrar").submit("registry:replace_client", binding)
+            home = home.acting_as(browser)
+        await authorise(home, at_home)
+        market.records.change_household("ann", own_agent=at_home.public_key.spki.hex())
+        assert await is_taken(market, kept[0])
+
+        done = await replace_key(town, endpoint_of(market), "ann", take_back=True)
+        assert done == (kept[0].client_id, town.agent("ann").client_id, True)
+        assert not any([await is_taken(market, each) for each in kept])
+        assert (await as_agent(market, "ann", town.agent("ann").key)).mandate == MANDATE
+        assert market.records.household("ann").is_hosted  # so the portal admits no key either
+        assert not any(town.keys.glob("ann/*.der"))
+        with pytest.raises(RenewalRefused, match="is an officer"):
+            await replace_key(town, endpoint_of(market), "bank", take_back=True)
+
+
 def test_the_command_waits_for_a_stopped_service_and_is_logged(tmp_path):
     run("market init", tmp_path / "town", "--time-zone", "Europe/Vienna")
     settings = tmp_path / "town" / "market.toml"
@@ -112,6 +140,7 @@ def test_the_command_waits_for_a_stopped_service_and_is_logged(tmp_path):
     old_id = town.member("bank").client_id
     with closing(files.lock(town.path / "service.lock")):
         assert "its service runs" in attempt("market replace-key", town.path, "bank").output
+    assert "is an officer" in attempt("market replace-key", town.path, "bank", "--take-back").output
     told = ask("market replace-key", town.path, "bank")
     assert told == {"name": "bank", "old_id": old_id, "new_id": town.member("bank").client_id}
     [entry] = ask("market changes", town.path)["changes"]
