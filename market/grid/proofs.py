@@ -147,6 +147,6 @@ def _weather_wh(rises: Mapping[str, _Rise]) -> dict[str, int]:
     lower, upper = shares[quarter], shares[-1 - max(quarter, 1)]  # never the highest, which may be a partner
     shared, fence = median_low(shares), upper + FENCE * (upper - lower)
     return {
-        home: math.ceil(max(shared * each.size_wh, min(each.excess_wh, fence * each.size_wh)))
+        home: math.ceil(each.size_wh * max(shared, min(Fraction(each.excess_wh, each.size_wh), fence)))
         for home, each in rises.items()
     }

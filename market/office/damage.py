@@ -21,6 +21,8 @@ DATE_AS_TEXT: Final = re.compile(
     re.IGNORECASE,
 )
 """How spreadsheets save `12/3`, `1-3` or `7 a` in CSV files, once they have made a date or time of it."""
+NO_NUMBER: Final = re.compile(r"[+-]?(?:nan|inf|infinity)", re.IGNORECASE)
+"""What a failed calculation leaves in place of a number."""
 
 
 def as_seen(cell: str) -> str:
@@ -41,6 +43,8 @@ def damage_of(cell: str, column: str) -> CellProblem | None:
             column,
             text=cell,
         )
+    if column in ("house_number", "postcode") and NO_NUMBER.fullmatch(cell):
+        return CellProblem("%(text)s is a spreadsheet's error; correct the cell's formula", column, text=cell)
     if not isinstance(cell, TypedCell):
         return None
     if _is_rounded(cell):

@@ -76,7 +76,7 @@ def _require_sound(home: Household, *, is_new: bool, today: date) -> None:
 
 
 def _connection_kw(cell: str, column: str) -> float | None:
-    if (text := read_text(cell, column, longest=64)).lower() in GAPS:
+    if (text := read_text(cell, column, longest=64)).lower() in GAPS - {"nan"}:  # a failed calculation
         return None
     with suppress(NotANumber):
         if 0.1 <= (found := Notation(None).read(re.sub(r"(?i) ?kW$", "", text))) <= LARGEST_CONNECTION_KW:

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from identity import files
 from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
+from identity.parsing import parse
 from market.agents.household import Household
 from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
@@ -365,12 +366,11 @@ class Town:
     def _make_keys(self, names: Sequence[str], *, now_s: int) -> None:
         """Create homes' keys. A folder is renamed into place when complete, so a crash leaves no half."""
         authority, draft = Authority.load(self.keys / "ca"), self.keys / "home.new"
+        since_s = max(now_s - BACKDATE_S, parse(authority.certificate).not_before_s)  # it may be from today
         with files.lock(self.path / "keys.lock", wait=True):
             shutil.rmtree(draft, ignore_errors=True)
             for name in (each for each in names if not (self.keys / each).exists()):
-                own = authority.issue_client(
-                    name, role="home", not_before_s=now_s - BACKDATE_S, days=KEY_DAYS
-                )
+                own = authority.issue_client(name, role="home", not_before_s=since_s, days=KEY_DAYS)
                 own.save(draft)
                 SigningKey.generate().save(draft / "agent.key")
                 files.sync_folder(draft)

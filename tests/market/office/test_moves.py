@@ -7,6 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 import pytest
 from typer.testing import CliRunner
 
+from identity.parsing import parse
 from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer
@@ -14,6 +15,7 @@ from market.commands.market.main import app
 from market.local_time import SlotCalendar, time_zone
 from market.office.moves import MeterChange, Move, _slot_start_s, change_meter, move
 from market.town.agenda import Duty, Event
+from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
 from market.town.readings.inbox import file_notes, take_inbox
@@ -255,3 +257,13 @@ def test_the_commands_preview_enter_and_correct(read, tmp_path):
     run("change-home", "--meter", "TYPO", "--until", DAYS[1])
     take_file(read.town, read.records, write_readings(tmp_path / "day.csv", DAYS[1], meters=["TYPO"]))
     assert read.hours("ann", DAYS[1]) == [200] * 11 + [500] * 13
+
+
+def test_a_next_tenant_gets_keys_on_the_day_on_which_the_market_was_made(tmp_path):
+    made = make_town(tmp_path / "first")
+    settings, noon_s = (made.path / "market.toml").read_text(), start_s(TODAY) + 12 * 3_600
+    town = Town.create(tmp_path / "town", settings, now_s=noon_s)
+    town.add_homes(HOMES, now_s=noon_s)
+    with closing(town.records()) as records:
+        assert Clerk(town, records).move(last_day=DAYS[1], next_home="cleo").new_homes == ["cleo"]
+    assert parse(town.member("cleo").certificate).not_before_s <= noon_s

@@ -242,6 +242,7 @@ def test_members_are_exported_as_they_are_imported_and_a_new_price_keeps_the_old
         ("9;AT9;consumption;;;;Zoe;Weg 9;;en", "first day in the community"),
         ("9;AT9;consumption;2025-03-01;2025-01-01;;Zoe;Weg 9;;en", "before the first day"),
         ("9;AT9;consumption;2025-03-01;;cheap;Zoe;Weg 9;;en", "is no price"),
+        ("9;AT9;consumption;2025-03-01;;nan;Zoe;Weg 9;;en", "is no price"),
         ("9;=AT9+1;consumption;2025-03-01;;;Zoe;Weg 9;;en", "letters and digits"),
         ("9;AT9;consumption;2025-03-01;;;Zoe;Weg 9;;en\n9;AT9;consumption;2025-04-01;;;;;;", "in two rows"),
         (
