@@ -24,11 +24,12 @@ class OpenCircles(OpenMasked, frozen=True, kw_only=True):
 
 
 class Fate(StrEnum):
-    """What has become of an invited participant; only `silent` and `kept-out` are its own fault."""
+    """What has become of an invited participant; only `silent` is surely its own fault."""
 
     ABSENT = "absent"
     COUNTED = "counted"
     TOO_FEW = "too-few"
+    WAITING = "waiting"
     KEPT_OUT = "kept-out"
     SILENT = "silent"
     BESIDE_SILENT = "beside-silent"
@@ -41,7 +42,7 @@ class CircleSeat(Record, frozen=True, kw_only=True):
     Fields
     ------
     limit_wh : what its connection carries in a slot
-    groups : the places in `Masking.groups` of the groups that it is in
+    groups : the places in `Masking.groups` of its groups; once it has a circle, of those that all share
     circle : its circle's number, once it has one; the coordinator is alone in circle 0
     round : in which its circle has fallen out; else 0
     kept_out_until_s : if this session has refused it, or made it a repeated offender; else 0
@@ -65,6 +66,7 @@ class Circle(Record, frozen=True, kw_only=True):
     homes, limit_wh : how many homes they answer for, and what those can trade in a slot
     groups : as in `CircleSeat`, and the same for all
     alone_nano_kwh : under the peak rule, the summed flow of their plans alone, from the first iteration on
+    delays_s : for how long each of its agents has held up the session
     """
 
     number: int
@@ -73,6 +75,7 @@ class Circle(Record, frozen=True, kw_only=True):
     limit_wh: int
     groups: list[int]
     alone_nano_kwh: Int64Array = field(default_factory=lambda: Int64Array(()))
+    delays_s: dict[str, int] = field(default_factory=dict)
     is_out: bool = False
 
 
@@ -109,27 +112,17 @@ class FellOut(Record, frozen=True, kw_only=True):
     seats: list[CircleSeat]
 
 
-class Mark(Record, frozen=True, kw_only=True):
-    """An agent's circle had an impossible sum; `others` were in it too, and any of them may be the cause."""
-
-    at_s: int
-    others: list[str]
-
-
 class Conduct(Record, frozen=True, kw_only=True):
     """What the ledger remembers of an agent from one session to the next.
 
     Fields
     ------
-    circle : a name that it shares with the others of its circle
-    seen_s : when it last took part
-    is_spoiled : its last circle had an impossible sum, and is to be split up
-    silent_s : when it alone, or with few others, has missed a deadline
+    circle : the agents of its last circle, sorted
+    seen_s : when it was last in a circle
+    faults_s : when it has missed a deadline, or its circle's sum was impossible
     """
 
-    circle: str = ""
+    circle: list[str] = field(default_factory=list)
     seen_s: int = 0
-    is_spoiled: bool = False
-    silent_s: list[int] = field(default_factory=list)
-    marks: list[Mark] = field(default_factory=list)
+    faults_s: list[int] = field(default_factory=list)
     kept_out_until_s: int = 0

@@ -4,6 +4,7 @@ When a circle falls out, the others' anchors no longer sum to zero. Each iterati
 by 1 - fifths / 5, so the session converges to the optimum of those that are left.
 """
 
+from collections import Counter
 from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
@@ -12,10 +13,11 @@ from chaincode.api import Context, Int64Array
 from chaincode.api.records import organisation_of
 from chaincode.transactive import conduct, congestion, hosted, keys, masked, sessions
 from chaincode.transactive.circle_records import Circle, CircleSeat, Circling, Fate, FellOut
-from chaincode.transactive.grid_records import Congestion, Limited
+from chaincode.transactive.grid_records import Congestion, Group, Limited
 from chaincode.transactive.masked_records import EXTRA_NUMBERS, MIN_AGENTS, MOST_MOVED, Masking, Tally
 from chaincode.transactive.messages import SessionId, Started, StepDeadline
 from chaincode.transactive.records import Phase, Progress, Roster, Session
+from chaincode.transactive.rounding import NANO_KWH_PER_WH
 from chaincode.transactive.terms import MIN_HOMES
 
 TIMER = "end_circle_round"
@@ -26,6 +28,9 @@ MOST_EXTENSIONS = 3
 
 No deadline is put off later than so many rounds after the session should have ended.
 """
+
+FREE_PARTS, MOST_DELAY_ROUNDS = 10, 2
+"""An agent may hold up each round for a tenth of `round_s`, and beyond that for two rounds in a session."""
 
 
 def end_circle_round(ctx: Context, due: StepDeadline) -> None:
@@ -53,32 +58,42 @@ def start(ctx: Context, session_id: str) -> Progress:
     invited = {seat.party_id: seat for _, seat in ctx.state.range(CircleSeat, "circle_seat", session_id)}
     joined = {party_id: seat for party_id, seat in invited.items() if seat.public_key}
     host = joined.get(session.coordinator)
-    cells: dict[tuple[int, ...], list[str]] = {}
-    for party_id, seat in joined.items():
-        if seat is not host:
-            cells.setdefault(tuple(seat.groups), []).append(party_id)
+    places = {party_id: tuple(seat.groups) for party_id, seat in joined.items() if seat is not host}
+    alike, organisation = Counter(places.values()), organisation_of(session.coordinator)
+    # Circles last, so a new one heeds the groups without a limit on this day too.
+    listed = [set(group.homes) for _, group in ctx.state.range(Group, "group", organisation)]
+    feeders = {party_id: tuple(party_id in homes for homes in listed) for party_id in places}
     # WRITE
-    conduct.forget_old(ctx, organisation_of(session.coordinator))
-    hiding = [cell for cell in cells.values() if len(cell) >= MIN_AGENTS]
-    drawn = [circle for cell in hiding for circle in conduct.seat_in_circles(ctx, cell)]
+    conduct.forget_old(ctx, organisation)
+    drawn = conduct.seat_in_circles(ctx, [feeders, places])
     circles = [_circle(number, [joined[each] for each in circle]) for number, circle in enumerate(drawn, 1)]
     # The hosted homes' sum has no mask, so beside agents it must hide a home as well as a circle does.
     count = masking.hosted if host is not None and (masking.hosted >= MIN_AGENTS or not drawn) else 0
     if host is not None and count:
         circles.append(replace(_circle(HOST_CIRCLE, [host]), homes=count))
-    numbers = {party_id: circle.number for circle in circles for party_id in circle.public_keys}
+    seating = {party_id: circle for circle in circles for party_id in circle.public_keys}
     for circle in circles:
         ctx.state.put(keys.circle(session_id, circle.number), circle)
     for party_id, seat in joined.items():
-        fate = Fate.COUNTED if party_id in numbers else Fate.TOO_FEW
-        seated = replace(seat, fate=fate, circle=numbers.get(party_id))
+        if party_id in seating:
+            seated = replace(seat, circle=seating[party_id].number, groups=seating[party_id].groups)
+        elif seat is not host and (
+            alike[places[party_id]] >= MIN_AGENTS or conduct.load(ctx, party_id).circle
+        ):
+            seated = replace(seat, fate=Fate.WAITING)
+        else:
+            seated = replace(seat, fate=Fate.TOO_FEW)
         ctx.state.put(keys.circle_seat(session_id, party_id), seated)
     agents, groups = (
         sorted(each for circle in drawn for each in circle),
         hosted.load(ctx, session_id, masking.groups),
     )
     own = {home for group in groups for home in group.homes if count and home not in invited}
-    groups = _with_only(groups, {*agents, *congestion.hidden(own, groups)})
+    hidden = congestion.hidden(own, groups)
+    groups = [
+        _with_only(group, {*hidden, *(each for each in agents if at in seating[each].groups)})
+        for at, group in enumerate(groups)
+    ]
     masking = replace(
         masking,
         too_few_agents=not agents,
@@ -93,7 +108,7 @@ def start(ctx: Context, session_id: str) -> Progress:
         return sessions.void_session(ctx, session, progress, reason="too-few-homes")
     ctx.state.put(keys.roster(session_id), Roster(homes=agents))
     first = Progress(
-        phase=Phase.ITERATING, awaited=len(numbers), participants=count + len(agents), iteration=1
+        phase=Phase.ITERATING, awaited=len(seating), participants=count + len(agents), iteration=1
     )
     progress = masked.open_round(ctx, session, first, masking, 1)
     masked.await_deadline(ctx, session_id, progress, TIMER)
@@ -116,7 +131,9 @@ def close(ctx: Context, session_id: str) -> Progress:
     out = [
         each
         for each in circles
-        if each.number in late or not _is_possible(tallies[each.number].total.values, each, masking, slots)
+        if each.number in late
+        or _slow(each, round_s)
+        or not _is_possible(tallies[each.number].total.values, each, masking, slots)
     ]
     gone = {each.number for each in out}
     left = [each for each in circles if each.number not in gone]
@@ -139,12 +156,16 @@ def close(ctx: Context, session_id: str) -> Progress:
     if out:
         is_outage = is_busy or HOST_CIRCLE in late or 2 * progress.present <= progress.awaited
         seats = [
-            seat for each in out for seat in _fall_out(ctx, session_id, each, tallies[each.number], is_outage)
+            seat for each in out for seat in _fall_out(ctx, session, each, tallies[each.number], is_outage)
         ]
         ctx.emit("fell_out", FellOut(session_id=session_id, seats=seats))
         senders, homes = sum(len(each.public_keys) for each in left), sum(each.homes for each in left)
         if HOST_CIRCLE in gone or homes < MIN_HOMES:
-            reason = "participants-missing" if late else "impossible-sums"
+            reason = (
+                "participants-missing"
+                if any(each.fate is Fate.SILENT for each in seats)
+                else "impossible-sums"
+            )
             return sessions.void_session(ctx, session, progress, reason=reason)
         progress = replace(progress, awaited=senders, participants=homes)
         masking = _go_on_without(ctx, session, masking, {seat.party_id for seat in seats}, left)
@@ -155,6 +176,27 @@ def close(ctx: Context, session_id: str) -> Progress:
     tally = replace(empty, total=_sum([tallies[each.number].total for each in left]))
     ctx.state.put(keys.tally(session_id), tally)
     return masked.update(ctx, session, progress, masking, tally)
+
+
+def note_delay(ctx: Context, session_id: str, seat: CircleSeat, progress: Progress, *, idle_s: int) -> None:
+    """Charge an agent for the time since the last answer, if the coordinator and most others had answered."""
+    if not idle_s or not seat.circle or 2 * progress.present <= progress.awaited:
+        return
+    round_s = ctx.state.get(keys.session(session_id), Session).terms.round_s
+    delay_s = min(idle_s, round_s) - round_s // FREE_PARTS  # one stop of the ledger takes nobody out
+    if delay_s <= 0:
+        return
+    empty, key = ctx.state.get(keys.tally(session_id), Tally), keys.circle(session_id, seat.circle)
+    has_host = ctx.state.exists(keys.circle(session_id, HOST_CIRCLE))
+    if not has_host or tally_of(ctx, session_id, HOST_CIRCLE, empty).answered:
+        circle = ctx.state.get(key, Circle)
+        delays_s = circle.delays_s | {seat.party_id: circle.delays_s.get(seat.party_id, 0) + delay_s}
+        ctx.state.put(key, replace(circle, delays_s=delays_s))
+
+
+def _slow(circle: Circle, round_s: int) -> list[str]:
+    """Return the agents that have used up their time; else one could leave a session few iterations."""
+    return [each for each, delay_s in circle.delays_s.items() if delay_s > MOST_DELAY_ROUNDS * round_s]
 
 
 def tally_of(ctx: Context, session_id: str, number: int, empty: Tally) -> Tally:
@@ -169,7 +211,7 @@ def _circle(number: int, seats: Sequence[CircleSeat]) -> Circle:
         public_keys={seat.party_id: seat.public_key for seat in seats},
         homes=len(seats),
         limit_wh=sum(seat.limit_wh + 1 for seat in seats),  # limits are rounded down, and decisions are not
-        groups=seats[0].groups,
+        groups=[at for at in seats[0].groups if all(at in seat.groups for seat in seats)],
     )
 
 
@@ -178,21 +220,21 @@ def _is_possible(total: Sequence[int], circle: Circle, masking: Masking, slots: 
     foreign = [1 + at for at in range(len(masking.groups)) if at not in circle.groups]
     return (
         masked.is_possible(total, limit_wh=circle.limit_wh, homes=circle.homes, slots=slots)
+        and max(map(abs, total[:-EXTRA_NUMBERS])) <= circle.limit_wh * NANO_KWH_PER_WH
         and total[-EXTRA_NUMBERS] <= circle.homes * MOST_MOVED
         and not any(any(total[row * slots : (row + 1) * slots]) for row in foreign)
     )
 
 
 def _fall_out(
-    ctx: Context, session_id: str, circle: Circle, tally: Tally, is_outage: bool
+    ctx: Context, session: Session, circle: Circle, tally: Tally, is_outage: bool
 ) -> list[CircleSeat]:
     """Take a circle out, and return its seats. Silence in an outage counts against nobody."""
-    parties = sorted(circle.public_keys)
-    silent = [each for each in parties if each not in tally.answered]
-    if silent:
-        until_s = {} if is_outage else {each: conduct.note_silence(ctx, each) for each in silent}
-    else:
-        until_s = {} if circle.number == HOST_CIRCLE else conduct.note_impossible_sum(ctx, parties)
+    session_id, parties = session.session_id, sorted(circle.public_keys)
+    slow = _slow(circle, session.terms.round_s)
+    silent = [each for each in parties if each not in tally.answered or each in slow]
+    blamed = (slow if is_outage else silent) if silent else parties
+    until_s = {each: conduct.note_fault(ctx, each) for each in blamed if circle.number != HOST_CIRCLE}
     others, seats = Fate.BESIDE_SILENT if silent else Fate.IMPOSSIBLE_SUM, []
     for party_id in parties:
         key = keys.circle_seat(session_id, party_id)
@@ -215,7 +257,7 @@ def _go_on_without(
     session_id = session.session_id
     agents = [each for each in ctx.state.get(keys.roster(session_id), Roster).homes if each not in gone]
     groups = hosted.load(ctx, session_id, masking.groups)
-    groups = _with_only(groups, {home for group in groups for home in group.homes if home not in gone})
+    groups = [_with_only(group, {home for home in group.homes if home not in gone}) for group in groups]
     masking = replace(masking, groups=hosted.store(ctx, session_id, groups, ()))
     ctx.state.put(keys.roster(session_id), Roster(homes=agents))
     ctx.state.put(keys.masking(session_id), masking)
@@ -227,8 +269,8 @@ def _go_on_without(
     return masking
 
 
-def _with_only(groups: Sequence[Limited], homes: Collection[str]) -> list[Limited]:
-    return [replace(group, homes=[home for home in group.homes if home in homes]) for group in groups]
+def _with_only(group: Limited, homes: Collection[str]) -> Limited:
+    return replace(group, homes=[home for home in group.homes if home in homes])
 
 
 def _sum(rows: Sequence[Int64Array]) -> Int64Array:

@@ -109,6 +109,7 @@ def submit_circle(ctx: Context, request: SubmitMasked) -> Receipt:
         circle_rounds.tally_of(ctx, session_id, seat.circle, empty), seat.party_id, request
     )
     # WRITE
+    circle_rounds.note_delay(ctx, session_id, seat, progress, idle_s=ctx.block_time_s - circling.answered_s)
     progress = replace(progress, present=progress.present + 1)
     if circling.answered_s != ctx.block_time_s:
         ctx.state.put(keys.circling(session_id), replace(circling, answered_s=ctx.block_time_s))

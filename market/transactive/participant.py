@@ -40,7 +40,7 @@ from market.local_time import Ints
 from market.transactive.flows import GroupFlows, memberships
 from market.transactive.masking import Masks, session_key
 from market.transactive.waiting import ENDED, Deadline, read_circle, steps
-from market.units import NANO, Array, from_nano, from_pico, to_wh
+from market.units import NANO, WH_PER_KWH, Array, from_nano, from_pico, to_wh
 from network.client import AsyncClient, Refused
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -92,6 +92,7 @@ class Standing(StrEnum):
     TOO_LATE = "too-late"
     CIRCLE_OUT = "circle-out"
     KEPT_OUT = "kept-out"
+    WAITING = "waiting"
 
     @property
     def sentence(self) -> str:
@@ -135,6 +136,10 @@ _SENTENCES: Final = {
         "The planning has failed several times around your agent, so it stays out for a week. It follows the "
         "community's price. You still get your rebate. Check its internet connection, and update it."
     ),
+    Standing.WAITING: (
+        "Your home plans only with the same few neighbours, or with three new ones, so that nobody can work "
+        "out its plan. They were not all there. It follows the community's price. You still get your rebate."
+    ),
 }
 
 _FALLEN: Final = {
@@ -142,6 +147,7 @@ _FALLEN: Final = {
     Fate.BESIDE_SILENT: Standing.CIRCLE_OUT,
     Fate.IMPOSSIBLE_SUM: Standing.CIRCLE_OUT,
     Fate.KEPT_OUT: Standing.KEPT_OUT,
+    Fate.WAITING: Standing.WAITING,
 }
 
 
@@ -239,7 +245,10 @@ class Participant:
         self._state, self._masks = self._recall(session_id), None
         self._flows: GroupFlows | None = None
         self._start_flow_kwh, masking = start_flow_kwh, None
-        self._in_circles = (await read_circle(self._client, session_id)).view is not None
+        own = await read_circle(self._client, session_id)
+        self._in_circles = own.view is not None
+        # Panels may exceed a connection, and a flow beyond it could make the circle's sum impossible.
+        self._most_kwh = np.inf if own.seat is None else own.seat.limit_wh / WH_PER_KWH
         session = steps(
             self._client, session_id, in_circles=self._in_circles, pass_deadline=self._pass_deadline
         )
@@ -332,7 +341,7 @@ class Participant:
             prices = np.hstack([np.broadcast_to(from_pico(view.mu_pico_per_kwh), charges.shape), charges])
             anchors = np.hstack([anchors, held])
             decisions = flows.solver.solve_with_flows(prices, anchors, _rho(view))
-            sums = flows.rows(view, decisions[:, slots:])
+            sums = np.clip(flows.rows(view, decisions[:, slots:]), -self._most_kwh, self._most_kwh)
         trades = decisions[:, :slots]
         moved = (((decisions - anchors) * NANO / NANO_KWH_PER_MWH) ** 2).sum(axis=1)
         numbers = [
@@ -366,7 +375,7 @@ class Participant:
     def _day_plan(self, view: MaskedView, group: Group, start: Array, fallen: Standing | None) -> DayPlan:
         masking, iterations = view.masking, view.progress.iteration
         joined_with, is_void = masking.public_keys.get(self._party_id), view.progress.phase is Phase.VOID
-        if masking.too_few_agents and self._party_id in masking.agents:
+        if masking.too_few_agents and self._party_id in masking.agents and fallen is None:
             standing = Standing.TOO_FEW
         elif self._party_id in masking.too_few_alike:
             standing = Standing.TOO_FEW_ALIKE
@@ -385,9 +394,9 @@ class Participant:
             return DayPlan(standing, to_wh(_answer(view, group, start)), prices, iterations)
         others = sorted(masking.public_keys.keys() - {self._party_id, view.session.coordinator})
         slots, has_flows = len(prices), self._flows is not None
-        plans = to_wh(self._state.rows(self._state.decided_kwh, group, 2 * slots if has_flows else slots))
-        flows = plans[:, slots:] if has_flows else None
-        return DayPlan(standing, plans[:, :slots], prices, iterations, tuple(others), flows)
+        plans = self._state.rows(self._state.decided_kwh, group, 2 * slots if has_flows else slots)
+        flows = to_wh(np.clip(plans[:, slots:], -self._most_kwh, self._most_kwh)) if has_flows else None
+        return DayPlan(standing, to_wh(plans[:, :slots]), prices, iterations, tuple(others), flows)
 
     async def _send(self, verb: str, argument: Record) -> None:
         try:

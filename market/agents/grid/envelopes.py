@@ -3,6 +3,9 @@
 A home in a group's sum gets its planned flow, and an even part of what the group's plan leaves free. Any
 other home of the group gets an even part of the limit. So the envelopes of a group add up to its limit, and
 no agent needs to know another's plan.
+
+But the group's plan may be false. So an import limit asks no home to export more than it has planned, or than
+its even part of an export limit; likewise the other way round. The peak rule leaves each home its own plan.
 """
 
 from collections.abc import Mapping, Sequence
@@ -55,6 +58,8 @@ def envelopes_of(
     """Return the envelopes of homes on a day, given the flows of their session's plans, by party."""
     found = Envelopes.wide(len(parties), slots)
     peak_wh = np.full((len(parties), slots), np.inf)
+    planned_wh = np.array([flows_wh.get(party, [0] * slots) for party in parties], float).reshape(-1, slots)
+    floor_wh, ceiling_wh = np.minimum(planned_wh, 0.0), np.maximum(planned_wh, 0.0)
     for number, group in enumerate(day.groups):
         limits, listed = group.limits, set(group.limits.homes)
         imports, exports = (
@@ -65,10 +70,14 @@ def envelopes_of(
         summed, own_wh = _beyond_mean(group, [parties[row] for row in rows], flows_wh, slots)
         found.upper_wh[rows] = np.minimum(found.upper_wh[rows], own_wh + imports)
         found.lower_wh[rows] = np.maximum(found.lower_wh[rows], own_wh - exports)
+        floor_wh[rows] = np.maximum(floor_wh[rows], -exports)
+        ceiling_wh[rows] = np.minimum(ceiling_wh[rows], imports)
         found.groups[rows] |= (np.isfinite(imports) | np.isfinite(exports)) << number
         if group.plan is not None and group.plan.peak_wh is not None:
-            peak_wh[[rows[at] for at in summed]] = own_wh[summed] + group.plan.peak_wh / group.plan.size
-    return found._replace(upper_wh=np.where(found.groups, found.upper_wh, peak_wh))
+            highest_wh = np.maximum(group.plan.flow_wh, group.plan.peak_wh)
+            peak_wh[[rows[at] for at in summed]] = own_wh[summed] + highest_wh / group.plan.size
+    upper_wh = np.where(found.groups, np.maximum(found.upper_wh, floor_wh), peak_wh)
+    return Envelopes(np.minimum(found.lower_wh, ceiling_wh), upper_wh, found.groups)
 
 
 def _beyond_mean(

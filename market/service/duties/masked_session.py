@@ -50,6 +50,7 @@ _FATES: Final = {
     Fate.BESIDE_SILENT: f"{FELL_OUT} through no fault of their own, in a circle with a silent agent",
     Fate.IMPOSSIBLE_SUM: f"{FELL_OUT} with an impossible sum of their circle, by whose fault is not known",
     Fate.KEPT_OUT: f"{KEPT_OUT} after repeated faults",
+    Fate.WAITING: "wait for the rest of their circle, or for three newcomers",
     Fate.ABSENT: "did not join",
 }
 
@@ -177,7 +178,7 @@ def _describe(view: MaskedView, seats: Sequence[CircleSeat] = ()) -> list[str]:
         notes += [
             f"{alike} agents at home are too few in their groups of the grid: they only follow the price"
         ]
-    if masking.too_few_agents:
+    if masking.too_few_agents and all(each.fate is not Fate.WAITING for each in seats):
         notes += [f"fewer than {MIN_AGENTS} agents at home have joined: they only follow the price"]
     for fate, words in _FATES.items():
         if named := [each.party_id for each in seats if each.fate is fate]:

@@ -1,25 +1,25 @@
 """A session in circles goes on without faulty agents, names only what it knows, and keeps offenders out."""
 
 import random
+from hashlib import sha256
 
 import numpy as np
 import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
 from benchmarks.masked_session import HOST, Street, example_tariff
-from chaincode.api import Int64Array, InvalidArgument, Page
+from chaincode.api import Context, Int64Array, InvalidArgument, Page
 from chaincode.api.records import INT64_MAX, encode
 from chaincode.testing import caller
 from chaincode.transactive.circle_records import CircleSeat, CircleView, Conduct, Fate
-from chaincode.transactive.conduct import KEPT_OUT_S, REMEMBERED_S, draw
+from chaincode.transactive.conduct import KEPT_OUT_S, REMEMBERED_S, RESTED_S, draw
 from chaincode.transactive.dropping import KEPT_SETTLED_S
 from chaincode.transactive.errors import AlreadySubmitted, KeptOut, NotAParticipant
-from chaincode.transactive.grid_records import SetGroup, StateLimits, Window
+from chaincode.transactive.grid_records import DayLimits, LimitsOfDay, SetGroup, StateLimits, Window
 from chaincode.transactive.masked_records import JoinMasked, MaskedView, SubmitMasked
 from chaincode.transactive.messages import PageOfRecords, SessionId
 from chaincode.transactive.records import Phase
+from market.agents.grid.envelopes import envelopes_of
 from wattloom import DAY_S
 
 NOON_S, KWH = 1_700_049_600, 10**9
@@ -42,6 +42,7 @@ class Village(Street):
         self.advance_to(NOON_S + self.days * DAY_S)
         start_s = self.time_s + DAY_S // 2
         slots = range(start_s, start_s + 7_200, 3_600)
+        self.day = LimitsOfDay(organisation="town", slot_start_s=start_s, slot_s=3_600, slots=2)
         self.id = self.open_day(slots, TARIFF, np.full(2, 0.13), in_circles=True, **options)
         return self
 
@@ -57,7 +58,7 @@ class Village(Street):
         for each in self.having(Fate.ABSENT):
             if each not in away:
                 self.join(each)
-        if away:
+        if self.view().progress.phase is Phase.JOINING:
             self.pass_deadline()
         return self
 
@@ -99,6 +100,20 @@ class Village(Street):
     def pass_deadline(self):
         self.advance_to(self.view().progress.deadline_s + 1)
 
+    def limit(self, group="all", homes=(), **limits):
+        if homes:
+            self.submit(
+                GRID, "transactive:set_group", SetGroup(organisation="town", group=group, homes=homes)
+            )
+        if limits:
+            windows = [Window(start_s=NOON_S, end_s=NOON_S + 9 * DAY_S, **limits)]
+            self.submit(
+                GRID,
+                "transactive:state_limits",
+                StateLimits(organisation="town", group=group, windows=windows),
+            )
+        return self
+
     def state(self):
         return dict(self.committed.values["transactive"])
 
@@ -130,10 +145,12 @@ def test_noise_takes_only_its_circle_out_and_nobody_is_named_for_it(noise):
     assert (len(village.having(Fate.COUNTED)), village.kept_out()) == (12, [])
 
 
-def test_an_agent_that_stays_away_costs_nobody_its_place():
+def test_an_agent_that_stays_away_costs_only_its_circle_its_place():
     village = Village().open().start().answer()
+    others = [each for each in village.circle_of("town.h005") if each != "town.h005"]
     village.open().start(away=["town.h005"]).answer()
-    assert (village.having(Fate.ABSENT), len(village.having(Fate.COUNTED))) == (["town.h005"], 15)
+    assert (village.having(Fate.ABSENT), village.having(Fate.WAITING)) == (["town.h005"], others)
+    assert len(village.having(Fate.COUNTED)) == 12
 
 
 LOW_ORDER = [
@@ -153,7 +170,7 @@ def test_every_key_that_x25519_refuses_is_refused_at_joining():
     assert village.start(away=["town.h000"]).answer().view().progress.phase is Phase.SETTLED
 
 
-def test_the_third_silence_keeps_an_agent_out_for_a_week_and_nobody_of_its_circle():
+def test_the_third_silence_keeps_an_agent_out_for_a_week_and_counts_against_nobody_else():
     village, silent = Village(), "town.h005"
     for day in range(3):
         village.open().start().answer(silent=[silent])
@@ -161,7 +178,7 @@ def test_the_third_silence_keeps_an_agent_out_for_a_week_and_nobody_of_its_circl
     village.open()
     with pytest.raises(KeptOut):
         village.join(silent)
-    assert len(village.start().answer().having(Fate.COUNTED)) == 15  # and nobody has waited for it
+    assert len(village.start().answer().having(Fate.COUNTED)) == 12  # and nobody has waited for it
     village.open(after_days=KEPT_OUT_S // DAY_S).start().answer(silent=[silent])
     assert village.kept_out() == [silent]
     village.open(after_days=REMEMBERED_S // DAY_S + 1).start().answer(silent=[silent])
@@ -190,31 +207,163 @@ def test_a_round_stays_open_while_answers_come_in_but_not_for_ever():
         village.pass_deadline()
     assert 900 + 3 * 60 <= village.time_s - NOON_S - DAY_S < 20 * 60
     assert village.having(Fate.SILENT) == waiting != []
-    assert b'"silent_s":[1' not in b"".join(village.state().values())
+    assert b'"faults_s":[1' not in b"".join(village.state().values())
 
 
-def test_three_days_of_noise_keep_its_sender_out_and_no_sums_give_a_homes_plan():
-    village, noisy, seen = Village(40), "town.h005", []
-    for day in range(5):
-        village.open().start().answer(but={noisy: NOISE} if day else {})
-        seen += village.circles()
-        assert village.kept_out() == [noisy] * (day >= 3)
-    assert len(village.having(Fate.COUNTED)) == 39
-    # Even if each home had the same plan every day, no combination of all sums would be an honest home's.
-    sums = np.array([[each in circle for each in village.at_home] for circle in seen], dtype=float)
-    known = np.diag(np.linalg.pinv(sums) @ sums) > 1 - 1e-6
-    assert {each for each, is_known in zip(village.at_home, known, strict=True) if is_known} <= {noisy}
+@pytest.mark.parametrize(("agents", "every"), [(4, 1), (9, 2), (8, 9)])
+def test_the_third_noise_in_four_weeks_keeps_its_circle_out_for_a_week(agents, every):
+    village, noisy = Village(agents, hosted=3), "town.h002"
+    for day in range(2 * every + 1):
+        assert day == 0 or village.kept_out() == []
+        village.open().start().answer(but={} if day % every else {noisy: NOISE})
+    circle = village.circle_of(noisy)
+    assert village.kept_out() == circle == village.open().having(Fate.KEPT_OUT)
+    assert village.open(after_days=7).start().circle_of(noisy) == circle
 
 
-@pytest.mark.parametrize("agents", [8, 13])
-def test_two_offenders_never_get_an_honest_agent_kept_out(agents):
-    village, chance, marked = Village(agents), random.Random(agents), set()
-    offenders = village.at_home[:2]
-    for _ in range(12):
-        village.open().start().answer(but={each: NOISE for each in offenders if chance.random() < 0.9})
-        marked |= set(village.having(Fate.IMPOSSIBLE_SUM))
-        assert set(village.kept_out()) <= set(offenders)
-    assert len(marked) > 6
+def shows_one_or_two(circles, homes):
+    """Tell whether a combination of these sums holds only one or two homes, if plans never change."""
+    sums = np.array([[each in circle for each in homes] for circle in circles], dtype=float).reshape(
+        -1, len(homes)
+    )
+    unknown = np.eye(len(homes)) - np.linalg.pinv(sums) @ sums
+    pairs = np.outer(unknown.diagonal(), unknown.diagonal()) - unknown**2
+    return bool((pairs + np.eye(len(homes)) < 1e-9).any())
+
+
+def test_the_check_of_sums_finds_a_home_and_a_pair():
+    assert [shows_one_or_two(["abcd", each], "abcdefg") for each in ("abc", "abce", "abef")] == [
+        True,
+        True,
+        False,
+    ]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_no_sums_of_a_month_of_noise_silence_and_moves_show_one_or_two_homes(seed, monkeypatch):
+    lot = property(lambda ctx: sha256(f"{seed}/{ctx.block.height}".encode()).hexdigest())
+    monkeypatch.setattr(Context, "block_hash", lot)  # a ledger in memory has one hash for all blocks
+    village, chance, seen = Village(14, hosted=3), random.Random(seed), set()
+    for day in range(30):
+        away = village.at_home[8 + 3 * (day // 10) :] + village.at_home[: day // 5 % 3]
+        village.open().start(away=away + [each for each in village.at_home if chance.random() < 0.03])
+        seen |= set(map(tuple, village.circles()))
+        silent = [each for each in village.at_home if chance.random() < 0.03]
+        village.answer(silent=silent, but={} if day % 2 else {"town.h005": NOISE})
+    assert len(seen) > 2
+    assert not shows_one_or_two(seen, village.at_home)
+
+
+def test_no_sums_of_any_history_of_joins_and_leaves_show_one_or_two_homes():
+    moved = 0
+    for chance in map(random.Random, range(100)):
+        homes = [f"h{at}" for at in range(chance.randint(3, 30))]
+        known, there, seen = dict.fromkeys(homes, Conduct()), set(homes[::3]), set()
+        for now_s in range(0, 60 * DAY_S, 2 * DAY_S):
+            there ^= {each for each in homes if chance.random() < 0.08}
+            joined = chance.sample(sorted(there), len(there))
+            places = [{each: chance.randrange(count) for each in joined} for count in (2, 1)]
+            circles = draw({each: known[each] for each in joined}, places, now_s=now_s)
+            seated = [each for circle in circles for each in circle]
+            assert len(seated) == len(there.intersection(seated))
+            assert all(3 <= len(circle) <= 7 for circle in circles)
+            assert sum(not known[each].circle for each in there.difference(seated)) < 3
+            moved += sum(known[each].circle not in ([], circle) for circle in circles for each in circle)
+            known |= {each: Conduct(circle=circle, seen_s=now_s) for circle in circles for each in circle}
+            seen |= set(map(tuple, circles))
+        assert not shows_one_or_two(seen, homes)
+    assert moved > 100
+
+
+def test_those_that_an_agent_leaves_behind_go_on_with_three_newcomers_or_after_a_rest():
+    village = Village(7, hosted=3)
+    gone, later = village.at_home[:1], village.at_home[4:]
+    village.open().start(away=later).answer()
+    assert village.open(after_days=4).start(away=gone + later[:1]).having(Fate.WAITING) == [
+        *village.at_home[1:4],
+        *later[1:],
+    ]
+    assert village.open().start(away=gone).circles() == [village.at_home[1:]]
+    assert village.open(after_days=RESTED_S // DAY_S - 1).start(away=gone + later).circles() == []
+    assert village.open(after_days=2).start(away=gone + later).circles() == [village.at_home[1:4]]
+
+
+def test_a_new_circle_is_of_one_feeder_and_an_old_one_counts_in_the_groups_that_it_shares():
+    village = Village(8)
+    east, west = village.at_home[:4], village.at_home[4:]
+    assert village.limit("east", east).open().start().answer().circles() == [east, west]
+    village.limit("wider", [*east, west[0]], import_w=9_000).open().start()
+    assert village.circles() == [east, west]
+    assert (
+        village.answer([0] * 4)
+        .evaluate(HOST, "transactive:read_limits", village.day, DayLimits)
+        .groups[1]
+        .plan.homes
+        == east
+    )
+
+
+def play_slowly(village, delays_s):
+    """Play rounds that never converge, in which some answer so long after all others."""
+    while (view := village.view()).progress.phase is Phase.ITERATING and view.round < 20:
+        for each in sorted(village.having(Fate.COUNTED), key=lambda each: delays_s.get(each, 0)):
+            village.advance_to(max(village.time_s, view.progress.deadline_s - 60 + delays_s.get(each, 0)))
+            village.send(each, [KWH // 10, 0], view.round)
+    return village
+
+
+def test_an_agent_that_answers_at_each_deadline_soon_falls_out_and_is_kept_out():
+    village, slow = Village(8, hosted=3), "town.h005"
+    for day in range(3):
+        play_slowly(village.open().start(), {slow: 60})
+        assert (village.view().progress.iteration, village.having(Fate.SILENT)) == (20, [slow])
+        assert village.time_s - NOON_S - village.days * DAY_S == 3 * 60
+        assert village.kept_out() == [slow] * (day == 2)
+
+
+@pytest.mark.parametrize("delays_s", [{"town.h002": 10}, {"town.h002": 35, HOST.party_id: 40}])
+def test_a_small_computer_stays_in_and_so_does_one_that_the_coordinator_keeps_company(delays_s):
+    assert len(play_slowly(Village(4, hosted=3).open().start(), delays_s).having(Fate.COUNTED)) == 5
+
+
+def test_no_false_flow_passes_the_connections_of_its_circle_or_forces_homes_past_a_limit():
+    chance, passed = random.Random(0), 0
+    for _ in range(16):
+        village = Village(3, hosted=6).limit(import_w=9_000, export_w=4_500).open().start()
+        lie_kwh, own_wh = (
+            chance.randint(-170, 170) // chance.choice([1, 4]),
+            [chance.randint(-2_000, 2_000), 0],
+        )
+        but = {"town.h000": [0, 0, lie_kwh * KWH, 0], HOST.party_id: [0, 0, 6 * own_wh[0] * 10**6, 0]}
+        village.answer([0] * 4, but=but)
+        assert bool(village.having(Fate.IMPOSSIBLE_SUM)) == (abs(lie_kwh) > 3 * 14)
+        while village.view().progress.phase is Phase.ITERATING:
+            village.advance_to(village.view().progress.deadline_s)
+            village.answer([0] * 4, but=but)
+        limits = village.evaluate(HOST, "transactive:read_limits", village.day, DayLimits)
+        hosted = village.parties[3:]
+        found = envelopes_of(limits, hosted, dict.fromkeys(hosted, own_wh), 2)
+        assert found.upper_wh.min() >= max(-4_500 / 9, min(own_wh))
+        assert found.lower_wh.max() <= min(9_000 / 9, max(own_wh))
+        passed += abs(limits.groups[0].plan.flow_wh[0]) > 20_000
+    assert passed > 1
+
+
+def test_under_the_peak_rule_a_false_flow_leaves_each_home_its_plan():
+    village = (
+        Village(3, hosted=3)
+        .open(keeps_peak=True)
+        .start()
+        .answer([0] * 6, but={"town.h000": [0, 0, 40 * KWH, 0, 0, 0]})
+    )
+    while village.view().progress.phase is Phase.ITERATING:
+        village.advance_to(village.view().progress.deadline_s)
+        village.answer([0] * 4, but={"town.h000": [0, 0, 40 * KWH, 0]})
+    limits = village.evaluate(HOST, "transactive:read_limits", village.day, DayLimits)
+    assert limits.groups[0].plan.flow_wh == [40_000, 0]
+    assert envelopes_of(limits, ["town.h004"], {"town.h004": [700, 0]}, 2).upper_wh[0, 0] == pytest.approx(
+        700
+    )
 
 
 def test_circles_stay_the_same_from_day_to_day():
@@ -225,23 +374,11 @@ def test_circles_stay_the_same_from_day_to_day():
     assert list(map(len, first)) == [4] * 4
 
 
-@settings(max_examples=50)
-@given(st.lists(st.tuples(st.sampled_from(["", *"abcdefgh"]), st.sampled_from([0, 0, 0, 0, 1])), min_size=3))
-def test_whatever_went_before_each_agent_gets_one_circle_of_three_to_seven(before):
-    agents = {f"h{at}": Conduct(circle=name, is_spoiled=bool(bad)) for at, (name, bad) in enumerate(before)}
-    kept, drawn = draw(agents)
-    assert sorted(each for circle in kept + drawn for each in circle) == sorted(agents)
-    assert all(3 <= len(circle) <= 7 for circle in kept + drawn)
-
-
 def test_no_sum_holds_fewer_than_three_homes_be_they_hosted_or_on_one_feeder():
     village = Village(9, hosted=2)
-    for group, homes in (("east", village.at_home[:2]), ("west", village.at_home[2:5])):
-        village.submit(GRID, "transactive:set_group", SetGroup(organisation="town", group=group, homes=homes))
-        limit = [Window(start_s=NOON_S, end_s=NOON_S + 9 * DAY_S, import_w=9_000)]
-        village.submit(
-            GRID, "transactive:state_limits", StateLimits(organisation="town", group=group, windows=limit)
-        )
+    village.limit("east", village.at_home[:2], import_w=9_000).limit(
+        "west", village.at_home[2:5], import_w=9_000
+    )
     village.open().start()
     assert village.having(Fate.TOO_FEW) == [HOST.party_id, *village.at_home[:2]]
     assert village.circles() == [village.at_home[2:5], village.at_home[5:]]
@@ -285,6 +422,6 @@ def test_the_functions_of_earlier_releases_show_an_agent_that_it_is_not_invited(
 def test_old_sessions_and_agents_that_have_left_leave_the_state():
     village = Village(8).open(keeps_peak=True).start().answer([0] * 6)
     first, gone = village.id, village.at_home[0]
-    village.open(after_days=KEPT_SETTLED_S // DAY_S + 2).start(away=[gone])
+    village.open(after_days=max(KEPT_SETTLED_S, RESTED_S) // DAY_S + 2).start(away=[gone])
     assert [key for key in village.state() if first in key] == [f"dropped/{first}"]
     assert sum(key.startswith("conduct/") for key in village.state()) == 7

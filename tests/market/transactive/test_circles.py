@@ -65,6 +65,35 @@ async def test_those_that_are_left_find_their_optimum_and_the_journal_blames_no_
     ]
 
 
+async def test_panels_beyond_their_connections_make_no_sum_impossible():
+    street = Street(NAMES[:3], agents=3, time_s=SLOTS.start - 43_200)
+    session_id = street.open_day(SLOTS, TARIFF, np.full(24, 0.13), keeps_peak=True, in_circles=True)
+    devices = MustRun(np.ones(24)), Renewable("pv", np.full(24, 30.0))
+    groups = {f"town.{name}": ManyHomes([Home(name, 24, 3_600, TARIFF, devices)]) for name in NAMES[:3]}
+    plans = await faulty_agents.hold(street, session_id, groups, noisy_from={}, silent_from={})
+    assert {(each.standing, each.flows_wh.min()) for each in plans.values()} == {(Standing.PLANNED, -14_000)}
+
+
+async def test_agents_whose_circle_is_not_whole_send_nothing_and_say_why():
+    street, session_id = opened(agents=4)
+    groups = {f"town.{name}": ManyHomes([home_of(name)]) for name in NAMES[:4]}
+    for party_id in groups:
+        joining = JoinMasked(session_id=session_id, public_key=b"k" * 32)
+        street.submit(caller(party_id, "home"), "transactive:join_circle", joining)
+    street.advance_to(SLOTS.start - 40_000)
+    tomorrow = range(SLOTS.start + 86_400, SLOTS.stop + 86_400, 3_600)
+    session_id = street.open_day(tomorrow, TARIFF, np.full(24, 0.13), in_circles=True)
+    groups[HOST.party_id] = ManyHomes(list(map(home_of, NAMES[4:])))
+    del groups["town.h00"]
+    plans = await faulty_agents.hold(street, session_id, groups, noisy_from={}, silent_from={})
+    assert [each.standing for each in plans.values()] == [Standing.WAITING] * 3 + [Standing.PLANNED]
+    client = MemoryClient(street, HOST)
+    assert _describe(await read_masked(client, session_id), await circle_seats(client, session_id))[1:] == [
+        "wait for the rest of their circle, or for three newcomers: town.h01, town.h02, town.h03",
+        "did not join: town.h00",
+    ]
+
+
 @pytest.mark.long
 async def test_an_agent_that_comes_back_after_its_circle_has_fallen_out_sends_nothing_and_says_why():
     street, session_id = opened()
