@@ -69,6 +69,17 @@ class _StoredLoader(yaml.SafeLoader):
 class _Loader(_StoredLoader):
     """Leaves as a text what looks like a decimal number, and is none in YAML 1.1."""
 
+    def compose_scalar_node(self, anchor: Any) -> yaml.ScalarNode:  # noqa: ANN401 - YAML
+        """Read one text. JSON escapes an emoji in two halves; a half alone cannot be stored or logged."""
+        node = super().compose_scalar_node(anchor)
+        if node.style == '"':
+            try:
+                node.value = node.value.encode("utf-16", "surrogatepass").decode("utf-16")
+            except UnicodeDecodeError as error:
+                what = "has an escape that is only half of a character; type the line anew"
+                raise FieldError(WHOLE_FILE, what, lines=(_line(node),)) from error
+        return node
+
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - YAML
         """Build one value."""
         if node.tag in (f"{_TAG}int", f"{_TAG}float") and _NOT_DECIMAL.fullmatch(str(node.value)):

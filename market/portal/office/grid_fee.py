@@ -1,14 +1,19 @@
 """The reduced grid fee: the treasurer states it, and members' pages count it in their saving."""
 
+from decimal import Decimal
+
 import msgspec
 from flask import Blueprint, redirect, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.bills.key import NANO_PER_WH_OF_CENT
+from market.office.change_log import log_action
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.form_fields import FormError
 from market.portal.money.price_form import save_prices
 from market.portal.money.stated_prices import COMMUNITY, StatedPrices
+from market.town.records.change_log import ChangeSubject
 
 bp = Blueprint("grid_fee", __name__)
 
@@ -30,8 +35,19 @@ def grid_fee(problem: str = "") -> PageResponse[GridFeePage]:
 @bp.post("/office/grid-fee")
 def state() -> ResponseReturnValue:
     """Store the reduction from a day on, or remove that of a day."""
+    before = _texts()
     try:
         save_prices(COMMUNITY, ("grid",))
     except FormError as error:
         return grid_fee(str(error)), 422
+    log_action(the_portal().records, the_author(), ChangeSubject.TARIFF, "", before, _texts())
     return redirect(url_for(".show"), code=303)
+
+
+def _texts() -> dict[str, str]:
+    """Return the stated reductions as the log of changes names them."""
+    return {
+        f"grid_fee_reduction {each.since}": f"cents_per_kwh: {Decimal(nano) / NANO_PER_WH_OF_CENT}"
+        for each in the_portal().accounts.prices.of(COMMUNITY)
+        if (nano := each.grid_nano_per_wh) is not None
+    }

@@ -34,6 +34,9 @@ MOST_MILLI_WH: Final = 10**10
 
 LONGEST_ID: Final = 64
 
+MOST_POINTS: Final = 10_000
+"""Metering points in one file. Each costs a whole month to store, and nobody else can write meanwhile."""
+
 NOT_STORED: Final = (SeriesKind.OFFERED, SeriesKind.RENEWABLE)
 
 
@@ -78,6 +81,9 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
 
 
 def _require_shares(file: Path, found: SplitFile) -> None:
+    if len(found.points) > MOST_POINTS:
+        problem = f"has more than {MOST_POINTS:,} metering points"
+        raise DataError(file=file, problem=problem, remedy="give the files of one community")
     has_shares = False
     for each in found.points:
         shared = each.shared()

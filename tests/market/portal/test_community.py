@@ -186,3 +186,32 @@ def test_a_later_vat_treatment_and_later_fees_keep_the_earlier_ones(portal, staf
     staff.post("/office/prices", data=PRICES | {"meter_fee": "0", "joining_fee": "20", "first": "2026-07-01"})
     rows = staff.get("/office/prices.json").json["rows"]
     assert [(each["meter_fee"], each["joining_fee"]) for each in rows] == [("0.5", "0"), ("0", "20")]
+
+
+@pytest.mark.parametrize("portal", ["AT"], indirect=True)
+def test_no_escape_in_a_tariff_gets_new_prices_past_the_log(portal, staff):
+    file = portal.town.path / "tariff.yaml"
+    text = file.read_text("utf-8")
+    dearer = text.replace("cents_per_kwh: 9", "cents_per_kwh: 90")
+
+    half = staff.post("/office/prices", data={"text": dearer.replace("Tarif der Gemeinschaft", r'"\ud800"')})
+    assert (half.status_code, file.read_text("utf-8"), logged(staff)) == (422, text, [])
+    assert "only half of a character" in half.text
+
+    staff.post("/office/prices", data={"text": dearer.replace("Tarif der Gemeinschaft", r'"\ud83c\udf1e"')})
+    assert portal.town.stated_tariff().name == "\N{SUN WITH FACE}"
+    assert logged(staff) == [("tariff", "portal", 2)]
+
+
+@pytest.mark.parametrize("portal", ["AT"], indirect=True)
+def test_the_reduced_grid_fee_is_logged(portal, staff):
+    for form in ({"grid": "4.125"}, {"grid": "-1"}, {"grid": "0"}, {"remove": "2026-01-01"}):
+        staff.post("/office/grid-fee", data={"since": "2026-01-01"} | form)
+    assert logged(staff) == 3 * [("tariff", "portal", 1)]
+    changes = staff.get("/office/changes.json").json["changes"]
+    assert [each["fields"][0]["before"] for each in changes] == [
+        "cents_per_kwh: 0",
+        "cents_per_kwh: 4.125",
+        "",
+    ]
+    assert "grid_fee_reduction 2026-01-01" in staff.get("/office/changes").text

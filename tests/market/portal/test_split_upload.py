@@ -16,6 +16,7 @@ from market.portal.people.accounts import Accounts, Role
 from market.portal.server import PortalServer
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.readings import split_import
 from market.town.readings.inbox import _sorting
 from tests.deploy.nginx import running_nginx
 from tests.market.data.splits.samples import community, report_csv
@@ -130,3 +131,10 @@ def test_the_benchmark_bills_a_quarter_from_its_upload(tmp_path):
     figures = quarter(5, tmp_path, tmp_path / "files")
     assert figures["billed_is_official"]
     assert figures["invoices"]["peak_mb"] > 0
+
+
+def test_a_file_with_too_many_metering_points_is_refused(portal, sign_in, monkeypatch):
+    monkeypatch.setattr(split_import, "MOST_POINTS", len(POINTS) - 1)
+    answer = upload(sign_in("", Role.STAFF), "/office/readings", "wide.csv", report_csv(POINTS))
+    assert (answer.status_code, portal.records.value_months()) == (422, [])
+    assert f"has more than {len(POINTS) - 1} metering points" in answer.text
