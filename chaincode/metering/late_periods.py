@@ -9,16 +9,16 @@ from chaincode.metering.archive_records import Archive
 from chaincode.metering.errors import NotYetDelivered, PeriodOverlaps
 from chaincode.metering.kept import closes_s, load_period
 from chaincode.metering.periods import check_terms, period_of
-from chaincode.metering.records import MAX_SLOTS, OpenPeriod, Period, PeriodRef
-from chaincode.metering.split_records import LateWindow, OfficialSplit
+from chaincode.metering.records import MAX_SLOTS, Period, PeriodRef
+from chaincode.metering.split_records import LateWindow, OfficialSplit, OpenLatePeriod
 from wattloom import DAY_S
 
 OLDEST_S: Final = 5 * 366 * DAY_S
 """How long after its start a period can still be opened."""
 
 
-def open_late_period(ctx: Context, request: OpenPeriod) -> Period:
-    """Open a period that is over; its readings and bills are taken for `correct_s` from now on.
+def open_late_period(ctx: Context, request: OpenLatePeriod) -> Period:
+    """Open a period that is over; its readings and bills are taken for a time that counts from now.
 
     Raises
     ------
@@ -36,7 +36,7 @@ def open_late_period(ctx: Context, request: OpenPeriod) -> Period:
     check_terms(ctx, period)
     # WRITE
     ctx.state.put(keys.period(period.organisation, period.slot_start_s), period)
-    window = LateWindow(closes_s=ctx.block_time_s + period.correct_s)
+    window = LateWindow(closes_s=ctx.block_time_s + max(period.correct_s, request.window_s))
     ctx.state.put(keys.late(period.organisation, period.slot_start_s), window)
     ctx.emit("period_opened", period)
     return period

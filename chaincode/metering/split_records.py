@@ -6,7 +6,8 @@ from msgspec import Meta
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.records import MAX_INT, HexDigest, Name, PartyId, TimeS
-from chaincode.metering.records import MAX_HOMES, SlotS
+from chaincode.metering.records import MAX_HOMES, OpenPeriod, SlotS
+from wattloom import DAY_S
 
 MilliWh = Annotated[int, Meta(ge=0, le=MAX_INT)]
 
@@ -82,6 +83,17 @@ class SplitBillRef(Record, frozen=True, kw_only=True):
     party_id: PartyId
     slot_start_s: TimeS
     version: Annotated[int, Meta(ge=1, le=10**9)] | None = None
+
+
+class OpenLatePeriod(OpenPeriod, frozen=True, kw_only=True):
+    """A period that is over; the other fields are those of `OpenPeriod`.
+
+    Fields
+    ------
+    window_s : how long from now its readings and bills are taken, if that is longer than `correct_s`
+    """
+
+    window_s: Annotated[int, Meta(ge=0, le=2 * 366 * DAY_S)] = 0
 
 
 class LateWindow(Record, frozen=True, kw_only=True):

@@ -6,16 +6,20 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Party
+from chaincode.metering.errors import NothingDue
+from chaincode.metering.records import HomePeriod
 from market.billing.bills.key import BillingError, make_period
+from market.office.invoice_runs.report import invoiced_through
 from market.office.waiting_days import LOOK_S, waiting_days
-from market.service.duties.bills import bill_day
+from market.service.duties.bills import bill_day, bills_on_ledger
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.opening import gather
 from market.service.market import Market, submit_once
 from market.town.agenda import DONE
 from market.town.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
-from network.client import ClientError
+from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, reason_of
 from wattloom.supervision import Task
@@ -27,6 +31,8 @@ BILLING: Final = Task(
     "Remove the cause that the check names. The service tries again.",
     does="bills the days that wait, when it is asked to",
 )
+
+ERASED: Final = "its bills stay: a member who shared on that day is erased; write a charge or credit instead"
 
 
 async def keep_billing(market: Market) -> None:
@@ -61,12 +67,39 @@ async def _bill(market: Market, notes: list[str]) -> None:
     await submit_once(market.utility, "accounts:open", Party(party_id=town.party("utility")))
     await gather(market, today)
     notes += [each.note for each in await follow_invoice_periods(market)]
+    await asyncio.to_thread(_note_corrected, market, days)
+    known = {town.party(each.home) for each in records.households()}
     for day in days:
         start_s = market.slots_of(day).start
-        result = await bill_day(market, start_s, ())
-        if result.status != DONE:
+        if (await bills_on_ledger(market, day)).keys() - known:  # the others would share its energy anew
+            notes.append(f"{day}: {ERASED}")
+        elif (result := await bill_day(market, start_s, ())).status != DONE:
             notes.append(f"{day}: {result.note}")
         records.settle_day(start_s, due[start_s])
+    await _pay(market, days)
+
+
+def _note_corrected(market: Market, days: list[date]) -> None:
+    """Have runs of invoices look again at the invoiced months of some days, however old they are."""
+    through, before = invoiced_through(market.town, market.records), read_rounds(market.town.path)
+    months = {first for day in days if (first := day.replace(day=1)) <= (through or date.min)}
+    keep_rounds(market.town.path, replace(before, corrected=sorted({*before.corrected, *months})))
+
+
+async def _pay(market: Market, days: list[date]) -> None:
+    """Move the money that the ledger's timers have not moved yet, so that an invoice can pay it all out."""
+    for day in days:
+        bills = (await bills_on_ledger(market, day)).values()
+        due = (HomePeriod(party_id=e.party_id, slot_start_s=e.slot_start_s) for e in bills if e.scheduled)
+        await asyncio.gather(*(_pay_bill(market, each) for each in due))
+
+
+async def _pay_bill(market: Market, bill: HomePeriod) -> None:
+    try:
+        await market.utility.submit("metering:pay", bill)
+    except Refused as refusal:  # a timer was faster, or would move nothing either
+        if refusal.code not in (NothingDue.code, InsufficientFunds.code):
+            raise
 
 
 def _fix_prices(market: Market, days: list[date], today: date) -> None:

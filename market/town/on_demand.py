@@ -8,12 +8,17 @@ import msgspec
 
 from identity import files
 from market.billing.bills.key import BillingError
-from market.town.periods import earliest_day
 
 ASKED: Final = "bills.asked"
 """The file by which a page or command asks; the service removes it when it is done."""
 
 ROUNDS: Final = "tariffs/rounds.json"
+
+CORRECTABLE_DAYS: Final = 450
+"""For so many days after its billing a day can be corrected: also by somebody who bills once a year."""
+
+LEEWAY_DAYS: Final = 2
+"""The ledger takes corrections so much longer, so that a change on the last day is still billed."""
 
 
 class BillingRound(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,10 +30,11 @@ class BillingRound(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BillingRounds(msgspec.Struct, frozen=True, kw_only=True):
-    """All rounds, and what the last request has left undone."""
+    """All rounds, what the last request has left undone, and the months billed again after an invoice."""
 
     rounds: list[BillingRound] = []
     notes: list[str] = []
+    corrected: list[date] = []
 
     @property
     def first_free(self) -> date:
@@ -37,7 +43,13 @@ class BillingRounds(msgspec.Struct, frozen=True, kw_only=True):
 
     def first_correctable(self, today: date) -> date:
         """Return the first day whose bills can still change: a late day's deadline counts from its round."""
-        return min([self.first_free, *(each.first for each in self.rounds if each.on >= earliest_day(today))])
+        since = today - timedelta(days=CORRECTABLE_DAYS)
+        return min([self.first_free, *(each.first for each in self.rounds if each.on >= since)])
+
+    def corrected_since(self, day: date) -> list[date]:
+        """Return the months that may have been billed again on a day or later."""
+        first = self.first_correctable(day - timedelta(days=LEEWAY_DAYS)).replace(day=1)
+        return [each for each in self.corrected if each >= first]
 
 
 def read_rounds(folder: Path) -> BillingRounds:

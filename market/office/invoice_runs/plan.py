@@ -40,6 +40,7 @@ from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
 from market.town.agenda import INCOMPLETE, Duty
 from market.town.folder import SETTINGS
+from market.town.on_demand import read_rounds
 from market.town.readings.split_months import split_months
 
 MONTHS: Final = 3
@@ -77,6 +78,8 @@ async def make_plan(
     months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
     if town.settings.is_official:
         months = split_months(town, office.records, through) or [through]
+    elif town.settings.day.on_demand and last is not None:
+        months = sorted({*months, *read_rounds(town.path).corrected_since(last.today)})
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
     terms = read_terms(folder, town.settings.day.invoice_period)

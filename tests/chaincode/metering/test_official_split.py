@@ -13,10 +13,11 @@ from chaincode.metering.errors import (
     PeriodOverlaps,
     WindowClosed,
 )
-from chaincode.metering.records import OpenPeriod, Period, PeriodRef
+from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.split_records import (
     BillSplit,
     OfficialSplit,
+    OpenLatePeriod,
     SplitAmount,
     SplitBill,
     SplitBillRef,
@@ -57,7 +58,7 @@ def read(world, home, version=None, by=None):
 
 
 def open_late(world, start_s=PAST_S, **changes):
-    usual = OpenPeriod(
+    usual = OpenLatePeriod(
         slot_start_s=start_s,
         slots=1,
         shortfall_nano_per_wh=Int64Array([SHORTFALL]),
@@ -167,13 +168,14 @@ def test_bad_sums_are_refused(world, received):
         state(world, received=received)
 
 
-def test_a_late_period_takes_bills_for_its_time_from_the_opening(world):
-    open_late(world)
+@pytest.mark.parametrize(("window_days", "days"), [(0, 60), (452, 452)])
+def test_a_late_period_takes_bills_for_its_time_from_the_opening(world, window_days, days):
+    open_late(world, window_s=window_days * DAY_S)
     opened_s, home = world.time_s, world.homes[0]
-    world.advance_to(opened_s + 59 * DAY_S)
+    world.advance_to(opened_s + (days - 1) * DAY_S)
     assert world.bill_for(home, [1_000], slot_start_s=PAST_S).amount_nano == 1_000 * SHORTFALL
     with pytest.raises(NotYetFinal):
         world.submit(UTILITY, "metering:archive_period", ArchivePeriod(slot_start_s=PAST_S, root="0" * 64))
-    world.advance_to(opened_s + 61 * DAY_S)
+    world.advance_to(opened_s + (days + 1) * DAY_S)
     with pytest.raises(WindowClosed):
         world.bill_for(home, [2_000], slot_start_s=PAST_S)

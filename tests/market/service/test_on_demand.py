@@ -4,17 +4,18 @@ from contextlib import asynccontextmanager, closing
 from datetime import date
 
 import pytest
+from msgspec.structs import replace
 
 from market.agents.household import Household
 from market.office.change_log import command_user
 from market.office.invoice_runs.months import NOT_SHARED, Office
-from market.office.invoice_runs.run import preview_run
+from market.office.invoice_runs.run import preview_run, write_run
 from market.office.prices import save_prices
 from market.office.waiting_days import waiting_days
 from market.service.health.checks import town_checks
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.service.on_demand import answer_request
+from market.service.on_demand import ERASED, answer_request
 from market.town.clock import ReplayClock
 from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
 from market.town.folder import Town
@@ -26,6 +27,7 @@ from tests.market.office.official import UTILITY
 from tests.market.service.town import bill_of, start_s, write_readings
 
 JANUARY, APRIL = date(2024, 1, 2), date(2024, 4, 1)
+ANN, BOB = Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")
 PRICES = {"energy_cents": "30", "feed_in_cents": "8", "inside_cents": "20", "fee": "0", "vat_percent": "0"}
 
 
@@ -53,8 +55,13 @@ async def cents_of(market, day):
     return (await bill_of(market, "ann", day)).amount_nano / 10**7
 
 
-@pytest.mark.long
-async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fault(tmp_path):
+def office_of(market):
+    now_s = int(market.clock.seconds())
+    return Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+
+
+@pytest.fixture
+def town(tmp_path):
     names = {"organisation": "town", "chain_id": "town", "tariff": "tariff.yaml", "address": "127.0.0.1:0"}
     settings = ON_DEMAND_TEMPLATE.substitute(names, time_zone="+01:00").replace(
         "\n[ledger]", "slot_minutes = 60\n[ledger]"
@@ -65,10 +72,12 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
     )
     (tmp_path / "sharing.yaml").write_text(EXAMPLE_KEY)
     (tmp_path / "customers.yaml").write_text(f"{UTILITY}homes:\n  ann: {{name: Ann}}\n  bob: {{name: Bob}}\n")
-    town.add_homes(
-        [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")], now_s=start_s(APRIL)
-    )
+    return town
 
+
+@pytest.mark.long
+async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fault(town):
+    town.add_homes([ANN, BOB], now_s=start_s(APRIL))
     async with evening(town, date(2024, 4, 20)) as market:
         save_prices(town, market.records, PRICES | {"first": "2024-01-01"}, command_user())
         hand_in(market, JANUARY)
@@ -83,20 +92,62 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
     async with evening(town, today) as market:
         records, dearer = market.records, {"first": "2024-04-01", "energy_cents": "40", "inside_cents": "25"}
         save_prices(town, records, PRICES | dearer | {"vat_percent": "8.1"}, command_user())
-        office = Office(town, records, market.utility, market.member("bank"), int(market.clock.seconds()))
-        held = (await preview_run(office)).held
+        held = (await preview_run(office_of(market))).held
         assert f"2024-04-01: {NOT_SHARED}" in [one for each in held for one in each.reasons]
 
-        with pytest.raises(ChangeTooLate):
-            town.change_home(records, "bob", until=date(2024, 1, 1), meter=None, today=today)
         town.change_home(records, "bob", until=date(2024, 4, 10), meter=None, today=today)  # 106 days ago
         hand_in(market, JANUARY, kwh="2")
         assert waiting_days(town, records, today) == [JANUARY, APRIL]
         await answer_request(market)
         assert (await cents_of(market, APRIL), waiting_days(town, records, today)) == (6 * 25 + 6 * 40, [])
-        assert await cents_of(market, JANUARY) == 6 * 20 + 18 * 30
-        assert [each[:39] for each in read_rounds(tmp_path).notes] == [
-            "2024-01-02: readings came too late to c"
-        ]
+        assert (await cents_of(market, JANUARY), read_rounds(town.path).notes) == (6 * 20 + 42 * 30, [])
         assert [town.tariff(before=each).vat_percent > 0 for each in (APRIL, today)] == [False, True]
     assert [each.name for each in town_checks(town) if each.state != "ok" and each.name != "disk"] == []
+
+    today = date(2025, 7, 20)  # 456 days after January was billed, and 360 after April
+    async with evening(town, today) as market:
+        with pytest.raises(ChangeTooLate):
+            town.change_home(market.records, "bob", until=date(2024, 1, 1), meter=None, today=today)
+        hand_in(market, JANUARY, kwh="3")
+        hand_in(market, APRIL, kwh="1")
+        await answer_request(market)
+        assert [await cents_of(market, each) for each in (JANUARY, APRIL)] == [120 + 42 * 30, 150 + 18 * 40]
+        assert [each[:39] for each in read_rounds(town.path).notes] == [
+            "2024-01-02: readings came too late to c"
+        ]
+
+        market.records.erase("bob")
+        write_readings(town.inbox / "ann.csv", APRIL, meters=["AT1"], kwh="2")
+        take_inbox(town, market.records)
+        await answer_request(market)
+        assert await cents_of(market, APRIL) == 150 + 18 * 40
+        assert read_rounds(town.path).notes == [f"2024-04-01: {ERASED}"]
+
+
+@pytest.mark.long
+async def test_a_quarters_first_day_pays_in_full_and_a_replacement_a_quarter_later_is_a_correction(town):
+    days, file = [date(2024, 3, day) for day in (30, 31)], town.path / "customers.yaml"
+    file.write_text(file.read_text().replace("{name: Bob}", "{name: Bob, iban: AT611904300234573201}"))
+    homes = [replace(ANN, since=days[0], until=days[1]), replace(BOB, since=days[0])]
+    town.add_homes(homes, now_s=start_s(APRIL))
+
+    async def invoices(market):
+        await answer_request(market)
+        run = await write_run(office_of(market))
+        assert read_rounds(town.path).notes == []
+        return [(each.home, each.corrects, each.asked_cents, each.due_cents) for each in run.invoices]
+
+    async with evening(town, APRIL) as market:
+        save_prices(town, market.records, PRICES | {"first": "2024-03-01"}, command_user())
+        for day in days:
+            hand_in(market, day)
+        assert await invoices(market) == [("ann", None, 600, 600), ("bob", None, -240, -240)]
+
+    async with evening(town, date(2024, 7, 1)) as market:
+        assert await invoices(market) == []
+    async with evening(town, date(2024, 10, 25)) as market:
+        hand_in(market, days[0], kwh="1")  # 12 kWh more from the grid
+        assert await invoices(market) == [("ann", 1, 360, 360)]
+        hand_in(market, days[1], kwh="0.125")  # Ann takes half of Bob's 6 kWh, and the rest earns 8 cents
+        assert await invoices(market) == [("ann", 3, -240, -240), ("bob", 2, 36, 36)]
+        assert await invoices(market) == []
