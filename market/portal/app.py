@@ -30,7 +30,7 @@ from market.portal.money import bill_pdf, history, proof, shared
 from market.portal.money import page as money
 from market.portal.notices import page as notices
 from market.portal.office import pages as office
-from market.portal.official_split import leave_out_trading
+from market.portal.official_split import leave_out_agents, leave_out_trading
 from market.portal.people import access, account, homes, sign_in, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.tariff_changes import follow_tariff
@@ -116,6 +116,8 @@ def create_app(portal: Portal, *, url: str = "") -> Flask:
     app.jinja_env.globals["has_key"] = bool(portal.town.settings.sharing)
     if portal.town.settings.is_official:
         leave_out_trading(app)
+    elif portal.town.settings.day.on_demand:
+        leave_out_agents(app, NAVIGATION)
     follow_tariff(app)
     for blueprint in PAGES:
         app.register_blueprint(blueprint)

@@ -86,6 +86,17 @@ SENTENCES: Final = {
 }
 """By the usual sentence; the catalogues translate both."""
 
+ON_DEMAND: Final = {
+    usual: SENTENCES[usual]
+    for usual in (
+        "Hear when a bill is ready, a device does not answer, or a day was unusual.",
+        "Once a month.",
+        "Go to Today",
+        "The terms are saved. The credit limit follows with the next morning's bills.",
+    )
+}
+"""Those that also hold in a market that bills on demand."""
+
 CHECKS: Final = {
     bank.STATEMENTS.affects: "The members concerned: their invoices count as unpaid.",
     checks.RECORDS.affects: "All members: pages fail, and nothing can be imported or billed.",

@@ -1,22 +1,28 @@
-"""A market that bills by the official split offers no page that the split could not honour."""
+"""A market that bills by the official split, or on demand, offers no page that it could not honour."""
 
+from collections.abc import Container, Iterable, Mapping
 from typing import Final
 
 from flask import Flask, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.community_words import CHECKS, SENTENCES
+from market.portal.community_words import CHECKS, ON_DEMAND, SENTENCES
 from market.portal.language import REWORDED
 
-LEFT_OUT: Final = frozenset(
+OF_AGENTS: Final = frozenset(
     {
-        *("today", "trading", "orders", "private_trades", "desk", "bill_pdf", "history"),
-        *("home", "devices", "meter", "services", "consent", "keys", "agent_place", "agent_api"),
-        *("console.grid", "console.members", "console.savings", "console.utilities"),
-        *("office.moves", "office.meters", "office.tariff"),
+        *("today", "trading", "orders", "private_trades", "desk", "home.go_away", "home.choose_orders"),
+        *("devices", "meter", "services", "keys", "agent_place", "agent_api", "consent.follow_balance"),
     }
 )
-"""The blueprints of trades, other utilities, agents, devices and daily bills."""
+"""The blueprints and endpoints of trades, agents and devices, which need a service that always runs."""
+
+LEFT_OUT: Final = OF_AGENTS | {
+    *("bill_pdf", "history", "home", "consent"),
+    *("console.grid", "console.members", "console.savings", "console.utilities"),
+    *("office.moves", "office.meters", "office.tariff"),
+}
+"""Under the official split, also those of other utilities and daily bills."""
 
 IN_PLACE: Final = {
     "today.show": "shared.show",
@@ -33,12 +39,25 @@ NAVIGATION: Final = (
 
 
 def leave_out_trading(app: Flask) -> None:
-    """Answer those pages with a 404, or lead to the page that stands in their place."""
+    """Offer only the pages of a market that bills by the official split."""
     app.jinja_env.globals["navigation"] = NAVIGATION
     app.config[REWORDED] = SENTENCES | CHECKS
+    _leave_out(app, LEFT_OUT, IN_PLACE)
+
+
+def leave_out_agents(app: Flask, usual: Iterable[tuple[str, str, str]]) -> None:
+    """Offer only the pages of a market that bills on demand; `usual` is the whole navigation."""
+    app.jinja_env.globals["navigation"] = [each for each in usual if each[0].split(".")[0] not in OF_AGENTS]
+    app.config[REWORDED] = ON_DEMAND
+    _leave_out(app, OF_AGENTS, {"today.show": "money.show"})
+
+
+def _leave_out(app: Flask, left_out: Container[str | None], in_place: Mapping[str, str]) -> None:
+    """Answer some pages with a 404, or lead to the page that stands in their place."""
 
     @app.before_request
     def look() -> ResponseReturnValue | None:
-        if request.endpoint in IN_PLACE:
-            return redirect(url_for(IN_PLACE[request.endpoint]), code=303)
-        return abort(404) if request.blueprint in LEFT_OUT and request.endpoint != "today.start" else None
+        if other := in_place.get(request.endpoint or ""):
+            return redirect(url_for(other), code=303)
+        is_left_out = request.blueprint in left_out or request.endpoint in left_out
+        return abort(404) if is_left_out and request.endpoint != "today.start" else None

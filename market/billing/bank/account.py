@@ -102,6 +102,10 @@ class AccountStatement(AccountBalance, frozen=True, kw_only=True):
     entries: list[AccountEntry]
     items: list[OpenItem]
 
+    def printed(self, number: int) -> str:
+        """Return the number on the paper of one of its documents; empty if that is the running number."""
+        return next((each.printed or "" for each in self.items if each.number == number), "")
+
 
 def statement_of(books: Receivables, home: str) -> AccountStatement:
     """Return the statement of account of a home's latest customer."""

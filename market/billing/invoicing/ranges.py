@@ -43,6 +43,25 @@ def read_printed(folder: Path) -> dict[int, PrintedNumbers]:
     return {each.number: each.numbers for each in _heads(folder)}
 
 
+def with_printed(number: int, printed: str | msgspec.UnsetType) -> str:
+    """Name a document for a clerk: as on its paper, and by the running number that commands take."""
+    return f"{printed} ({number})" if printed else str(number)
+
+
+def name_invoices(folder: Path, *numbers: int) -> str:
+    """Name some stored documents as `with_printed` does; one that cannot be read keeps its bare number."""
+
+    def printed(number: int) -> str:
+        try:
+            return msgspec.json.decode(
+                (folder / ISSUED / f"{number}.json").read_bytes(), type=_Head
+            ).numbers.text
+        except (OSError, msgspec.DecodeError):
+            return ""
+
+    return ", ".join(with_printed(each, printed(each)) for each in numbers)
+
+
 class NumberRanges:
     """Gives new documents their printed numbers, in the order of their `number`; raises `BillingError`."""
 

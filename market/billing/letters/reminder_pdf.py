@@ -48,14 +48,17 @@ def draw_reminder(reminder: Reminder) -> bytes:
         for number, cents in _qr_bills(reminder).items():
             from market.billing.pdf.qr_bill import draw_qr_bill  # only reminders in francs need its libraries
 
+            printed = next(each.printed_number for each in reminder.lines if each.number == number)
             page.add_page()
             page.put(reminder.utility.name, size=15, bold=True)
             page.ln(9)
             page.put(
-                f"{reminder_title(reminder, words)} · {words.say('Invoice %(number)s', number=number)}",
+                f"{reminder_title(reminder, words)} · {words.say('Invoice %(number)s', number=printed)}",
                 size=11,
             )
-            draw_qr_bill(page, reminder.utility, reminder.customer, number=number, cents=cents)
+            draw_qr_bill(
+                page, reminder.utility, reminder.customer, number=number, printed=printed, cents=cents
+            )
         return bytes(page.output())
 
 

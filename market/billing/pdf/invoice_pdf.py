@@ -84,7 +84,8 @@ class _Invoice(PdfDocument):
         self.ln(9)
         self.put(title_of(self.issued, self.words), size=11)
         issued, number = self.issued, self.issued.extras.copy_of or self.issued.number
-        draw_qr_bill(self, issued.utility, issued.customer, number=number, cents=issued.payment.due_cents)
+        printed, cents = issued.numbers.text if issued.numbers else str(number), issued.payment.due_cents
+        draw_qr_bill(self, issued.utility, issued.customer, number=number, printed=printed, cents=cents)
 
     def footer(self) -> None:
         """Write the utility's details below each page."""

@@ -19,8 +19,13 @@ FIELDS: Final = ("name", "street", "house_num", "pcode", "city", "country")
 """qrbill's names for the parts of a `SwissAddress`."""
 
 
-def draw_qr_bill(page: PdfDocument, utility: Utility, customer: Customer, *, number: int, cents: int) -> None:
-    """Draw receipt and payment part for an invoice at the foot of a page that holds nothing else there."""
+def draw_qr_bill(
+    page: PdfDocument, utility: Utility, customer: Customer, *, number: int, printed: str, cents: int
+) -> None:
+    """Draw receipt and payment part for an invoice at the foot of a page that holds nothing else there.
+
+    The reference holds its `number`, and the text names it as `printed`.
+    """
     words = Wording(customer.language, swiss.FRANCS)
     creditor, debtor = (swiss.swiss_address(each, utility) for each in (utility, customer))
     assert creditor is not None, "see `has_qr_bill`"  # noqa: S101 - for the type checker
@@ -34,7 +39,7 @@ def draw_qr_bill(page: PdfDocument, utility: Utility, customer: Customer, *, num
         amount=Decimal(cents).scaleb(-2),
         currency=swiss.FRANCS,
         reference_number=swiss.reference_of(utility, number).replace(" ", ""),
-        additional_information=words.say("Invoice %(number)s", number=number),
+        additional_information=words.say("Invoice %(number)s", number=printed),
         language=customer.language.value,
     )
     bill.as_svg(written := io.StringIO())

@@ -19,6 +19,7 @@ from market.billing.bank.account import (
 from market.billing.bank.booking import claims_of
 from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
+from market.billing.invoicing.ranges import with_printed
 from market.office.accounts import join
 from market.office.customers import homes_customers
 from market.town.folder import Town
@@ -133,8 +134,11 @@ def _show_balances(found: Sequence[AccountBalance]) -> None:
 
 
 def _show_statement(found: AccountStatement) -> None:
+    def named(numbers: list[int]) -> str:
+        return ", ".join(with_printed(each, found.printed(each)) for each in numbers)
+
     rows = [
-        (e.day, ", ".join(map(str, e.invoices)), e.home, _text(e), money(e.cents), money(e.balance_cents))
+        (e.day, named(e.invoices), e.home, _text(e), money(e.cents), money(e.balance_cents))
         for e in found.entries
     ]
     if rows:

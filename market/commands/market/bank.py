@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Annotated, TypeVar
 
@@ -11,6 +12,7 @@ from market.billing.bank.arrears import AGES, Arrear, MovementLine, lines_of
 from market.billing.bank.delivery import read_file
 from market.billing.bank.items import Receivables, State
 from market.billing.bank.reasons import reason_in_words
+from market.billing.invoicing.ranges import name_invoices, with_printed
 from market.office.bank import BankDesk, BookingResult, LaterOrders
 from market.office.bank_files import as_bank
 from market.office.today import bank_today
@@ -49,7 +51,7 @@ def statement(
     handed in. The exit code is 1 if the ledger has not taken all that was booked.
     """
     contents = [(str(each), read_file(each)) for each in files]
-    _show_outcome(at_desk(folder, lambda desk: desk.statement(contents, book=book)), as_json=as_json)
+    _show_outcome(folder, at_desk(folder, lambda desk: desk.statement(contents, book=book)), as_json=as_json)
 
 
 def assign(
@@ -65,7 +67,9 @@ def assign(
 
     This also corrects a movement that is booked already.
     """
-    _show_outcome(at_desk(folder, lambda desk: desk.assign(movement, invoices, book=book)), as_json=as_json)
+    _show_outcome(
+        folder, at_desk(folder, lambda desk: desk.assign(movement, invoices, book=book)), as_json=as_json
+    )
 
 
 def set_aside(
@@ -78,7 +82,7 @@ def set_aside(
     as_json: AsJson = False,
 ) -> None:
     """Set aside movements of the bank that belong to no invoice."""
-    _show_outcome(at_desk(folder, lambda desk: desk.set_aside(movements, book=book)), as_json=as_json)
+    _show_outcome(folder, at_desk(folder, lambda desk: desk.set_aside(movements, book=book)), as_json=as_json)
 
 
 def mark_paid(
@@ -92,7 +96,9 @@ def mark_paid(
 
     For a debt that is never paid, use write-off: a credit note would pay this money back.
     """
-    _show_outcome(at_desk(folder, lambda desk: desk.settle(invoices, note, book=book)), as_json=as_json)
+    _show_outcome(
+        folder, at_desk(folder, lambda desk: desk.settle(invoices, note, book=book)), as_json=as_json
+    )
 
 
 def write_off(
@@ -111,7 +117,14 @@ def write_off(
         show_json(found)
     else:
         rows = [
-            (e.number, e.home, money(e.written_off_cents), money(e.open_cents), e.state) for e in found.items
+            (
+                with_printed(e.number, e.printed),
+                e.home,
+                money(e.written_off_cents),
+                money(e.open_cents),
+                e.state,
+            )
+            for e in found.items
         ]
         show_table(("invoice", "home", "written off", "open then", "state"), rows)
     _end_booking(found)
@@ -127,7 +140,7 @@ def arrears(
     """Show overdue invoices with their age, refunds that are due, and movements that wait for a decision."""
     if movements:
         lines = lines_of(Receivables(Town(folder).invoices))
-        (show_json if as_json else _show_lines)(lines)
+        (show_json if as_json else partial(_show_lines, folder))(lines)
         return
     found, problem = at_desk(folder, BankDesk.arrears)
     if problem:
@@ -146,7 +159,7 @@ def arrears(
                 ("invoice", "home", "name", "due", "days", "open", "state"), map(_row, rows), title=title
             )
     if found.in_doubt:
-        _show_lines(found.in_doubt)
+        _show_lines(folder, found.in_doubt)
         tell(f"decide about each: wattloom market assign {folder} ID INVOICE, or set-aside {folder} ID")
     ages = [*(f"up to {each} days" for each in AGES), "longer"]
     by_age = ", ".join(f"{age} {money(cents)}" for age, cents in zip(ages, found.by_age_cents, strict=True))
@@ -193,13 +206,16 @@ def at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
         fail(f"nothing is changed, because the ledger fails: {error}; see that the market runs", exit_code=1)
 
 
-def _show_outcome(found: BookingResult, *, as_json: bool) -> None:
+def _show_outcome(folder: Path, found: BookingResult, *, as_json: bool) -> None:
     if as_json:
         show_json(found)
     else:
-        _show_lines(found.lines)
+        _show_lines(folder, found.lines)
         if left := [each for each in found.items if each.state is not State.PAID]:
-            rows = [(each.number, each.home, money(each.open_cents), each.state) for each in left]
+            rows = [
+                (with_printed(each.number, each.printed), each.home, money(each.open_cents), each.state)
+                for each in left
+            ]
             show_table(("invoice", "home", "open then", "state"), rows)
         matched = sum(bool(each.shares) for each in found.lines)
         in_doubt = sum(each.doubt is not None for each in found.lines)
@@ -225,28 +241,36 @@ def _end_booking(found: BookingResult) -> None:
         raise typer.Exit(1)
 
 
-def _show_lines(lines: Sequence[MovementLine]) -> None:
+def _show_lines(folder: Path, lines: Sequence[MovementLine]) -> None:
     if lines:
-        rows = [(e.movement_id, e.day, money(e.cents), e.name, e.text[:60], _meaning(e)) for e in lines]
+        invoices = Town(folder).invoices
+        rows = [
+            (e.movement_id, e.day, money(e.cents), e.name, e.text[:60], _meaning(invoices, e)) for e in lines
+        ]
         show_table(("ID", "day", "amount", "from or to", "text", "meaning"), rows)
 
 
-def _meaning(line: MovementLine) -> str:
+def _meaning(invoices: Path, line: MovementLine) -> str:
     reason = f" {line.reason} {reason_in_words(line.reason)}" if line.is_return or line.reason else ""
     if line.doubt is not None:
-        hint = f" Perhaps invoice {_listed(line.suggested)}." if line.suggested else ""
+        hint = f" Perhaps invoice {name_invoices(invoices, *line.suggested)}." if line.suggested else ""
         return f"in doubt. {line.doubt.sentence}{reason}{hint}"
     if not line.shares:
         return "set aside"
     fee = f" The bank's fee is {money(line.fee_cents)}." if line.fee_cents else ""
-    return f"invoice {_listed(list(line.shares))}{' came back:' if line.is_return else ''}{reason}{fee}"
+    named = name_invoices(invoices, *line.shares)
+    return f"invoice {named}{' came back:' if line.is_return else ''}{reason}{fee}"
 
 
 def _show_orders(folder: Path, found: LaterOrders, *, as_json: bool) -> None:
     if as_json:
         show_json(found)
         return
-    rows = [(e.number, e.name, e.email, e.iban, e.mandate, money(abs(e.cents)), e.day) for e in found.orders]
+    named = partial(name_invoices, Town(folder).invoices)
+    rows = [
+        (named(e.number), e.name, e.email, e.iban, e.mandate, money(abs(e.cents)), e.day)
+        for e in found.orders
+    ]
     show_table(("invoice", "name", "e-mail", "IBAN", "mandate", "amount", "day"), rows)
     if found.is_written:
         typer.echo(f"for the bank: {Town(folder).invoices / 'bank' / found.file}")
@@ -260,7 +284,15 @@ def _row(each: Arrear) -> tuple[object, ...]:
         state += f": {reason_in_words(item.reason)}"
     elif item.expected_on is not None:
         state += f" on {item.expected_on}; no statement shows it yet"
-    return item.number, item.home, each.name, item.due_on, each.days, money(item.open_cents), state
+    return (
+        with_printed(item.number, item.printed),
+        item.home,
+        each.name,
+        item.due_on,
+        each.days,
+        money(item.open_cents),
+        state,
+    )
 
 
 def _listed(numbers: Sequence[int]) -> str:

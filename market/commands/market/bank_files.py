@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
 
@@ -21,6 +22,9 @@ if TYPE_CHECKING:
     from market.office.bank_files import BankFilesState, ReadyPayment, Renewed, WaitingPayment
 
 T = TypeVar("T")
+
+Named = Callable[[int], str]
+"""Names an invoice by its running number."""
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
@@ -59,6 +63,7 @@ def bank_files(
 
     The exit code is 1 while a payment waits for you.
     """
+    from market.billing.invoicing.ranges import name_invoices
     from market.office import bank_files as office
     from market.town.ledger import endpoint_of  # loads the service
 
@@ -67,6 +72,7 @@ def bank_files(
     if renew is not None and (write or release):
         fail("--renew goes with neither --write nor --release; confirm it with --not-handed-in")
     town, written = Town(folder), list[str]()
+    named = partial(name_invoices, town.invoices)
 
     def on_ledger(act: Callable[[LedgerClient], Awaitable[T]]) -> T:
         try:
@@ -81,7 +87,7 @@ def bank_files(
             renewed = on_ledger(
                 lambda bank: office.renew(town, records, bank, name, today, write=not_handed_in)
             )
-            (show_json if as_json else _show_renewed)(renewed)
+            (show_json if as_json else partial(_show_renewed, named))(renewed)
             raise typer.Exit(1 if renewed.waiting else 0)
         if release:
             office.release(town, release)
@@ -91,7 +97,7 @@ def bank_files(
     if as_json:
         show_json(msgspec.to_builtins(state) | {"written": written})
     else:
-        _show_state(state)
+        _show_state(named, state)
         for name in written:
             typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
     raise typer.Exit(1 if state.waiting else 0)
@@ -145,7 +151,7 @@ def bookkeeping(
     raise typer.Exit(1 if export.problems else 0)
 
 
-def _show_state(state: "BankFilesState") -> None:
+def _show_state(named: Named, state: "BankFilesState") -> None:
     rows = []
     for each in state.files[:FILES]:
         is_late = each.hand_in_by < state.today
@@ -163,20 +169,22 @@ def _show_state(state: "BankFilesState") -> None:
     if notices := [notice for each in state.files for notice in each.notices]:
         show_table(
             ("invoice", "home", "amount", "collected on", "mandate"),
-            [(each.number, each.home, money(each.cents), each.day, each.mandate) for each in notices],
+            [(named(each.number), each.home, money(each.cents), each.day, each.mandate) for each in notices],
             title="Tell these customers the new date",
         )
     if state.ready:
-        _show_payments(state.ready)
+        _show_payments(named, state.ready)
         typer.echo("these payments are ready; put them into a file with --write")
-    _show_waiting(state.waiting)
+    _show_waiting(named, state.waiting)
 
 
-def _show_renewed(renewed: "Renewed") -> None:
-    _show_payments(renewed.payments)
+def _show_renewed(named: Named, renewed: "Renewed") -> None:
+    _show_payments(named, renewed.payments)
     if renewed.left_out:
-        typer.echo(f"left out, as paid or in a later file: invoices {', '.join(map(str, renewed.left_out))}")
-    _show_waiting(renewed.waiting)
+        typer.echo(
+            f"left out, as paid or in a later file: invoices {', '.join(map(named, renewed.left_out))}"
+        )
+    _show_waiting(named, renewed.waiting)
     if not renewed.is_written:
         typer.echo(f"nothing is written; if the bank does not have {renewed.name}, add --not-handed-in")
     elif renewed.payments:
@@ -185,12 +193,12 @@ def _show_renewed(renewed: "Renewed") -> None:
         typer.echo(f"{renewed.name} is removed: no payment is left in it")
 
 
-def _show_payments(payments: Sequence["ReadyPayment"]) -> None:
-    rows = [(each.number, each.home, money(each.cents), each.day) for each in payments]
+def _show_payments(named: Named, payments: Sequence["ReadyPayment"]) -> None:
+    rows = [(named(each.number), each.home, money(each.cents), each.day) for each in payments]
     show_table(("invoice", "home", "amount", "paid on"), rows)
 
 
-def _show_waiting(waiting: Sequence["WaitingPayment"]) -> None:
+def _show_waiting(named: Named, waiting: Sequence["WaitingPayment"]) -> None:
     for each in waiting:
         for field, what in each.faults:
-            typer.echo(f"{each.home}: invoice {each.number} waits: {field}: {what}")
+            typer.echo(f"{each.home}: invoice {named(each.number)} waits: {field}: {what}")

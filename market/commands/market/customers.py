@@ -182,9 +182,11 @@ def customer(
         return
     show_table(("column", "value"), ((name, _line(text)) for name, text in facts.items() if text))
     if invoices:
+        from market.billing.invoicing.ranges import with_printed
+
         rows = (
             (
-                each.number,
+                with_printed(each.number, each.printed),
                 each.month,
                 each.due_on,
                 _amount(each.due_cents),

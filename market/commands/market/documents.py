@@ -152,6 +152,7 @@ def _desk(folder: Path) -> Iterator["DocumentDesk"]:
 
 
 def _show(desk: "DocumentDesk", new: Sequence["IssuedInvoice"], *, write: bool, as_json: bool) -> None:
+    from market.billing.invoicing.ranges import with_printed
     from market.billing.pdf.particulars import missing_particulars
     from market.office.invoice_list import listed_of
 
@@ -162,7 +163,14 @@ def _show(desk: "DocumentDesk", new: Sequence["IssuedInvoice"], *, write: bool, 
         show_json(listed)
         return
     rows = [
-        (each.number, each.kind, each.name, money(each.asked_cents), money(each.due_cents), each.due_on)
+        (
+            with_printed(each.number, each.printed),
+            each.kind,
+            each.name,
+            money(each.asked_cents),
+            money(each.due_cents),
+            each.due_on,
+        )
         for each in listed
     ]
     show_table(("invoice", "kind", "name", "amount", "by bank", "due on"), rows)

@@ -51,7 +51,7 @@ def invoices(
             if as_json:
                 show_json(listed)
             elif listed:
-                rows = [(*_row(each), town.invoices / each.file) for each in listed]
+                rows = [(*_row(town, each), town.invoices / each.file) for each in listed]
                 show_table((*COLUMNS, "file"), rows)
             else:
                 typer.echo("no invoice fits" if search else "there are no invoices yet")
@@ -77,7 +77,7 @@ def invoices(
 
 def _show_run(run: "RunReport", town: Town) -> None:
     if run.invoices:
-        show_table(COLUMNS, map(_row, run.invoices))
+        show_table(COLUMNS, (_row(town, each) for each in run.invoices))
     for sentence in _sentences(run):
         typer.echo(sentence)
     for warning in (*run.warnings, *run.payments_waiting):
@@ -124,8 +124,11 @@ def _sentences(run: "RunReport") -> Sequence[str]:
     ]
 
 
-def _row(each: "Document") -> tuple[object, ...]:
+def _row(town: Town, each: "Document") -> tuple[object, ...]:
+    from market.billing.invoicing.ranges import name_invoices, with_printed
+
     amounts = money(each.asked_cents), money(each.due_cents)
     month = f"{each.month:%Y-%m}" + (f" to {each.last_month:%Y-%m}" if each.last_month else "")
     month += "" if each.kind == "invoice" else f" {each.kind}"
-    return each.number, each.home, month, each.corrects or "", *amounts, each.due_on
+    corrects = name_invoices(town.invoices, each.corrects) if each.corrects else ""
+    return with_printed(each.number, each.printed), each.home, month, corrects, *amounts, each.due_on

@@ -4,10 +4,13 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from market.billing.invoicing.ranges import name_invoices
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import REMINDERS, read_reminders
 from market.commands.market.bank import Folder, at_desk
@@ -47,7 +50,9 @@ def remind(
     """
     invoices = Town(folder).invoices
     if list_all:
-        (show_json if as_json else _show_reminders)([listed(each) for each in read_reminders(invoices)])
+        (show_json if as_json else partial(_show_reminders, invoices))(
+            [listed(each) for each in read_reminders(invoices)]
+        )
         return
 
     fee_cents = cents_of(fee)
@@ -67,7 +72,7 @@ def remind(
     if as_json:
         show_json(run)
         return
-    _show_reminders(run.reminders)
+    _show_reminders(invoices, run.reminders)
     if run.reminders:
         tell(f"the PDFs are in {invoices / REMINDERS}" if write else "nothing is written yet; add --write")
 
@@ -118,7 +123,7 @@ def mail(
         raise typer.Exit(1)
 
 
-def _show_reminders(reminders: Sequence[ListedReminder]) -> None:
+def _show_reminders(invoices: Path, reminders: Sequence[ListedReminder]) -> None:
     if not reminders:
         typer.echo("no reminders")
         return
@@ -128,7 +133,7 @@ def _show_reminders(reminders: Sequence[ListedReminder]) -> None:
             e.home,
             e.name,
             e.level,
-            ", ".join(map(str, e.invoices)),
+            name_invoices(invoices, *e.invoices),
             money(e.cents),
             money(e.fee_cents),
             e.pay_by,

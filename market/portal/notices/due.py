@@ -86,7 +86,7 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
             portal.slots_of(each.issued_on).stop,
             gettext("Your invoice for %(month)s is ready", month=month_name(each.first))
             if len(each.months) == 1
-            else gettext("Your invoice %(number)s is ready", number=each.number),
+            else gettext("Your invoice %(number)s is ready", number=each.printed_number),
             gettext("See what your energy cost:") if each.months else gettext("See the amount and the day:"),
             url_for("money.show"),
         )

@@ -18,6 +18,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.ranges import name_invoices
 from market.office.bank import BankDesk, BookingResult
 from market.office.bank_files import as_bank
 from market.portal.answers import PageResponse, show
@@ -115,6 +116,12 @@ def collect_again() -> ResponseReturnValue:
 def refund() -> ResponseReturnValue:
     """Write a bank file that refunds what homes are owed."""
     return _order(is_debit=False)
+
+
+@bp.app_template_global()
+def invoice_names(*numbers: int) -> str:
+    """Name some invoices as on their paper, and by their running numbers."""
+    return name_invoices(the_portal().town.invoices, *numbers)
 
 
 @bp.app_template_global()

@@ -6,6 +6,7 @@ from contextlib import closing
 from datetime import date
 
 import pytest
+from typer.testing import CliRunner
 
 from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.items import Receivables
@@ -19,6 +20,7 @@ from market.billing.invoicing.numbering import Gap, write_gap
 from market.billing.letters.reminder_pdf import write_reminder
 from market.billing.letters.reminders import due_reminders
 from market.billing.letters.reminders import pdf_of as reminder_pdf_of
+from market.commands.market.main import app as commands
 from market.office.bookkeeping import tables_of
 from market.office.customers import customers_of
 from market.office.importing import export_homes
@@ -209,6 +211,10 @@ def test_every_document_takes_its_range_and_payments_and_reminders_know_the_numb
         assert "Rechnung RE-2025-0001" in read_pdf(reminder_pdf_of(town.invoices, number).read_bytes())
         assert [each.number for each in find_invoices(town, records, "gs-2025-0002")] == [2]
         assert any("invoice GS-2025-0002" in each.read_text() for each in town.invoices.glob("bank/*.xml"))
+
+        for command in (["invoices", "--list"], ["account", "home0001"], ["arrears"]):
+            shown = CliRunner().invoke(commands, [command[0], str(town.path), *command[1:]])
+            assert "RE-2025-0001 / GS-2025-0001 (1)" in shown.output
 
         desk = DocumentDesk(town, records, TODAY)
         new = desk.charge("home0001", "Plakette", 500, write=True)

@@ -1,5 +1,6 @@
 """A treasurer enters the community and its prices in the console."""
 
+import re
 import time
 from contextlib import closing
 from datetime import date
@@ -8,6 +9,7 @@ from decimal import Decimal
 import pytest
 from typer.testing import CliRunner
 
+from market.agents.household import Household
 from market.commands.market.main import app as commands
 from market.office.customers import customers_in_file
 from market.portal.context import Portal
@@ -215,3 +217,23 @@ def test_the_reduced_grid_fee_is_logged(portal, staff):
         "",
     ]
     assert "grid_fee_reduction 2026-01-01" in staff.get("/office/changes").text
+
+
+def test_a_member_of_a_vzev_is_offered_no_orders_trades_or_devices(portal, sign_in):
+    portal.town.add_homes([Household(home="ann", meter="CH1")], now_s=int(time.time()))
+    ann = sign_in("ann")
+    assert ann.get("/", follow_redirects=True).request.path == "/money"
+    pages = [ann.get(path).text for path in ("/money", "/home", "/account")]
+    links = {path for page in pages for path in re.findall(r'href="(/(?!static)[^"#?]*)', page)}
+    assert {path for path in links if ann.get(path).status_code >= 400} == set()
+    assert not re.search("agent| devices|trade", pages[1])
+    gone = [ann.get(path) for path in ("/market", "/home/devices", "/home/keys")] + [ann.post("/home/away")]
+    assert [each.status_code for each in gone] == [404] * 4
+
+    before = [portal.records.households()[0].allows(each) for each in ("devices", "trading")]
+    kept = re.findall(r'type="hidden" name="purpose" value="(\w+)"', pages[1])
+    ann.post("/home/consent", data={"purpose": [*kept, "support"]})
+    assert [portal.records.households()[0].allows(each) for each in ("devices", "trading", "support")] == [
+        *before,
+        True,
+    ]

@@ -16,6 +16,7 @@ from market.billing.bank.planning import preview
 from market.billing.bank.swiss import reference_of
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Language, Utility, read_customers
+from market.billing.invoicing.issued import PrintedNumbers
 from market.billing.letters.reminder_pdf import draw_reminder
 from market.billing.letters.reminders import Reminder, ReminderLine
 from market.billing.pdf.invoice_pdf import draw_invoice
@@ -83,6 +84,12 @@ def test_a_second_library_reads_the_qr_bill_from_the_pdf(sample, tmp_path):
         "CH44 3199 9123 0008 8901 2",
     ):
         assert text in read_pdf(pdf)
+
+
+def test_the_qr_bill_names_the_invoice_as_its_paper_does(sample, tmp_path):
+    numbered = in_francs(sample, numbers=PrintedNumbers(invoice="RE-2026-0001"))
+    lines, _ = scanned(draw_invoice(numbered, "a.csv"), tmp_path)
+    assert (lines[29], lines[28][-3:-1]) == ("Rechnung RE-2026-0001", "17")
 
 
 def test_without_a_qr_iban_the_reference_is_scor_and_a_payer_without_a_town_is_left_blank(sample, tmp_path):
