@@ -345,7 +345,8 @@ class _ImportPlan:
             yield from unknown_tariffs(town.stated_tariff(), names)
         for heading in self._table.ignored:
             yield CellProblem("the column %(heading)s is not imported", heading=heading)
-        if self._added and self.customers and "language" not in self._table.headings:
+        gets_english = self._language is Language.ENGLISH and "language" not in self._table.headings
+        if self._added and self.customers and gets_english:
             yield CellProblem("there is no column language, so new customers get English invoices")
         if self._added and self.customers and not (town.path / CUSTOMERS).is_file():
             yield CellProblem("invoices need the utility's name, address and IBAN in customers.yaml")

@@ -282,7 +282,10 @@ def _total(instructions: Sequence[Instruction]) -> str:
 
 
 def _purpose(utility: Utility, invoice: IssuedInvoice) -> str:
-    return f"{rules.sepa_text(utility.name, 70)}, invoice {invoice.printed_number}, {invoice.month}"
+    months = invoice.month
+    if invoice.special and invoice.special.months:
+        months += f"/{invoice.last:%Y-%m}"
+    return f"{rules.sepa_text(utility.name, 70)}, invoice {invoice.printed_number}, {months}"
 
 
 def _identifier(utility: Utility, instructions: Sequence[Instruction]) -> str:

@@ -15,6 +15,7 @@ from market.billing.invoicing.home_month import Reconciliation
 from market.billing.invoicing.issued import IssuedInvoice, MonthPart, Special
 from market.billing.invoicing.meters import Metered, MeterUse
 from market.tariffs.invoice_lines import InvoiceLine
+from market.units import WH_PER_KWH
 
 
 def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
@@ -30,6 +31,9 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
         self_billed=any(each.self_billed for each in invoices),
         **_sums(invoices, TOTALS),  # type: ignore[arg-type]
     )
+    energy_wh = _sums(metered, ("drawn_wh", "fed_in_wh"))
+    if last.by_official_split:  # its values are finer than 1 Wh, so rounded months need not add up
+        energy_wh = {"drawn_wh": _shared_wh(invoice.charges), "fed_in_wh": _shared_wh(invoice.income)}
     return replace(
         last,
         first=months[0].first,
@@ -41,13 +45,17 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
             **_sums([each.reconciliation for each in months], Reconciliation.__struct_fields__)
         ),
         days=tuple(day for each in months for day in each.days),
-        metered=Metered(meters=_meters(metered), **_sums(metered, ("drawn_wh", "fed_in_wh"))),
+        metered=Metered(meters=_meters(metered), **energy_wh),
         special=Special(months=tuple(map(MonthPart.of, months))),
     )
 
 
 def _sums(items: Sequence[object], names: Iterable[str]) -> dict[str, int]:
     return {name: sum(getattr(each, name) for each in items) for name in names}
+
+
+def _shared_wh(lines: Iterable[InvoiceLine]) -> int:
+    return round(sum(each.quantity for each in lines if each.unit == "kWh") * WH_PER_KWH)
 
 
 def _lines(months: Sequence[IssuedInvoice], side: str) -> tuple[InvoiceLine, ...]:

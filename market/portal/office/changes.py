@@ -13,6 +13,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
+from market.portal.office.customer import vat_treatments
 from market.portal.office.importing import separator
 from market.portal.office.users import role_name
 from market.portal.people.access import require_staff
@@ -84,6 +85,8 @@ def logged_text(column: str, text: str) -> str:
             words = {f"({each})": f"({role_name(each)})" for each in Role}
         case "owes_vat" | "agent_orders" | "taken_back":
             words = {"yes": gettext("yes"), "no": gettext("no")}
+        case "vat_treatment":
+            words = vat_treatments()
         case "metering_point":
             words = {"consumption": gettext("Consumption"), "generation": gettext("Generation")}
         case _:

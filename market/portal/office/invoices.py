@@ -165,6 +165,16 @@ def _left_of(run: RunReport) -> tuple[list[str], int]:
     return [each for each in run.bank_files if each not in booked], len(state.waiting) + len(state.ready)
 
 
+@bp.app_template_global()
+def months_without_values(run: RunReport) -> list[date]:
+    """Return the held months of an official split of which no file has come: all members wait alike."""
+    town, records = the_portal().town, the_portal().records
+    if not town.settings.is_official:
+        return []
+    known = set(map(town.settings.calendar.day, records.value_months()))
+    return sorted({each.month for each in run.held} - known)
+
+
 def _reason(reason: str) -> str:
     """Translate the reason why a home's invoice is held; the usual reasons get a remedy for the console."""
     days, _, what = reason.rpartition(": ")

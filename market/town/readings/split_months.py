@@ -78,6 +78,11 @@ class MonthQuality(msgspec.Struct, frozen=True, kw_only=True):
         """Whether all values are final, belong to members, and add up."""
         return not (self.gaps or self.unassigned or self.uneven_slots)
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is no value at all, as before the month's file has come."""
+        return not (self.measured or self.substituted or self.provisional or self.unassigned)
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class SplitMonth:

@@ -1,6 +1,7 @@
 """A community's tariffs, fees, VAT treatments and number ranges."""
 
 import csv
+import re
 from collections import Counter, defaultdict
 from contextlib import closing
 from datetime import date
@@ -119,6 +120,14 @@ def lacking(text, *parts):
     return [each for each in parts if each not in text]
 
 
+@pytest.mark.parametrize("language", ["en", "de"])
+def test_an_import_warns_of_english_invoices_only_where_they_are_english(tmp_path, language):
+    town = make_community(tmp_path / "eeg", changes=[("billing =", f'language = "{language}"\nbilling =')])
+    rows = f"Zählpunkt;direction;since;name\n{point_id(1)};consumption;2025-01-01;Anna\n"
+    warnings = [each.sentence for each in import_members(town, rows).warnings]
+    assert any("English invoices" in each for each in warnings) == (language == "en")
+
+
 @pytest.mark.long
 def test_a_quarter_equals_a_calculation_by_hand_and_each_range_has_no_gap(tmp_path):
     town = make(tmp_path, MEMBERS, utility=f"{SMALL}    - {{name: at-vat-20, since: 2025-03-01}}\n")
@@ -138,6 +147,8 @@ def test_a_quarter_equals_a_calculation_by_hand_and_each_range_has_no_gap(tmp_pa
     assert [each.numbers.credit_note for each in issued if each.numbers.credit_note] == [
         f"GS-2025-{n:04}" for n in range(1, 8)
     ]
+    [payouts] = town.invoices.rglob("payouts-*.xml")
+    assert set(re.findall(r", ([-/0-9]+)</Ustrd>", payouts.read_text())) >= {"2025-01/2025-02", "2025-03"}
     texts = defaultdict(list)
     for each in issued:
         texts[each.customer.name].append(text_of(town, each.number))
@@ -153,6 +164,18 @@ def test_a_quarter_equals_a_calculation_by_hand_and_each_range_has_no_gap(tmp_pa
     with closing(town.records()) as records:
         exported = export_homes(town, records, separator=";").decode("utf-8-sig")
     assert len(import_members(town, exported).unchanged) == 5
+
+
+@pytest.mark.long
+def test_a_quarter_states_the_energy_of_its_lines_and_not_a_sum_of_rounded_months(tmp_path):
+    town = make(
+        tmp_path, f"{HEADING}1;{point_id(1)};consumption;2025-01-31;2025-02-01;;Anna;Gasse 1;;de;;;;\n"
+    )
+    points = community(date(2025, 1, 31), 2, consumers=(100,), producers=(100,))
+    points[0].series["G.03"] = [10_400 if slot % 96 == 48 else 0 for slot in range(192)]  # mWh
+    import_values(town, points)
+    run(town)
+    assert re.findall(r"0,02\d kWh", text_of(town, 1)) == ["0,021 kWh"] * 2
 
 
 @pytest.mark.long

@@ -20,7 +20,7 @@ from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
 from market.store.views import Views
 from tests.market.data.splits.samples import community, point_id, report_csv
-from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, make_community
+from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, import_values, make_community
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger
 
 
@@ -54,12 +54,26 @@ def test_the_treasurer_chooses_a_members_vat_from_a_month_on(portal, sign_in, mo
         preview = staff.post(page, data=form)
         assert ("invoiced already are corrected" in preview.text) == (not form["vat_treatment_since"])
         assert staff.post(page, data=hidden_fields(preview)).status_code == 303
+    assert "<ins>Austria: farmers&#39; flat rate, 13 %</ins>" in preview.text
     assert staff.get(f"{page}.json").json["customer"]["vat_treatments"] == [
         {"name": "private", "since": None},
         {"name": "at-flat-rate-13", "since": "2025-02-01"},
     ]
     assert "<dt>VAT before that</dt><dd>private</dd>" in staff.get(page).text
     assert staff.post(page, data={"vat_treatment_since": "2025-02-02"}).status_code == 422
+
+
+def test_months_whose_file_has_not_come_are_named_once_and_list_no_member(portal, sign_in):
+    import_members(portal.town)
+    import_values(portal.town, community(date(2025, 1, 31), 1, consumers=(100, 50, 100), producers=(100, 30)))
+    staff = sign_in("", Role.STAFF)
+    page = staff.get("/office/split").text
+    assert (page.count("no values yet"), re.findall(r'id="month-([^"]*)', page)) == (2, ["2025-01-01"])
+    run = asyncio.run(clerks_run(portal.town, portal.records, portal.ledger(), is_preview=False))
+    assert {each.month.month for each in run.held} == {1, 2, 3}
+    page = staff.get("/office/invoices").text
+    assert "file: February 2025, March 2025</p>" in page
+    assert re.findall(r"<td>(\w+) 2025</td>", page) == ["January"] * 4
 
 
 def dead_links(browser, start):

@@ -123,6 +123,7 @@ def test_an_archive_is_unpacked_only_up_to_the_limit(monkeypatch):
     [
         ("Invoice 21, corrects 17", [21]),
         ("Stadtwerke, invoice 17, 2026-03", [17]),
+        ("Stadtwerke, invoice 17, 2026-01/2026-03", [17]),
         ("RECHNUNG NR. 17 UND 18", [17, 18]),
         ("Rg.17, Re-Nr 018; invoice-19", [17, 18, 19]),
         ("Rechnung 17, 26,00 EUR", [17]),
