@@ -20,7 +20,7 @@ import typer
 from msgspec.structs import asdict, replace
 
 from chaincode.api import Int64Array
-from chaincode.metering.records import Period
+from chaincode.metering.records import Period, Sums
 from chaincode.transactive.congestion import plan_of
 from chaincode.transactive.grid_limits import per_slot_wh
 from chaincode.transactive.grid_records import ALL, Congestion, DayLimits, GroupDay, Limited, Window
@@ -29,6 +29,7 @@ from market.agents.alone import relive_alone
 from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
 from market.agents.consent import WITH_BALANCE
 from market.agents.control.balance import BalanceAggregator
+from market.agents.forecast.community import UsualFlow, past_days, usual_flow_of
 from market.agents.forecast.outlook import day_problems
 from market.agents.grid.envelopes import Envelopes, envelopes_of
 from market.agents.household import Household
@@ -64,11 +65,21 @@ class Sessions(Alone):
     ----------
     windows : the limits of all homes together
     limited : each day's limits with its plan, and each home's planned flow
+    sums : those behind each day's bills
     """
 
     planned: dict[date, tuple[Ints, Period]] = field(default_factory=dict)
     windows: Sequence[Window] = ()
     limited: dict[date, tuple[DayLimits, dict[str, list[int]]]] = field(default_factory=dict)
+    sums: dict[date, Sums] = field(default_factory=dict)
+    usual: dict[date, UsualFlow | None] = field(default_factory=dict)
+
+    async def usual_flow(self, day: date, /, *, ask: bool = True) -> UsualFlow | None:  # noqa: ARG002 - the port's
+        """Return what the community's meters have shown before a day."""
+        if day not in self.usual and day in self.planned:
+            known = {each: self.sums[each] for each in past_days(day) if each in self.sums}
+            self.usual[day] = usual_flow_of(known, self.calendar, homes=len(self.planned[day][0]))
+        return self.usual.get(day)
 
     def stated(self, day: date, *, homes: int) -> Limited:
         """Return the limits of a day."""
@@ -202,11 +213,16 @@ class TownInMemory:
             moment_s(day, self.settings.day.session, self.settings),
         )
         for start_s in range(max(slots.start, self.replayed.start_s), slots.stop, slots.step):
+            close_slots(self.agents, start_s)
+            self.before_slot(day, start_s)
             await begin_slot(self.agents, start_s)
             if start_s <= session_s < start_s + slots.step:
                 self._plan_together(day + timedelta(days=1), session_s)
             live_through(self.agents, start_s, ticks=self.ticks, signal_of=self.signal_of)
         close_slots(self.agents, slots.stop)
+
+    def before_slot(self, day: date, start_s: int) -> None:
+        """Do nothing; a study can step in here."""
 
     def problems(self, day: date, at_s: int) -> list[Home]:
         """Return what homes tell the session of a day."""
@@ -268,9 +284,10 @@ class TownInMemory:
     def _bill(self, day: date) -> list[BilledPeriod]:
         town, slots, period = self.replayed.town, self.settings.slots_of(day), self.ledger.planned[day][1]
         lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
-        return bill_in_memory(
-            period, {town.party(home): np.array(each.net_wh) for home, each in lived.items()}
-        )
+        meters_wh = {town.party(home): np.array(each.net_wh) for home, each in lived.items()}
+        billed = bill_in_memory(period, meters_wh)
+        self.ledger.sums[day] = billed[0].sums
+        return billed
 
 
 def figures(name: str, result: TownResult) -> dict[str, object]:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from market.agents.bounds import steerable
 from market.agents.consent import Purpose
 from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.peak_rule import Habit
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.slot_energy import SlotEnergy, whole_wh
 from market.agents.control.switching import car_can_w
@@ -56,6 +57,7 @@ class Agent:
     set_points : the last that devices were given; None while they are left in their normal mode
     weather, weather_fault : the home's own solar and weather forecast, and why it is not used
     open_slots : the energy so far of each slot that is not closed yet, by its start
+    habit : the day on which it last learned what its battery does alone, and that
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     busy : held while devices are read or steered; that goes on in its thread when a step is cancelled
     """
@@ -81,6 +83,7 @@ class Agent:
         self._weather_s: int | None = None
         self.open_slots: dict[int, SlotEnergy] = {}
         self.learned: CachedForecast | None = None
+        self.habit: tuple[date | None, Habit | None] = None, None
         self.planned_for: tuple[object, ...] = ()
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""

@@ -9,6 +9,7 @@ import numpy as np
 
 from chaincode.metering.prices import community_price, prices_of
 from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
+from market.agents.forecast.community import KnownFlow, UsualFlow
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.grid.services import Services
 from market.agents.household import Household
@@ -63,18 +64,23 @@ class Ledger(Protocol):
         """Return each home's share of the grid's limits on a day; `ask=False` uses the cached limits."""
         ...
 
+    async def usual_flow(self, day: date, /, *, ask: bool = True) -> UsualFlow | None:
+        """Return what the community's meters have shown before a day; `ask=False` uses the cache."""
+        ...
+
 
 class Exchange(NamedTuple):
     """The energy that N homes get from neighbours in H slots, (N, H) Wh: firm trades, and sessions' plans.
 
     `shared_per_kwh` is the price between neighbours in the first slot, if they balance. `envelopes` bound
-    their meters; None: nothing does.
+    their meters; None: nothing does. `usual` is the community's flow in these slots, if its past is known.
     """
 
     trades_wh: Ints
     planned_wh: Ints
     shared_per_kwh: float | None = None
     envelopes: Envelopes | None = None
+    usual: UsualFlow | None = None
 
     @property
     def aims_wh(self) -> Ints:
@@ -86,7 +92,9 @@ class Exchange(NamedTuple):
     def of(self, rows: list[int]) -> "Exchange":
         """Return the exchange of some of the homes."""
         envelopes = None if self.envelopes is None else self.envelopes.of(rows)
-        return Exchange(self.trades_wh[rows], self.planned_wh[rows], self.shared_per_kwh, envelopes)
+        return self._replace(
+            trades_wh=self.trades_wh[rows], planned_wh=self.planned_wh[rows], envelopes=envelopes
+        )
 
 
 async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
@@ -97,14 +105,21 @@ async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: rang
     prices = await ledger.shared_prices(ledger.calendar.day(starts[0]))
     place = ledger.calendar.place(starts[0])[1]
     envelopes = await _envelopes_over(ledger, homes, starts, ask=True)
-    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]), envelopes)
+    usual = await _usual_over(ledger, starts, ask=True) if planned_wh.any() else None
+    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]), envelopes, usual)
 
 
 async def planned_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
     """Return an `Exchange` without asking the ledger: stored plans, cached limits, and no firm trades."""
     planned_wh = await _over(ledger, homes, starts, ledger.plans)
     envelopes = await _envelopes_over(ledger, homes, starts, ask=False)
-    return Exchange(np.zeros_like(planned_wh), planned_wh, envelopes=envelopes)
+    usual = await _usual_over(ledger, starts, ask=False)
+    return Exchange(np.zeros_like(planned_wh), planned_wh, envelopes=envelopes, usual=usual)
+
+
+async def _usual_over(ledger: Ledger, starts: range, *, ask: bool) -> UsualFlow | None:
+    usual = await ledger.usual_flow(ledger.calendar.day(starts[0]), ask=ask)
+    return None if usual is None else usual.at(starts, ledger.calendar)
 
 
 async def _over(
@@ -183,6 +198,10 @@ class Alone:
         """Return envelopes without limits."""
         return Envelopes.wide(len(homes), len(self.calendar.slots_of(day)))
 
+    async def usual_flow(self, _day: date, /, *, ask: bool = True) -> UsualFlow | None:  # noqa: ARG002 - the port's
+        """Return None: there are no neighbours."""
+        return None
+
 
 @dataclass(slots=True)
 class OwnLedger:
@@ -203,6 +222,7 @@ class OwnLedger:
     flows: Callable[[date], Sequence[int] | None] = lambda _day: None
     limits: KnownLimits = field(default_factory=KnownLimits)
     services: Services | None = None
+    community: KnownFlow = field(default_factory=KnownFlow)
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return the home's prices in the slots."""
@@ -240,6 +260,11 @@ class OwnLedger:
         limits = await self.limits.of(day, self.client if ask else None, organisation, slots)
         flows_wh = {self.party_id: flow_wh} if (flow_wh := self.flows(day)) else {}
         return envelopes_of(limits, [self.party_id], flows_wh, len(slots))
+
+    async def usual_flow(self, day: date, /, *, ask: bool = True) -> UsualFlow | None:
+        """Return what the community's meters have shown before a day; with `ask`, raise `ClientError`."""
+        organisation = self.party_id.partition(".")[0]
+        return await self.community.of(day, self.client if ask else None, organisation, self.calendar)
 
     def _row(self, energy_wh: Sequence[int] | None, day: date) -> Ints:
         slots = len(self.calendar.slots_of(day))

@@ -18,6 +18,7 @@ from market.agents.alone import relive_alone
 from market.agents.batch import step
 from market.agents.control.balance import BalanceAnswer
 from market.agents.devices import CarWish
+from market.agents.forecast.community import KnownFlow
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.grid.envelopes import KnownLimits
 from market.agents.grid.services import OwnServices, note_skipped
@@ -65,7 +66,7 @@ class HomeProcess:
 
     def __init__(self, link: MarketLink, *, dry_run: bool) -> None:
         self._link, self._dry_run, self._home = link, dry_run, link.facts.member.home
-        self._sessions, self._limits = OwnSessions(link.store), KnownLimits()
+        self._sessions, self._limits, self._community = OwnSessions(link.store), KnownLimits(), KnownFlow()
         self._devices = self._open_devices()
         self.check = None if self._devices is None else DeviceCheck(self._devices, link.clock.now_s)
         self._is_check_advised = False
@@ -297,6 +298,7 @@ class HomeProcess:
             self._sessions.flows,
             self._limits,
             None if self._dry_run else OwnServices(link.client, facts.party_id, self._baseline),
+            self._community,
         )
 
     async def _baseline(self, digest: str) -> Baseline | None:

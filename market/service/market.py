@@ -13,6 +13,7 @@ import numpy as np
 from chaincode.api import Record
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.grid_records import DayLimits
+from market.agents.forecast.community import KnownFlow, UsualFlow
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
@@ -198,7 +199,7 @@ class HostedLedger:
         self._market = market
         self.calendar, self.organisation = market.settings.calendar, market.settings.organisation
         self._prices: tuple[date | None, FloatArray | None] = None, None
-        self._limits = KnownLimits()
+        self._limits, self._community = KnownLimits(), KnownFlow()
         self._envelopes: dict[date, _KnownEnvelopes] = {}
         self.resale = market.settings.trading.battery_resale
 
@@ -226,6 +227,11 @@ class HostedLedger:
             prices = shared_prices_of(await self._market.period(day))
             self._prices = None if prices is None else day, prices
         return self._prices[1]
+
+    async def usual_flow(self, day: date, /, *, ask: bool = True) -> UsualFlow | None:
+        """Return what the community's meters have shown before a day; `ask=False` uses the cache."""
+        client = self._market.member("coordinator") if ask else None  # the utility may not read sessions
+        return await self._community.of(day, client, self.organisation, self.calendar)
 
     async def limits(self, day: date, /, *, ask: bool = True) -> DayLimits:
         """Return the grid's limits on a day; `ask=False` uses the cached ones."""

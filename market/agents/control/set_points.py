@@ -30,11 +30,15 @@ SAME_W: Final = 20.0
 
 
 class _Choice(NamedTuple):
-    """A device's best power for the home alone, and the range around it in which sharing pays."""
+    """A device's best power for the home alone, and the range around it in which sharing pays.
+
+    `unsignalled_w` is a battery's power while the home has no signal.
+    """
 
     least_w: float
     own_w: float
     most_w: float
+    unsignalled_w: float = 0.0
 
     def at(self, share: float) -> float:
         return self.own_w + share * (self.most_w - self.own_w if share > 0 else self.own_w - self.least_w)
@@ -102,8 +106,7 @@ def set_points(
     car_w = None if car is None else car_can_w(targets.car, car.at(share or 0.0))
     battery_w = None
     if battery is not None:
-        planned_w = _clip(targets.aim_w - rest_w, battery.least_w, battery.most_w)
-        battery_w = planned_w if share is None or _has_modes_only(targets) else battery.at(share)
+        battery_w = battery.unsignalled_w if share is None or _has_modes_only(targets) else battery.at(share)
     if targets.bounds is not None or targets.duty is not None:
         kept_w = _constrained_w(targets, telemetry, found, (battery_w or 0.0, car_w or 0.0), signal, energy)
         battery_w = None if battery is None else kept_w[0]
@@ -172,7 +175,9 @@ def _constrained_w(
     (battery_w, car_w), bounds, obligation = wanted_w, targets.bounds, targets.duty
     if bounds is not None:
         relief = None if signal is None else signal.relief.get(bounds.groups)
-        battery_w, car_w = _steered(targets, telemetry, found).within(bounds, battery_w, car_w, relief)
+        within_w, car_w = _steered(targets, telemetry, found).within(bounds, battery_w, car_w, relief)
+        has_learned_peak = targets.battery is not None and targets.battery.peak is not None
+        battery_w = battery_w if has_learned_peak and relief is None and obligation is None else within_w
         if not bounds.groups and found.battery is not None:  # the peak rule gives way to a promise
             battery_w = max(battery_w, _holding_w(targets, telemetry, found.rest_w, at_peak=True))
     if (
@@ -257,6 +262,11 @@ def _battery(
     hours, lowest_w = _hours_left(targets, telemetry), _lowest_w(targets, levels, telemetry, rest_w)
     highest_w = _clip(targets.peak_w - rest_w, lowest_w, 1_000 * battery.power_kw)
 
+    if levels.peak is not None:
+        charge_w, cover_share = levels.peak
+        allowed_w = charge_w - (cover_share * rest_w if rest_w > 0 else rest_w)
+        highest_w = _clip(allowed_w, lowest_w, highest_w)
+
     def wanted_w(at: Levels) -> float:
         if stored_wh < at.fill_wh:
             return (at.fill_wh - stored_wh) / battery.efficiency / hours
@@ -271,7 +281,19 @@ def _battery(
     left_w = targets.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
     most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
     least_w, held_w = min(best_w(levels.buying, levels.giving), own_w), _holding_w(targets, telemetry, rest_w)
-    return _Choice(max(least_w, held_w), max(own_w, held_w), max(most_w, own_w, held_w))
+    least_w, most_w = max(least_w, held_w), max(most_w, own_w, held_w)
+    unsignalled_w = _clip(targets.aim_w - rest_w, least_w, most_w)
+    if levels.steps:
+        expected_w = max(
+            min(
+                _clip(0.0, charge_to_w - rest_w, discharge_to_w - rest_w),
+                wanted_w(Levels(level_wh, level_wh)),
+            )
+            for level_wh, charge_to_w, discharge_to_w in levels.steps
+        )
+        expected_w = _clip(min(expected_w, left_w), wanted_w(levels.buying), wanted_w(levels.feeding_in))
+        unsignalled_w = max(_clip(expected_w, lowest_w, highest_w), held_w)
+    return _Choice(least_w, max(own_w, held_w), most_w, unsignalled_w)
 
 
 def _hours_left(targets: SlotTargets, telemetry: Telemetry) -> float:

@@ -4,15 +4,18 @@ A plan rests on forecasts, and no slot turns out as forecast. So a battery gets 
 power; see `levels`. Targets are computed in every slot from the newest forecasts, also for a kept plan.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from market.agents.control.levels import HorizonPrices, Levels, floors_wh, levels_of
+from market.agents.control.expected_price import ExpectedPrice
+from market.agents.control.levels import Horizon, HorizonPrices, Levels, Step, floors_wh, levels_of
+from market.agents.control.peak_rule import Habit
 from market.agents.devices import HomeCar
+from market.agents.forecast.community import UsualFlow
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
 from market.agents.household import HomeBattery, Household
@@ -26,8 +29,8 @@ from market.units import WH_PER_KWH
 ERRORS: Final = np.array([-0.5, 0.0, 0.5])
 """Relative errors of the net load in three scenarios. Battery levels are found for their mean."""
 
-AIM_SHARE: Final = 0.7
-"""Weight of an exchange that is planned but not firm: neighbours' forecasts are uncertain too."""
+EXPORT_SHARE: Final = 0.4
+"""Share of its own sun that a battery counts on giving neighbours in any one later slot."""
 
 
 class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,6 +41,8 @@ class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
     buying, feeding_in : at the utility's two prices
     taking, giving : at the price between neighbours, with its fee and without
     export_w : the most that it may send through the meter
+    steps : against the expected price, for a home without a signal; none: it keeps to the planned exchange
+    peak : by the peak rule, the most that it may take from the grid, W, and the share of the need to cover
     """
 
     battery: HomeBattery
@@ -46,6 +51,8 @@ class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
     taking: Levels
     giving: Levels
     export_w: float
+    steps: list[Step] = []
+    peak: tuple[float, float] | None = None
 
 
 class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
@@ -141,6 +148,8 @@ def targets_of(
     may_resell: bool,
     envelopes: Envelopes,
     obligations: Sequence[Obligation | None],
+    usual: UsualFlow | None = None,
+    habits: Sequence[Habit | None] = (),
 ) -> list[SlotTargets]:
     """Return the control targets of N homes for the first of their plans' H slots.
 
@@ -152,16 +161,19 @@ def targets_of(
     may_resell : whether batteries may give neighbours energy that they have bought
     envelopes : each home's share of the grid's limits
     obligations : what its promises to the grid ask of it
+    usual, habits : the community's flow in these slots, and what each battery does alone; if they are known
     """
     slot_h = starts.step / 3600
-    # 1. Begin with the targets that need no device: connection, exchange and envelope.
-    plain = plain_targets(homes, starts, aims_wh=aims_wh, trades_wh=trades_wh, envelopes=envelopes)
-
-    # 2. Find what each battery faces: the net load with car and heat pump, the peak, and the prices.
+    # 1. Find the net load with car and heat pump, and what the peak rule allows each battery.
     need_kwh = net_kwh.copy()
     for row, planned in enumerate(plans):
         if planned.steered_wh:
             need_kwh[row] += np.array(planned.steered_wh) / WH_PER_KWH
+    allowed = _by_peak_rule(homes, envelopes, usual, habits)
+    envelopes = _widened(envelopes, allowed, need_kwh)
+
+    # 2. Find the targets that need no device, the highest draw, and the prices.
+    plain = plain_targets(homes, starts, aims_wh=aims_wh, trades_wh=trades_wh, envelopes=envelopes)
     peaks_w = [
         _peak_w(planned, tariff, aims_wh[row], connection_w=plain[row].connection_w, slot_h=slot_h)
         for row, (planned, tariff) in enumerate(zip(plans, tariffs, strict=True))
@@ -170,20 +182,26 @@ def targets_of(
 
     # 3. Find the levels of all batteries in one batch.
     batteries = {row: each.battery for row, each in enumerate(homes) if each.battery is not None}
-    levels: dict[int, list[Levels]] = {}
+    levels: dict[int, tuple[list[Levels], list[Step]]] = {}
     if rows := list(batteries):
         scenarios_kwh = need_kwh[rows] + ERRORS[:, None, None] * np.abs(net_kwh[rows])
-        exchange_kwh = (trades_wh + AIM_SHARE * (aims_wh - trades_wh))[rows] / WH_PER_KWH
+        expected = ExpectedPrice.of(aims_wh[rows] / WH_PER_KWH, trades_wh[rows] / WH_PER_KWH, usual)
+        export_kwh = _export_kwh(
+            list(batteries.values()), [plans[row] for row in rows], need_kwh[rows], may_resell=may_resell
+        )
+        free = Habit(np.full(len(starts), np.inf), np.zeros(len(starts)))
         least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], scenarios_kwh)
         below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
-        found = levels_of(
-            list(batteries.values()),
-            [prices[row] for row in rows],
-            scenarios_kwh - exchange_kwh,
-            (least_kwh, np.minimum(most_kwh, below_peak_kwh)),
+        ahead = Horizon(
+            need_kwh=scenarios_kwh,
+            least_kwh=least_kwh,
+            most_kwh=np.minimum(most_kwh, below_peak_kwh),
+            export_kwh=np.where(expected.is_learned, export_kwh, np.inf),
             held_wh=_held_wh([obligations[row] for row in rows], len(starts)),
-            slot_h=slot_h,
+            expected=expected,
+            peak=Habit(*np.array([allowed.get(row, free) for row in rows]).swapaxes(0, 1)),
         )
+        found = levels_of(list(batteries.values()), [prices[row] for row in rows], ahead, slot_h=slot_h)
         levels = dict(zip(rows, found, strict=True))
 
     # 4. Add each home's devices and promises to its targets.
@@ -192,7 +210,10 @@ def targets_of(
     ) -> SlotTargets:
         battery, car, pump = None, None, home.heat_pump
         if home.battery is not None:
-            battery = _battery(home.battery, levels[row], planned, may_resell=may_resell, slot_h=slot_h)
+            battery = _battery(home.battery, *levels[row], planned, may_resell=may_resell, slot_h=slot_h)
+            if (rule := allowed.get(row)) is not None:
+                charge_w = WH_PER_KWH * float(rule.charge_kwh[0]) / slot_h
+                battery = replace(battery, peak=(round(charge_w), round(float(rule.cover_share[0]), 3)))
         if home.car is not None and planned.car_wh:
             car = _car(home.car, planned, prices[row], slot_h=slot_h)
         indoor_c = planned.indoor_c
@@ -267,6 +288,41 @@ def _prices(
     return prices
 
 
+def _by_peak_rule(
+    homes: Sequence[Household], envelopes: Envelopes, usual: UsualFlow | None, habits: Sequence[Habit | None]
+) -> dict[int, Habit]:
+    """Return what the peak rule allows the batteries that have learned it, by row."""
+    holds = np.isfinite(envelopes.upper_wh[:, 0]) & (envelopes.groups[:, 0] == 0)
+    return {
+        row: habit.with_room(usual.room_kwh)
+        for row, habit in enumerate(habits)
+        if usual is not None and habit is not None and holds[row] and homes[row].battery is not None
+    }
+
+
+def _widened(envelopes: Envelopes, allowed: Mapping[int, Habit], need_kwh: FloatArray) -> Envelopes:
+    """Raise the session's envelopes of the peak rule to what the meters allow; a plan's peak is too low."""
+    upper_wh = envelopes.upper_wh.copy()
+    for row, rule in allowed.items():
+        allowed_wh = WH_PER_KWH * (np.maximum(need_kwh[row], 0.0) + rule.charge_kwh)
+        upper_wh[row] = np.where(envelopes.groups[row], upper_wh[row], np.maximum(upper_wh[row], allowed_wh))
+    return envelopes._replace(upper_wh=upper_wh)
+
+
+def _export_kwh(
+    batteries: Sequence[HomeBattery], plans: Sequence[SolvedPlan], need_kwh: FloatArray, *, may_resell: bool
+) -> FloatArray:
+    """Return what each battery can count on sending through the meter in each slot, (N, H)."""
+    specs = [(each.efficiency, each.capacity_kwh, not each.has_modes_only) for each in batteries]
+    efficiency, capacity_kwh, takes_power = np.array(specs).T[:, :, None]
+    if may_resell:
+        return np.asarray(takes_power * capacity_kwh + 0 * need_kwh)
+    spare_kwh = efficiency * np.maximum(-need_kwh, 0.0)
+    start_kwh = np.array([[each.start.own_sun_wh] for each in plans]) / WH_PER_KWH
+    own_sun_kwh = np.minimum(start_kwh + spare_kwh.cumsum(axis=1) - spare_kwh, capacity_kwh)
+    return np.asarray(takes_power * EXPORT_SHARE * efficiency * own_sun_kwh)
+
+
 def _held_wh(obligations: Sequence[Obligation | None], slots: int) -> FloatArray:
     """Return the energy that each battery holds back for promises, (N, H)."""
     held_wh = np.zeros((len(obligations), slots))
@@ -277,7 +333,13 @@ def _held_wh(obligations: Sequence[Obligation | None], slots: int) -> FloatArray
 
 
 def _battery(
-    battery: HomeBattery, levels: list[Levels], planned: SolvedPlan, *, may_resell: bool, slot_h: float
+    battery: HomeBattery,
+    levels: list[Levels],
+    steps: list[Step],
+    planned: SolvedPlan,
+    *,
+    may_resell: bool,
+    slot_h: float,
 ) -> BatteryTargets:
     buying, feeding_in, taking, giving = levels
     own_sun_w = planned.start.own_sun_wh * battery.efficiency / slot_h
@@ -289,6 +351,7 @@ def _battery(
         taking=taking,
         giving=giving,
         export_w=0.0 if battery.has_modes_only else export_w,
+        steps=steps,
     )
 
 

@@ -66,9 +66,9 @@ class ForecastProfile:
 
     def at(self, starts: range) -> tuple[FloatArray, FloatArray]:
         """Return the forecast load and generation, (N, H) kWh each, of the slots that begin at `starts`."""
-        by_clock, by_sun, is_weekend = _times_of_day(starts, self.zone)
+        local, by_sun, is_weekend = _times_of_day(starts, self.zone)
         weekend_kwh = self.load_kwh if self.weekend_kwh is None else self.weekend_kwh
-        load_kwh = np.where(is_weekend, weekend_kwh[:, by_clock], self.load_kwh[:, by_clock])
+        load_kwh = np.where(is_weekend, weekend_kwh[:, local], self.load_kwh[:, local])
         left = INDEX_MEMORY ** np.maximum((np.array(starts) - self.last_s) // DAY_S, 0)
         return load_kwh, np.maximum(self.sun_kwh[:, by_sun] + self.unusual * left * self.clear(starts), 0.0)
 
@@ -116,8 +116,8 @@ def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo
     loads, suns = np.full((2, len(days), len(load), DAY_S // starts.step), np.nan)
     is_weekend = np.zeros(len(days), dtype=bool)
     for number, (starts, (load, sun)) in enumerate(days.items()):
-        by_clock, by_sun, weekend = _times_of_day(starts, zone)
-        loads[number][:, by_clock], suns[number][:, by_sun], is_weekend[number] = load, sun, weekend[0]
+        local, by_sun, weekend = _times_of_day(starts, zone)
+        loads[number][:, local], suns[number][:, by_sun], is_weekend[number] = load, sun, weekend[0]
     age_days = np.rint((starts.start - np.array([each.start for each in days])) / DAY_S)
     recency = 0.5 ** (age_days / LOAD_DAYS)
     working_kwh, weekend_kwh = (
@@ -135,6 +135,11 @@ def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo
     return ForecastProfile(
         working_kwh, usual * clear_kwh, zone, weekend_kwh, clear_kwh, unusual, starts.start
     )
+
+
+def by_clock(starts: range, zone: tzinfo) -> Ints:
+    """Return each slot's index in the day by local time, (H,)."""
+    return _times_of_day(starts, zone)[0]
 
 
 @lru_cache(128)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.control.targets import plain_targets, targets_of
 from market.agents.devices import DeviceState
+from market.agents.forecast.habits import habits_of
 from market.agents.forecast.history import recent_days, seen_in
 from market.agents.forecast.outlook import BatchForecast, forecast_homes
 from market.agents.grid.envelopes import Envelopes
@@ -44,13 +45,19 @@ class PlanningInputs:
 
     def of(self, rows: list[int], *, slots: int | None = None) -> "PlanningInputs":
         """Return the inputs of some of the agents, optionally cut to the first `slots`."""
-        trades_wh, planned_wh, shared_per_kwh, _ = self.exchange
+        trades_wh, planned_wh, shared_per_kwh, _, usual = self.exchange
         lower_wh, upper_wh, groups = self.envelopes
         return PlanningInputs(
             [self.agents[row] for row in rows],
             self.starts[:slots],
             [self.tariffs[row] for row in rows],
-            Exchange(trades_wh[rows, :slots], planned_wh[rows, :slots], shared_per_kwh),
+            Exchange(
+                trades_wh[rows, :slots],
+                planned_wh[rows, :slots],
+                shared_per_kwh,
+                None,
+                usual and usual.first(slots),
+            ),
             Envelopes(lower_wh[rows, :slots], upper_wh[rows, :slots], groups[rows, :slots]),
             [self.promises[row] for row in rows],
             self.faults,
@@ -128,6 +135,8 @@ def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
         may_resell=agents[0].ledger.resale,
         envelopes=slot.envelopes,
         obligations=obligations,
+        usual=exchange.usual,
+        habits=() if exchange.usual is None else habits_of(agents, starts),
     )
     return [
         replace(

@@ -8,7 +8,9 @@ from datetime import datetime
 
 import pytest
 
+from benchmarks import lost_saving
 from benchmarks.savings import Sessions, TownInMemory
+from market.agents.forecast.community import FEWEST_DAYS
 from market.billing.invoicing.documents import read_issued
 from market.replay.grid import standing_limit
 from market.replay.result import TownResult
@@ -87,15 +89,27 @@ def test_the_sums_of_a_replay_are_those_of_its_invoices(tmp_path, settlement):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("resale", [False, True])
-def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, resale):
-    data = write_days(tmp_path / "data", days=12)
-    town = opened(tmp_path / "town", data, days=3, battery_resale=("false", json.dumps(resale)))
-    in_memory = TownResult.of([month for _, month in TownInMemory(town, resale=resale).months()])
-    found = lived(town)
+@pytest.mark.parametrize(("resale", "days"), [(False, 6), (True, 3)])
+def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, resale, days):
+    data = write_days(tmp_path / "data", days=9 + days)
+    town = opened(tmp_path / "town", data, days=days, battery_resale=("false", json.dumps(resale)))
+    simulated = TownInMemory(town, resale=resale)
+    in_memory, found = TownResult.of([month for _, month in simulated.months()]), lived(town)
+    has_learned = days > FEWEST_DAYS + 1
+    battery = simulated.agents[0].targets.battery
+    assert (bool(battery.steps), bool(battery.peak)) == (has_learned, has_learned)
     assert in_memory.paid == pytest.approx(found.paid, abs=0.01)
     assert in_memory.saved == pytest.approx(found.saved, abs=0.01)
     assert in_memory.kept == pytest.approx(found.kept, abs=0.005)
+
+
+@pytest.mark.long
+def test_agents_that_know_the_days_keep_more_of_the_saving(tmp_path, capsys):
+    data, ways = write_days(tmp_path / "data", days=11), ["free", "planned-again", "known-both"]
+    lost_saving.main(data, days=2, tariff=str(data / "tariff.yaml"), way=ways)
+    lines = [json.loads(each) for each in capsys.readouterr().out.splitlines() if each.startswith("{")]
+    free, again, known = (each["kept_percent"] for each in lines)
+    assert again != free < known <= 100
 
 
 @pytest.mark.long

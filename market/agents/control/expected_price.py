@@ -1,0 +1,72 @@
+"""The price that a home expects at its meter, as far as its neighbours can be relied on.
+
+A kWh is worth the utility's price while the community lacks energy, and the feed-in price while it has too
+much. Which it will be is uncertain, and depends on the home's own meter m. So the expected price is
+
+    feed_in + (buy - fee - feed_in) * logistic((m - even) / width) + fee * (m > 0)
+
+`even` is the home's planned exchange, less its share of what the community usually still draws at that time
+of day. `width` is its share of that flow's spread. Where plans have not come true, the flow is not zero or
+varies much, and the home leans on them less.
+"""
+
+import math
+from typing import Final, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from market.agents.forecast.community import UsualFlow
+from market.homes.checks import FloatArray
+
+FLOW_SHARES: Final = 1.3
+"""How many even shares of the community's flow one battery answers; not all batteries can at once."""
+
+FIRST_AIM_SHARE: Final = 0.7
+"""Weight of a planned exchange while the community's past is not known."""
+
+LOGISTIC_SCALE: Final = math.sqrt(3) / math.pi
+"""The scale of a logistic distribution, for a standard deviation of 1."""
+
+
+class ExpectedPrice(NamedTuple):
+    """The curves of N homes in H slots, (N, H) each; `is_learned` is (N, 1).
+
+    A home that has not learned one counts on the exchange `even_kwh`, and on the utility's prices beyond it.
+    """
+
+    even_kwh: FloatArray
+    width_kwh: FloatArray
+    is_learned: npt.NDArray[np.bool_]
+
+    @classmethod
+    def of(cls, aims_kwh: FloatArray, firm_kwh: FloatArray, usual: UsualFlow | None) -> "ExpectedPrice":
+        """Return the curves; only a home with a joint plan and without firm trades learns one."""
+        is_learned = np.reshape(aims_kwh.any(axis=1) & ~firm_kwh.any(axis=1) & (usual is not None), (-1, 1))
+        counted_kwh = firm_kwh + FIRST_AIM_SHARE * (aims_kwh - firm_kwh)
+        if usual is None:
+            return cls(counted_kwh, np.zeros_like(counted_kwh), is_learned)
+        even_kwh = np.where(is_learned, aims_kwh - FLOW_SHARES * usual.mean_kwh, counted_kwh)
+        return cls(even_kwh, is_learned * FLOW_SHARES * LOGISTIC_SCALE * usual.spread_kwh, is_learned)
+
+    def first(self) -> "ExpectedPrice":
+        """Return the curves of the first slot."""
+        return self._replace(even_kwh=self.even_kwh[:, :1], width_kwh=self.width_kwh[:, :1])
+
+    def meter_kwh(self, price: FloatArray, buy: FloatArray, sell: FloatArray, fee: FloatArray) -> FloatArray:
+        """Return the meter at which the expected price reaches `price`; the nearest for one out of range."""
+        if not self.is_learned.any():
+            return self.even_kwh
+        gain = buy - fee - sell
+        drawing_kwh, sending_kwh = (
+            self.even_kwh + self.width_kwh * _logit(above / np.maximum(gain, 1e-9))
+            for above in (price - sell - fee, price - sell)
+        )
+        learned_kwh = np.where(price > sell + fee, np.maximum(drawing_kwh, 0.0), 0.0)
+        learned_kwh += np.where(price < buy - fee, np.minimum(sending_kwh, 0.0), 0.0)
+        return np.where(self.is_learned, learned_kwh * (gain > 0), self.even_kwh)
+
+
+def _logit(share: FloatArray) -> FloatArray:
+    share = np.clip(share, 1e-4, 1 - 1e-4)
+    return np.asarray(np.log(share / (1 - share)))
