@@ -157,6 +157,9 @@ def save_tariff_text(
         raise TariffError(f"{tariff.name}: this market has no spot prices; remove spot")
     town.require_usable(tariff)
     require_marketable(tariff)
+    billed = next(filter(None, map(records.split_tariff, records.value_months())), None)
+    if billed is not None and tariff.currency != billed.currency:  # these markets keep no history of tariffs
+        raise TariffError(f"{tariff.name}, currency: the accounts are in {billed.currency}; write that")
     free = max(first_free_day(town, records), tariff.valid_from)
     later = (date.fromordinal(day) for day in tariff.changes() if day > free.toordinal())
     for day in () if settings.is_official or not tariff.covers(free.toordinal()) else (free, *later):

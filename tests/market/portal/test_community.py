@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 
 from market.agents.household import Household
 from market.commands.market.main import app as commands
+from market.data.splits.points import PointDirection
 from market.office.customers import customers_in_file
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
@@ -18,6 +19,7 @@ from market.service.views import open_views
 from market.store.views import Views
 from market.town.folder import Town
 from market.town.on_demand import BillingRound, BillingRounds, keep_rounds
+from market.town.records.points import PointValues
 
 COMMUNITY = {
     "name": "No: 1 & <Co>",
@@ -237,3 +239,16 @@ def test_a_member_of_a_vzev_is_offered_no_orders_trades_or_devices(portal, sign_
         *before,
         True,
     ]
+
+
+@pytest.mark.parametrize("portal", ["AT"], indirect=True)
+def test_a_community_that_has_billed_keeps_its_currency(portal, staff):
+    start_s, values = portal.town.settings.slots_of(date(2025, 2, 1)).start, PointValues.blank(28 * 96)
+    values.created_s[:] = start_s
+    portal.records.change_values([(start_s, ("AT1", PointDirection.CONSUMPTION), lambda _: values)])
+    portal.records.put_split_statements(start_s, portal.town.stated_tariff(), {})
+    text = (portal.town.path / "tariff.yaml").read_text("utf-8")
+    answer = staff.post("/office/prices", data={"text": text.replace("EUR", "CHF")})
+    assert (answer.status_code, portal.town.stated_tariff().currency) == (422, "EUR")
+    assert "the accounts are in EUR" in answer.text
+    assert staff.post("/office/prices", data={"text": text}).status_code == 303
