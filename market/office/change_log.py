@@ -111,6 +111,15 @@ def log_action(
         _log_whole(transaction.log, by, subject, before, after, home)
 
 
+def log_upload(records: Records, by: ChangeAuthor, size_bytes: int, name: str = "") -> None:
+    """Log who uploads a meter file, before it can change a reading.
+
+    No erasure removes this entry, so give no `name` where it may be that of a home's meter.
+    """
+    texts = {"meter_file": name.encode(errors="replace").decode(), "uploaded_bytes": str(size_bytes)}
+    log_action(records, by, ChangeSubject.READINGS, "", {}, texts)
+
+
 def log_readings(records: Records, by: ChangeAuthor, name: str, homes: Collection[str], days: int) -> None:
     """Log a meter file. That of a single home is often named after its meter, so it is that home's entry."""
     home = next(iter(homes)) if len(homes) == 1 else ""

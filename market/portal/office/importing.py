@@ -141,6 +141,7 @@ def column_name(column: str) -> str:
         "user": gettext("Account"),
         "link": gettext("Open link"),
         "meter_file": gettext("Meter file"),
+        "uploaded_bytes": gettext("Bytes uploaded"),
         "changed_days": gettext("Days changed"),
         "certified_meter": gettext("Certified meter"),
         "distrust_from": gettext("Signed readings are void from"),

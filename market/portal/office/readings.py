@@ -1,12 +1,13 @@
 """Readings: staff hand in a meter file, and see which meters are silent and which files were left out."""
 
+from functools import partial
 from typing import Final
 
 import msgspec
 from flask import Blueprint, render_template
 from flask.typing import ResponseReturnValue
 
-from market.office.change_log import log_readings
+from market.office.change_log import log_readings, log_upload
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.office.split import import_split
@@ -56,7 +57,8 @@ def take() -> ResponseReturnValue:
     if (portal := the_portal()).town.settings.is_official:
         return import_split()
     upload = uploaded()
-    taken = hand_in(portal.town, portal.records, upload.name, upload.data)
+    announce = partial(log_upload, portal.records, the_author(), len(upload.data))
+    taken = hand_in(portal.town, portal.records, upload.name, upload.data, announce=announce)
     is_kept = any(UNKNOWN in each for each in taken.left_out)  # it counts once its meter is entered
     if taken.understood or is_kept:
         log_readings(portal.records, the_author(), upload.name, taken.homes, len(taken.days))

@@ -9,6 +9,7 @@ import tempfile
 import threading
 import time
 from contextlib import ExitStack
+from functools import partial
 from typing import IO, Final, Literal
 
 import msgspec
@@ -18,7 +19,7 @@ from werkzeug.exceptions import RequestEntityTooLarge
 from werkzeug.formparser import parse_form_data
 
 from identity import files
-from market.office.change_log import log_readings
+from market.office.change_log import log_readings, log_upload
 from market.office.invoice_runs.process import LOCK_TRIES
 from market.office.invoice_runs.progress import lock_job
 from market.portal.console.words import ConsoleError
@@ -67,7 +68,7 @@ def take_upload() -> SplitUpload | None:
             raise ConsoleError(gettext("Another file is being read. Wait until it is imported."), 409)
         held.enter_context(lock)
         _save(portal.town, SplitUpload(name=name))
-        work = (portal, author, name, content, held.pop_all())
+        work = (portal, author, name, content, size_bytes, held.pop_all())
     if size_bytes <= LARGEST_MB << 20:
         return _read(*work)
     threading.Thread(target=_read, args=work, daemon=True).start()
@@ -103,10 +104,13 @@ def _received(town: Town, held: ExitStack) -> tuple[str, IO[bytes]]:
     return safe_name(file.filename), file.stream
 
 
-def _read(portal: Portal, by: ChangeAuthor, name: str, content: IO[bytes], held: ExitStack) -> SplitUpload:
+def _read(
+    portal: Portal, by: ChangeAuthor, name: str, content: IO[bytes], size_bytes: int, held: ExitStack
+) -> SplitUpload:
     with held:
         try:
-            taken = hand_in(portal.town, portal.records, name, content)
+            announce = partial(log_upload, portal.records, by, size_bytes, name)
+            taken = hand_in(portal.town, portal.records, name, content, announce=announce)
             if taken.is_taken:
                 log_readings(portal.records, by, name, taken.homes, len(taken.days))
             ended = SplitUpload(

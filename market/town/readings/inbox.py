@@ -9,7 +9,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -89,12 +89,21 @@ def _stated_date_s(file: Path) -> int:
     return 0
 
 
-def hand_in(town: Town, records: Records, name: str, content: bytes | IO[bytes]) -> ImportedFile:
+def hand_in(
+    town: Town,
+    records: Records,
+    name: str,
+    content: bytes | IO[bytes],
+    *,
+    announce: Callable[[], None] = lambda: None,
+) -> ImportedFile:
     """Import an uploaded meter file at once; keep a refused one only if it has an unknown meter.
 
     Its sender has the file and sees the refusal. A copy would be a warning that no page can clear.
+    `announce` is called before the file is in the inbox, from where the service takes it after a stop.
     """
     with _sorting(town):
+        announce()
         file = _free_place(town.inbox, _plain(name))
         if isinstance(content, bytes):
             files.replace(file, content, mode=files.PRIVATE)

@@ -162,7 +162,9 @@ def test_a_tariff_is_logged_line_by_line_and_a_file_with_a_mistake_waits(staff, 
 
 
 @pytest.mark.long
-def test_a_meter_file_is_logged_once_also_if_it_only_counts_later(staff, portal, town, tmp_path):
+def test_an_upload_is_logged_before_it_is_read_and_its_result_also_if_it_only_counts_later(
+    staff, portal, town, tmp_path
+):
     def content(*meters):
         rows = (f"{OPENS}T{hour:02d}:00+02:00,{meter},0.7\n" for meter in meters for hour in range(6, 18))
         return "".join(["slot_start,home_id,load_kwh\n", *rows]).encode()
@@ -176,8 +178,11 @@ def test_a_meter_file_is_logged_once_also_if_it_only_counts_later(staff, portal,
     file.write_bytes(content("AT1", "AT2"))
     assert [attempt("market readings", town.path, file).exit_code for _ in range(2)] == [0, 0]
     assert [(*each[:4], *(it[2] for it in each[4])) for each in logged(carl.get(f"{PAGE}.json").json)] == [
+        ("portal", "carl", "readings", "", str(len(sent["AT1.csv"]))),
         ("portal", "carl", "readings", "ann", "AT1.csv", "1"),
+        ("portal", "carl", "readings", "", str(len(sent["early.csv"]))),
         ("portal", "carl", "readings", "", "early.csv", "0"),
+        ("portal", "carl", "readings", "", str(len(sent["wrong.csv"]))),
         ("command", "olga", "readings", "", "all.csv", "1"),
         ("command", "olga", "readings", "", "all.csv", "0"),
     ]

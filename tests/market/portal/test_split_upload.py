@@ -16,8 +16,8 @@ from market.portal.people.accounts import Accounts, Role
 from market.portal.server import PortalServer
 from market.service.views import open_views
 from market.store.views import Views
-from market.town.readings import split_import
-from market.town.readings.inbox import _sorting
+from market.town.readings import inbox, split_import
+from market.town.readings.inbox import _sorting, take_inbox
 from tests.deploy.nginx import running_nginx
 from tests.market.data.splits.samples import community, report_csv
 from tests.market.devices.rig import eventually
@@ -70,6 +70,24 @@ def test_a_large_file_is_read_after_the_answer_and_one_at_a_time(portal, sign_in
     monkeypatch.setattr(split_upload, "LARGEST_SPLIT_MB", 0)
     assert upload(staff, "/office/readings", "march.csv", text).status_code == 413
     assert staff.post("/office/readings").status_code == 400
+
+
+def test_a_file_that_the_service_takes_after_a_stop_has_its_author_in_the_log(portal, sign_in, monkeypatch):
+    def stop(*_, **__):
+        raise SystemExit
+
+    staff = sign_in("", Role.STAFF)
+    with monkeypatch.context() as patched:
+        patched.setattr(inbox, "take_file", stop)
+        with pytest.raises(SystemExit):
+            upload(staff, "/office/readings", "march.csv", report_csv(POINTS))
+    assert (state(staff), stored_milli_wh(portal)) == ("interrupted", [])
+    take_inbox(portal.town, portal.records)
+    assert stored_milli_wh(portal) == [sum(each.shared) for each in POINTS]
+    [entry] = [it for it in staff.get("/office/changes.json").json["changes"] if it["subject"] == "readings"]
+    [done] = (portal.town.inbox / "done").glob("*.csv")
+    assert (entry["by"]["way"], bool(entry["by"]["name"])) == ("portal", True)
+    assert [each["after"] for each in entry["fields"]] == ["march.csv", str(done.stat().st_size)]
 
 
 async def test_only_staff_may_send_so_much_and_only_to_this_route(app, sign_in):
