@@ -17,7 +17,7 @@ import stdnum.iban
 from market.billing.bank import checks, rules, swiss
 from market.billing.bank.checks import FieldFault
 from market.billing.bills.key import BillingError
-from market.billing.customers import Customer, Utility
+from market.billing.customers import Customer, Language, Utility
 from market.billing.invoicing.issued import IssuedInvoice
 
 if TYPE_CHECKING:
@@ -285,7 +285,10 @@ def _purpose(utility: Utility, invoice: IssuedInvoice) -> str:
     months = invoice.month
     if invoice.special and invoice.special.months:
         months += f"/{invoice.last:%Y-%m}"
-    return f"{rules.sepa_text(utility.name, 70)}, invoice {invoice.printed_number}, {months}"
+    word = "invoice"  # without number ranges in every language: payers' programs may look for it
+    if invoice.numbers and invoice.customer.language is Language.GERMAN:
+        word = "Rechnung" if invoice.numbers.invoice else "Gutschrift"
+    return f"{rules.sepa_text(utility.name, 70)}, {word} {invoice.printed_number}, {months}"
 
 
 def _identifier(utility: Utility, instructions: Sequence[Instruction]) -> str:

@@ -149,6 +149,11 @@ def test_a_quarter_equals_a_calculation_by_hand_and_each_range_has_no_gap(tmp_pa
     ]
     [payouts] = town.invoices.rglob("payouts-*.xml")
     assert set(re.findall(r", ([-/0-9]+)</Ustrd>", payouts.read_text())) >= {"2025-01/2025-02", "2025-03"}
+    purposes = re.findall(r"<Ustrd>(.*?)</Ustrd>", payouts.read_text())
+    assert {re.search(r", (\w+ \w+)-2025-", each)[1] for each in purposes} == {"Rechnung RE", "Gutschrift GS"}
+    matcher = Matcher(Receivables(town.invoices))
+    by_text = {each.printed_number: [each.number] for each in issued}
+    assert all(matcher._named(each) == by_text[each.split(", ")[-2].split(" ", 1)[1]] for each in purposes)
     texts = defaultdict(list)
     for each in issued:
         texts[each.customer.name].append(text_of(town, each.number))
