@@ -102,8 +102,8 @@ def cents(nano: int) -> str:
 
 
 def all_decimals(amount: Decimal) -> str:
-    """Format an amount with its currency, and as many decimals as it has, zeros included."""
-    pattern = "#,##0." + "0" * len(f"{amount:f}".partition(".")[2])
+    """Format an amount with its currency, and as many decimals as it has, zeros included; at least two."""
+    pattern = "#,##0." + "0" * max(len(f"{amount:f}".partition(".")[2]), 2)
     return f"{format_decimal(amount, pattern, locale=locale())} {_currency()}".rstrip()
 
 
