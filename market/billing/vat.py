@@ -68,6 +68,17 @@ TREATMENTS: Final = {
 }
 
 
+COUNTRIES: Final = {"EUR": "at-", "CHF": "ch-"}
+"""How the names of a country's treatments begin, by its currency."""
+
+
+def is_foreign(name: str, currency: str) -> bool:
+    """Tell whether a treatment is of another country than a currency implies."""
+    return currency in COUNTRIES and any(
+        name.startswith(start) for other, start in COUNTRIES.items() if other != currency
+    )
+
+
 def require_treatments(choices: Sequence[Choice] | UnsetType, *, of_community: bool) -> None:
     """Raise `WrongField` for a treatment that the table lacks, or that only members can have."""
     known = [name for name, each in TREATMENTS.items() if each.of_community or not of_community]

@@ -19,6 +19,7 @@ from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, 
 from market.office.change_log import changing_utility
 from market.office.customer_cells import customer_from
 from market.office.customers import CUSTOMERS, customers_in_file
+from market.office.member_cells import foreign_treatments
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor
@@ -66,7 +67,7 @@ def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor)
         known = community_cells(before)
         fields = _fields(cells := {**known, **cells})
         if any(cells[name] != known[name] for name in VAT):
-            fields["vat_treatments"] = _treatments(before, cells)
+            fields["vat_treatments"] = _treatments(town, before, cells)
         if before and is_account_locked(town):
             for name in ACCOUNT:
                 if stdnum.iban.compact(fields[name]) != stdnum.iban.compact(known[name]):
@@ -86,11 +87,14 @@ def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor)
     return True
 
 
-def _treatments(before: Utility | None, cells: Cells) -> object:
+def _treatments(town: Town, before: Utility | None, cells: Cells) -> object:
     """Return the community's VAT treatments as the file has them, with the form's from its month on."""
     if (since := read_day(cells[VAT[1]], VAT[1])) and since.day != 1:
         raise CellProblem("write the first day of a month", VAT[1])
-    choices = with_choice(before.vat_treatments if before else (), cells[VAT[0]], since)
+    stored = before.vat_treatments if before else ()
+    choices = with_choice(stored, cells[VAT[0]], since)
+    if problems := list(foreign_treatments(choices, stored, town.stated_tariff().currency)):
+        raise BadCells(problems)
     return [
         {"name": each.name} | ({"since": str(each.since)} if each.since else {}) for each in choices
     ] or ""

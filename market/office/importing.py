@@ -25,7 +25,13 @@ from market.office.damage import PADDED
 from market.office.doubts import LONG_IDS, doubts_of_customer, maybe_rounded, rounded_ids, short_numbers
 from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
-from market.office.member_cells import CHOICES, MEMBER_COLUMNS, doubts_of_member, unknown_tariffs
+from market.office.member_cells import (
+    CHOICES,
+    MEMBER_COLUMNS,
+    doubts_of_member,
+    foreign_treatments,
+    unknown_tariffs,
+)
 from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
 from market.office.roster import ImportRoster
 from market.tariffs.tariff import TariffError
@@ -198,9 +204,9 @@ class _ImportPlan:
         self._added: list[Household] = []
         self._changes: dict[str, dict[str, object]] = {}
         self._table, self._today, self._say = table, today, say
-        self._in_francs = False
+        self._currency = ""
         with suppress(TariffError):
-            self._in_francs = town.stated_tariff().currency == FRANCS
+            self._currency = town.stated_tariff().currency
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
@@ -272,6 +278,8 @@ class _ImportPlan:
             if customer_before or _names_a_customer(row.cells):
                 customer = customer_from(row.cells, customer_before, language=self._language)
                 problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
+                stored = customer_before.vat_treatments if customer_before else ()
+                problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
         if problems or home is None:
             raise BadCells(problems)
         home = replace(home, home=name or roster.new_name())
@@ -327,7 +335,7 @@ class _ImportPlan:
             yield CellProblem("is blank, so the home gets no invoice", "name")
         elif row.customer != row.customer_before:
             yield from doubts_of_customer(
-                row.customer, row.customer_before, today=self._today, in_francs=self._in_francs
+                row.customer, row.customer_before, today=self._today, in_francs=self._currency == FRANCS
             )
             yield from doubts_of_member(row.customer, row.customer_before)
             if row.before is None and (other := self._roster.namesake(row.customer)):

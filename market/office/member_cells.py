@@ -1,14 +1,14 @@
 """The cells that only members of an official split have: tariff, VAT treatment and joining fee."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Any, Final
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
-from market.billing.choices import with_choice
+from market.billing.choices import Choice, with_choice
 from market.billing.customers import Customer
-from market.billing.vat import TREATMENTS
+from market.billing.vat import TREATMENTS, is_foreign
 from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
 from market.tariffs.tariff import Tariff
 
@@ -52,6 +52,20 @@ def doubts_of_member(customer: Customer, before: Customer | None) -> Iterator[Ce
         now = getattr(customer, field)
         if now != getattr(before, field) and not (now and now[-1].since):
             yield CellProblem("has no first day, so months that are invoiced already are corrected", column)
+
+
+def foreign_treatments(
+    now: Sequence[Choice] | UnsetType, before: Sequence[Choice] | UnsetType, currency: str
+) -> Iterator[CellProblem]:
+    """Yield a fault for each new choice of another country's VAT; a stored one hinders no other change."""
+    for each in now or ():
+        if is_foreign(each.name, currency) and each not in (before or ()):
+            yield CellProblem(
+                "%(text)s is another country's VAT; choose one for a market in %(currency)s",
+                "vat_treatment",
+                text=each.name,
+                currency=currency,
+            )
 
 
 def unknown_tariffs(tariff: Tariff, names: set[str]) -> Iterator[CellProblem]:

@@ -10,7 +10,7 @@ from flask.typing import ResponseReturnValue
 from market.agents.household import FormerMeter, Household
 from market.billing.bank.items import OpenItem, open_items
 from market.billing.customers import Customer, Language
-from market.billing.vat import TREATMENTS
+from market.billing.vat import TREATMENTS, is_foreign
 from market.billing.wording import Wording
 from market.local_time import local_time
 from market.office.customer_cells import cells_of
@@ -93,6 +93,16 @@ def vat_treatments(*, of_community: bool = False) -> dict[str, str]:
         for name, each in TREATMENTS.items()
         if each.of_community or not of_community
     }
+
+
+@bp.app_template_global()
+def vat_options(own: str, *, of_community: bool = False) -> dict[str, str]:
+    """Return the options of a VAT treatment: those of the market's country, and the one that is chosen."""
+    currency = ""
+    with suppress(TariffError):
+        currency = the_portal().town.stated_tariff().currency
+    labels = vat_treatments(of_community=of_community)
+    return {name: label for name, label in labels.items() if name == own or not is_foreign(name, currency)}
 
 
 @bp.app_template_global()

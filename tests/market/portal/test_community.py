@@ -13,6 +13,7 @@ from market.agents.household import Household
 from market.commands.market.main import app as commands
 from market.data.splits.points import PointDirection
 from market.office.customers import customers_in_file
+from market.office.importing import import_homes, one_row
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
@@ -165,6 +166,34 @@ def test_prices_are_saved_by_their_first_day_and_billed_days_keep_theirs(portal,
     assert "has more prices than the form" in staff.post("/office/prices", data=later).text
 
 
+@pytest.mark.parametrize(
+    ("portal", "own", "foreign"),
+    [("AT", "at-vat-20", "ch-vat-8.1"), ("CH", "ch-vat-8.1", "at-vat-20")],
+    indirect=["portal"],
+)
+def test_the_vat_of_another_country_is_refused(portal, staff, own, foreign):
+    refused = staff.post("/office/community", data=COMMUNITY | {"vat_treatment": foreign})
+    assert (refused.status_code, customers_in_file(portal.town)) == (422, None)
+    assert staff.post("/office/community", data=COMMUNITY | {"vat_treatment": own}).status_code == 303
+    if portal.town.settings.is_official:
+        page = staff.get("/office/community").text
+        assert ("is another country" in refused.text, own in page, foreign in page) == (True, True, False)
+    portal.town.change_periods(
+        portal.records, lambda _: [Household(home="ann", meter="M1")], today=date(2026, 1, 1), now_s=0
+    )
+    faults = [
+        import_homes(
+            portal.town,
+            portal.records,
+            one_row("ann", {"name": "Ann", "vat_treatment": name}),
+            today=date(2026, 1, 1),
+            now_s=0,
+        ).faults
+        for name in (foreign, own, "private")
+    ]
+    assert [[each.column for each in found] for found in faults] == [["vat_treatment"], [], []]
+
+
 @pytest.mark.parametrize("portal", ["AT"], indirect=True)
 def test_a_later_vat_treatment_and_later_fees_keep_the_earlier_ones(portal, staff):
     details = COMMUNITY | {"iban": "AT611904300234573201", "vat_treatment": "at-small-business"}
@@ -190,6 +219,7 @@ def test_a_later_vat_treatment_and_later_fees_keep_the_earlier_ones(portal, staf
     staff.post("/office/prices", data=PRICES | {"meter_fee": "0", "joining_fee": "20", "first": "2026-07-01"})
     rows = staff.get("/office/prices.json").json["rows"]
     assert [(each["meter_fee"], each["joining_fee"]) for each in rows] == [("0.5", "0"), ("0", "20")]
+    assert re.findall(r">([0-9.]+) EUR<", staff.get("/office/prices").text)[2:5] == ["2.00", "0.50", "0.00"]
 
 
 @pytest.mark.parametrize("portal", ["AT"], indirect=True)
