@@ -23,7 +23,7 @@ from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
 from market.portal.people.accounts import Accounts
 from market.service.duties.erasure import ask_for_erasure, erase_due
-from market.town.folder import SETTINGS, Town
+from market.town.folder import PAIRING, SETTINGS, Town
 from market.town.last_backup import note_backup
 from market.town.ledger import endpoint_of
 from network.client import Client, Clock
@@ -109,8 +109,7 @@ def restore(
             invoices = lost_invoices.resume(town, wishes.last_invoice)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
         notes += _users_to_check(town)
-        # Otherwise sessions that ended after the backup would be valid again.
-        (town.keys / "portal.key").unlink(missing_ok=True)
+        notes += _end_access(town)
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         settings_edits.set_databases(scratch / SETTINGS, urls)
         tell("the databases are filled")
@@ -197,6 +196,18 @@ def _users_to_check(town: Town) -> list[str]:
         names = [each.name for each in accounts.everybody() if not each.home]
     remedy = "before you serve, repeat each `wattloom market remove-user` since the backup"
     return [f"staff and auditors who can sign in: {', '.join(names)}; {remedy}"] if names else []
+
+
+def _end_access(town: Town) -> list[str]:
+    """End sessions, pairings and open links: those that ended after the backup would be valid again."""
+    for file in (town.keys / "portal.key", *town.keys.glob(f"*/{PAIRING}")):
+        file.unlink(missing_ok=True)
+    if not (town.path / "accounts.db").exists():
+        return []
+    with closing(Accounts(town.accounts_url)) as accounts:
+        ended = accounts.withdraw_open_links(now_s=int(time.time()))  # links go by the machine's clock
+    remedy = "send those that are still needed again, by `wattloom market invite-homes` or `invite`"
+    return [f"open invitations and recovery links that have ended: {ended}; {remedy}"] if ended else []
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:

@@ -33,6 +33,8 @@ YES: Final = frozenset({"yes", "y", "true", "1", "x", "ja", "j", "wahr"})
 NO: Final = frozenset({"no", "n", "false", "0", "", "nein", "falsch"})
 JOINERS: Final = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 """Invisible, but part of Persian and Indian names."""
+MOST_COMPOSED: Final = 4
+"""Code points that Unicode's NFC joins into one."""
 
 
 def in_english(sentence: str, **values: object) -> str:
@@ -74,15 +76,17 @@ def noting(problems: list[CellProblem]) -> Iterator[None]:
 
 def read_text(cell: str, column: str, *, longest: int) -> str:
     """Return one line of text with single spaces; raise `CellProblem`."""
-    text = unicodedata.normalize("NFC", " ".join(cell.split()))
-    if not all(each.isprintable() or each in JOINERS for each in text):
-        raise CellProblem("%(text)s holds an invisible character; type it again", column, text=text)
+    text = " ".join(cell.split())
+    if len(text) <= MOST_COMPOSED * longest:  # else it is too long anyway, and composing it may take seconds
+        text = unicodedata.normalize("NFC", text)
     if text.startswith("#") and text.endswith(("!", "?", "N/A", "NV", "##")):
         raise CellProblem("%(text)s is a spreadsheet's error; correct the cell's formula", column, text=text)
     if len(text) > longest:
         raise CellProblem(
             "%(text)s is longer than %(most)s characters; shorten it", column, text=text, most=longest
         )
+    if not all(each.isprintable() or each in JOINERS for each in text):
+        raise CellProblem("%(text)s holds an invisible character; type it again", column, text=text)
     return text
 
 

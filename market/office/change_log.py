@@ -143,16 +143,33 @@ def log_invitations(records: Records, by: ChangeAuthor, homes: Iterable[str], wa
 
 def log_first_sign_in(town: Town, records: Records, home: str) -> None:
     """Log that an invitation has made an account for a home, and have its customer told."""
+    by = ChangeAuthor(ChangeWay.LINK)
+    entry = LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.SIGN_IN, home=home)
+    _log_and_tell(town, records, entry)
+
+
+def log_erasure(town: Town, records: Records, household: Household, last_day: date) -> None:
+    """Log that a resident asks for erasure, and have the customer told; the account's name goes at once."""
+    entry = LoggedChange(
+        at_s=int(time.time()),
+        by=ChangeAuthor(ChangeWay.PORTAL),
+        subject=ChangeSubject.ERASURE,
+        home=household.home,
+        fields=differences({"until": str(household.until or "")}, {"until": str(last_day)}),
+    )
+    _log_and_tell(town, records, entry, last_day)
+
+
+def _log_and_tell(town: Town, records: Records, entry: LoggedChange, last_day: date | None = None) -> None:
     follow_files(town, records)
-    stored, by = records.customers(home).get(home), ChangeAuthor(ChangeWay.LINK)
+    home = entry.home
+    stored = records.customers(home).get(home)
     with records.transaction() as transaction:
         log = transaction.log
-        [entry] = log.add(
-            [LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.SIGN_IN, home=home)]
-        )
+        [entry] = log.add([entry])
         # What was last seen also serves while the file has a mistake.
         customer = cells_of(stored) if stored else log.seen(ChangeSubject.CUSTOMER).get(home, {})
-        change_notices.plan_notices(town, log, entry, customer)
+        change_notices.plan_notices(town, log, entry, customer, last_day)
 
 
 def log_new_key(records: Records, name: str, old_id: str, new_id: str, *, is_home: bool) -> None:

@@ -1,4 +1,4 @@
-"""Notices that tell a customer of a new IBAN, and of the first sign-in: by e-mail, or else by letter.
+"""Notices that tell a customer of a new IBAN, a first sign-in or an erasure: by e-mail, or else by letter.
 
 Whoever changes an IBAN can first change where the notice goes. So it also goes to each address that the
 customer has had lately. It is stored with the change, and a crash may send it twice but never loses it.
@@ -8,6 +8,7 @@ import re
 import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from datetime import date
 from typing import Final
 
 from market.billing.bills.key import BillingError
@@ -44,8 +45,10 @@ SHOWN_DIGITS: Final = 4
 LETTER_COLUMNS: Final = ("notice", "home", "name", "address", "language", "subject", "text")
 
 
-def plan_notices(town: Town, log: ChangeLog, entry: LoggedChange, customer: Mapping[str, str]) -> None:
-    """Store the notices of a logged change; `customer` has the cells after it."""
+def plan_notices(
+    town: Town, log: ChangeLog, entry: LoggedChange, customer: Mapping[str, str], last_day: date | None = None
+) -> None:
+    """Store the notices of a logged change; `customer` has the cells after it, an erasure a `last_day`."""
     iban = next((each.after for each in entry.fields if each.column == "iban"), "")
     notices: dict[str, ChangeNotice] = {}
     for each in _recent_forms(log, entry, customer):
@@ -60,6 +63,7 @@ def plan_notices(town: Town, log: ChangeLog, entry: LoggedChange, customer: Mapp
             address=each["address"],
             email=email,
             language=each["language"],
+            last_day=last_day,
         )
     log.add_notices(notices.values())
 
@@ -133,4 +137,4 @@ def _words(town: Town, notice: ChangeNotice) -> tuple[str, str]:
         if written := customers_in_file(town):
             sender = [written.utility.name, *written.utility.address, written.utility.contact]
     words, day = Wording(Language(notice.language), "EUR"), town.settings.calendar.day(notice.at_s)
-    return change_text(notice.name, day, notice.iban_end, sender, words)
+    return change_text(notice.name, day, notice.iban_end, sender, words, last_day=notice.last_day)

@@ -26,7 +26,7 @@ from market.service.renewal import (
     RenewalRefused,
     homes_with_keys,
 )
-from market.town.folder import GRID_OPERATOR, OFFICERS, Town
+from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
 
 NEXT: Final = "next"
 """The folder of a member's new key, until it has taken the old one's place."""
@@ -149,7 +149,7 @@ async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, ta
 
 
 async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
-    """Let a home act through its key in the market folder again, and through no other."""
+    """Let a home act through its key in the market folder again and no other, and end its pairing."""
     own = town.member(name)
     bound = await renewal.bound_to(name, own)
     if bound == NO_CERTIFICATE:
@@ -159,6 +159,7 @@ async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
         await submit_once(renewal.registrar, "registry:replace_client", binding)
     for file in (town.keys / name).glob("*.der"):
         file.unlink()  # so that the browser cannot take over again
+    (town.keys / name / PAIRING).unlink(missing_ok=True)  # or its key could still fetch a mandate
 
 
 def _draft(folder: Path) -> Path:

@@ -38,7 +38,7 @@ from identity.tls import renew_tls_authority
 from market.agents.household import Household
 from market.endpoint import Endpoint
 from market.service.market import submit_once
-from market.town.folder import KEY_DAYS, Town
+from market.town.folder import KEY_DAYS, PAIRING, Town
 from market.town.proofs import read_lineage
 from market.town.records import Records
 from network.client import Refused
@@ -151,6 +151,8 @@ class KeyRenewal:
 
     async def _renew(self, name: str, home: Household | None, *, take_back: bool) -> RenewalResult:
         folder, old = self._town.keys / name, self._town.member(name)
+        if take_back:
+            (folder / PAIRING).unlink(missing_ok=True)  # or its key could still fetch a mandate
         for pending in folder.glob(f"{PENDING}*.pem"):
             await self._move(name, home, pending, keeps_others=True)
             old = self._town.member(name)

@@ -49,6 +49,9 @@ SIMULATED: Final = "town-replay"
 
 SALT_KEY: Final = "salt.key"
 
+PAIRING: Final = "pairing.json"
+"""In a home's folder of keys: the pairing that it has begun."""
+
 KEY_DAYS: Final = AUTHORITY_DAYS
 """Validity of members' certificates, days. Their keys lie beside the CA's, so less would protect nothing."""
 

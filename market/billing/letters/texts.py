@@ -26,9 +26,9 @@ def mail_text(title: str, customer: Customer, utility: Utility, words: Wording) 
 
 
 def change_text(
-    name: str, day: date, iban_end: str, sender: Sequence[str], words: Wording
+    name: str, day: date, iban_end: str, sender: Sequence[str], words: Wording, *, last_day: date | None
 ) -> tuple[str, str]:
-    """Return subject and body of the notice of a new IBAN; without `iban_end`, of a first sign-in."""
+    """Return subject and body of the notice of a new IBAN, of leaving on `last_day`, or else of a sign-in."""
     if iban_end:
         title = words.say("Your bank account was changed")
         what = words.say(
@@ -37,6 +37,15 @@ def change_text(
             end=iban_end,
         )
         advice = words.say("If you did not ask for this, tell us at once.")
+    elif last_day is not None:
+        title = words.say("Your home leaves the market")
+        what = words.say(
+            "On %(day)s somebody chose to leave and erase in the portal for your home. "
+            "Its last day in the market is %(last)s, and its accounts are erased.",
+            day=words.day(day),
+            last=words.day(last_day),
+        )
+        advice = words.say("If that was nobody of your household, tell us at once.")
     else:
         title = words.say("First sign-in to your portal")
         what = words.say(

@@ -15,6 +15,7 @@ from market.agents.store import Source
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Receivables
 from market.billing.letters.reminders import pdf_of, read_reminders
+from market.office.change_log import log_erasure
 from market.office.customers import customer_of
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
@@ -95,6 +96,7 @@ def erase() -> ResponseReturnValue:
     if request.form.get("home", "").strip().casefold() != household.home.casefold():
         problem = gettext("Type %(name)s to show that you mean it", name=household.home)
         return render_template("erasure.html", figures=figures, problem=problem), 422
+    log_erasure(portal.town, portal.records, household, figures.last_day)  # first: no crash may hide it
     ask_for_erasure(portal.records, household, portal.today())
     portal.accounts.erase(household.home)
     session.clear()

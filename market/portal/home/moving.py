@@ -24,14 +24,13 @@ from market.portal.home import custody
 from market.portal.people.accounts import Account
 from market.portal.signing import ContractCall
 from market.service.duties.opening import usual_mandate
+from market.town.folder import PAIRING
 
 CODE_S: Final = 600
 """Lifetime of a pairing code, s."""
 
 SETTING_UP_S: Final = 3_600
 """Time that a key has, after using a code, to pick its devices and start, s."""
-
-PAIRING: Final = "pairing.json"
 
 
 class Pairing(msgspec.Struct, frozen=True, kw_only=True):

@@ -124,6 +124,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.GRID_OPERATOR: gettext("Key given to a grid operator"),
         ChangeSubject.RENEWAL: gettext("Certificates renewed"),
         ChangeSubject.ACCOUNT: gettext("Shared account changed"),
+        ChangeSubject.ERASURE: gettext("A resident has asked for erasure"),
     }
 
 

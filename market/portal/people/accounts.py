@@ -87,6 +87,7 @@ class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
     role: Role
     home: str
     account: str = ""
+    invited_by: str = ""
 
 
 class OpenLink(msgspec.Struct, frozen=True, kw_only=True):
@@ -175,6 +176,11 @@ class Accounts:
             connection.execute(delete(invitations).where(same))
         return None if row is None else _link(row)
 
+    def withdraw_open_links(self, *, now_s: int) -> int:
+        """End all invitations that can still be used, and return their number."""
+        with self._database.writing() as connection:
+            return connection.execute(delete(invitations).where(invitations.c.until_s > now_s)).rowcount
+
     def invited_homes(self) -> dict[str, int]:
         """Return when homes got their last invitation that is unused, Unix seconds."""
         rows = self._database.rows(select(invitations).where(_FOR_A_HOME).order_by(invitations.c.until_s))
@@ -189,10 +195,10 @@ class Accounts:
         known = invitations.c.digest == _digest(code), invitations.c.until_s > now_s
         with self._database.reading() as connection:
             row = connection.execute(select(invitations).where(*known)).mappings().first()
-        return (
-            None
-            if row is None
-            else AccountInvitation(role=Role(row["role"]), home=row["home"], account=row["account"])
+        if row is None:
+            return None
+        return AccountInvitation(
+            role=Role(row["role"]), home=row["home"], account=row["account"], invited_by=row["invited_by"]
         )
 
     def accept(self, code: str, name: str, password: str, *, now_s: int) -> Account:

@@ -136,7 +136,8 @@ def accept(code: str) -> ResponseReturnValue:
     except AccountError as error:
         invitation = accounts.invitation(code, now_s=now_s)
         return render_template("welcome.html", invitation=invitation, problem=gettext(str(error))), 400
-    if used is not None and used.role is Role.HOME and not used.account:
+    # A family knows of the guests whom it has invited itself.
+    if used and used.home and not used.account and (used.role is Role.HOME or not used.invited_by):
         log_first_sign_in(the_portal().town, the_portal().records, account.home)
     start_session(account)
     return redirect(first_page(account), code=303)

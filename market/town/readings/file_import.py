@@ -30,6 +30,7 @@ from market.town.readings.messages import KeptMessages, keep_messages
 from market.town.readings.split_import import take_split_file
 from market.town.records import Records
 from market.town.records.changes import Owner
+from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.processes import check_stop
 
@@ -41,6 +42,12 @@ MOST_NAMED: Final = 50
 
 LONGEST_NAMED: Final = 200
 """Characters of a meter's ID that a note quotes; a cell may hold megabytes."""
+
+MOST_DAYS: Final = 1_100
+"""Days that one file may bring, the newest: nobody else can write to the records while they are stored."""
+
+MOST_DAYS_AHEAD: Final = 366
+"""Exports may be padded to the year's end, and a practice market gets files while its service is behind."""
 
 UNKNOWN: Final = "no home has the meter"
 """The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
@@ -112,6 +119,7 @@ def take_file(
         for each in found.findings.warnings
         if not each.home or (each.home in by_meter and each.home not in found.faults)
     ]
+    wanted_s, imported.left_out = _wanted_days(town, records, file, days)
     ours = [each for each in found.homes if each.home_id in by_meter]
     # A home must not date or cancel its own readings.
     messages = {meter: own for meter, own in found.messages.items() if own and not uploaded_by}
@@ -130,6 +138,8 @@ def take_file(
             imported.left_out.append(str(own_days))
             continue
         for day in () if home.home_id in messages else own_days:
+            if day.day_start_s not in wanted_s:
+                continue
             marks = np.minimum(day.quality, best)
             if corrected_s := found.corrected_s.get(home.home_id):
                 marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
@@ -165,7 +175,7 @@ def take_file(
             by_meter = homes_by_meter(transaction.households().values())
             for meter in filter(by_meter.__contains__, dated):
                 stored, calendar = by_meter.spelling(meter), town.settings.calendar
-                keep_messages(transaction, calendar, stored, by_meter[meter], messages[meter], kept)
+                keep_messages(transaction, calendar, stored, by_meter[meter], messages[meter], kept, wanted_s)
         imported.homes |= kept.homes
         imported.days |= transaction.changed_days
         if named := _named(sorted(kept.passed_over)):
@@ -190,6 +200,26 @@ def _take_split(town: Town, records: Records, file: Path, uploaded_by: str) -> I
     found = take_split_file(town, records, file, now_s=int(time.time()))
     understood = f"{found.layout}, {found.points} metering points"
     return ImportedFile(understood, found.homes, found.days, warnings=found.warnings, is_split=True)
+
+
+def _wanted_days(
+    town: Town, records: Records, file: Path, days: Mapping[str, list[MeterDay] | DataError]
+) -> tuple[range, list[str]]:
+    """Return the time in which a day must begin to be stored, and sentences on the file's other days."""
+    last, day_of = records.last_entry(), town.settings.calendar.day
+    now_s = max(int(time.time()), 0 if last is None else last.at_s)  # a simulation may be ahead
+    first_s, end_s, sentences = 0, now_s + MOST_DAYS_AHEAD * DAY_S, []
+    starts_s = sorted({day.day_start_s for own in days.values() if isinstance(own, list) for day in own})
+    if ahead_s := [each for each in starts_s if each >= end_s]:
+        problem = f"its days from {day_of(ahead_s[0])} on are left out, for they are more than a year ahead"
+        remedy = "check the file's dates and this computer's clock"
+        sentences.append(f"{file}: {problem}; {remedy}")
+    if (too_many := len(starts_s) - len(ahead_s) - MOST_DAYS) > 0:
+        first_s = starts_s[too_many]
+        problem = f"its days before {day_of(first_s)} are left out, for a file may bring {MOST_DAYS} days"
+        remedy = "if you need them, hand them in as a file of their own"
+        sentences.append(f"{file}: {problem}; {remedy}")
+    return range(first_s, end_s), sentences
 
 
 def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:

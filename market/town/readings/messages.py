@@ -48,16 +48,19 @@ def keep_messages(
     homes: Sequence[Household],
     deliveries: Sequence[SeriesDelivery],
     kept: KeptMessages,
+    wanted_s: range,
 ) -> None:
     """Store a meter's series where they are newer than the known ones, and note the outcome in `kept`.
 
     A quarter hour that they change replaces the home's reading, whatever its quality, unless this would
-    erase a direction that another kind of file has brought.
+    erase a direction that another kind of file has brought. Only days that begin in `wanted_s` count.
     """
     names = [each.home for each in homes]
     for day, of_day in _by_day(deliveries, calendar):
         check_stop()
         slots = calendar.slots_of(day)
+        if slots.start not in wanted_s:
+            continue
         owners = [
             each.home
             for each in homes

@@ -1,6 +1,7 @@
 """The log of changes in the records: entries are only added, and leave with their home's erasure."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import date
 from enum import StrEnum
 from typing import Final
 
@@ -46,6 +47,7 @@ class ChangeSubject(StrEnum):
     GRID_OPERATOR = "grid-operator"
     RENEWAL = "renewal"
     ACCOUNT = "account"
+    ERASURE = "erasure"
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):
@@ -92,7 +94,7 @@ class NoticeState(StrEnum):
 
 
 class ChangeNotice(msgspec.Struct, frozen=True, kw_only=True):
-    """A message that tells a customer of a change; without `iban_end`, of the first sign-in."""
+    """A message that tells a customer of a new IBAN, of leaving on `last_day`, or else of a sign-in."""
 
     number: int = 0
     home: str
@@ -104,6 +106,7 @@ class ChangeNotice(msgspec.Struct, frozen=True, kw_only=True):
     address: str
     email: str
     language: str
+    last_day: date | None = None
 
 
 UNSENT: Final = (NoticeState.TO_MAIL, NoticeState.TO_POST)

@@ -129,7 +129,9 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
 
         new.add_homes([Household(home="cleo", meter="AT3")], now_s=int(clock.seconds()))
         assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is RenewalResult.UNKNOWN_KEY
+        (new.keys / "cleo" / "pairing.json").write_text("{}")
         await renew_keys(new, endpoint_at(new, clock), take_back=["cleo"])
+        assert not (new.keys / "cleo" / "pairing.json").exists()
         async with connected(new, clock) as market:
             assert market.records.household("bob").until == DAYS[0]
             for home in ("ann", "cleo"):

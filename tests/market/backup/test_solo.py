@@ -2,6 +2,7 @@
 
 import shutil
 import stat
+import time
 from contextlib import closing
 from datetime import date
 
@@ -155,6 +156,26 @@ def test_a_restore_names_the_staff_because_some_may_have_been_removed_since(lost
             accounts.accept(accounts.invite(role, home, now_s=0), name, "four words in a row", now_s=0)
     [note] = restored(back_up(town, tmp_path).file, tmp_path / "again")[1].notes
     assert note.startswith("staff and auditors who can sign in: clerk, eye; before you serve")
+
+
+def test_links_and_pairings_end_because_they_may_have_been_used_or_withdrawn_since(lost, tmp_path):
+    (town, _), now_s = restored(lost.after, tmp_path / "town"), int(time.time())
+    with closing(Accounts(town.accounts_url)) as accounts:
+        accounts.accept(lost.codes["ann"], "al", "four words in a row", now_s=0)
+        codes = [
+            accounts.invite(Role.HOME, "ann", now_s=now_s, account="al"),
+            accounts.invite(Role.STAFF, "", now_s=now_s),
+            accounts.invite_once("bob", now_s=now_s, again_before_s=now_s),
+        ]
+    (town.keys / "ann" / "pairing.json").write_text("{}")
+    again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
+    with closing(Accounts(again.accounts_url)) as accounts:
+        assert [accounts.invitation(each, now_s=now_s) for each in codes] == [None] * 3
+        assert accounts.sign_in("al", "four words in a row")
+        assert accounts.invite_once("bob", now_s=now_s)
+    assert not (again.keys / "ann" / "pairing.json").exists()
+    [note] = outcome.notes
+    assert note.startswith("open invitations and recovery links that have ended: 3; send those")
 
 
 def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):

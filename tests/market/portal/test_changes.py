@@ -420,6 +420,30 @@ def test_a_clerk_who_uses_an_invitation_letter_is_in_the_log_and_the_customer_ge
     assert found["notices"] == []
 
 
+def test_leaving_is_logged_and_told_also_to_an_address_that_was_just_replaced(staff, sign_in, portal):
+    carl = staff("carl")
+    change(carl, "bob", address="Carl's box")
+    for home in ("ann", "bob"):
+        leaving = {"home": home, "password": PASSWORD}
+        assert sign_in(home).post("/home/erasure", data=leaving).status_code == 200
+    until = portal.records.household("bob").until
+    last = logged(carl.get(f"{PAGE}.json").json)[-1]
+    assert last == ("portal", "", "erasure", "bob", [("until", "", str(until))])
+    letters = rows(carl.get(f"{PAGE}/letters.csv"))
+    assert [each["address"] for each in letters] == ["Weg 1", "Carl's box", "Weg 2"]
+    assert "Sein letzter Tag im Markt ist der 2. Juni 2024" in letters[0]["text"]
+    assert letters[2]["subject"] == "Town Power: Your home leaves the market"
+    assert "A resident has asked for erasure: Bob Maier, Weg 2" in carl.get(PAGE).text
+
+
+@pytest.mark.parametrize(("by", "told"), [("", ["bob"]), ("a resident", [])])
+def test_the_customer_is_told_of_a_guest_whom_no_resident_has_invited(staff, app, portal, by, told):
+    code = portal.accounts.invite(Role.GUEST, "bob", now_s=int(time.time()), by=by)
+    joined = app.test_client().post(f"/welcome/{code}", data={"name": "gus", "password": PASSWORD})
+    assert joined.status_code == 303
+    assert [each["home"] for each in staff("carl").get(f"{PAGE}.json").json["notices"]] == told
+
+
 @pytest.mark.long
 async def test_the_service_finds_an_edited_file_and_tells_the_customer(portal, town, tmp_path, monkeypatch):
     monkeypatch.setattr("market.service.mailing.CHANGES_S", 0.01)

@@ -121,6 +121,8 @@ async def test_taking_back_ends_the_keys_that_a_former_resident_has(tmp_path, in
         await authorise(home, at_home)
         market.records.change_household("ann", own_agent=at_home.public_key.spki.hex())
         assert await is_taken(market, kept[0])
+        for name in ("ann", "bob"):
+            (town.keys / name / "pairing.json").write_text("{}")
 
         done = await replace_key(town, endpoint_of(market), "ann", take_back=True)
         assert done == (kept[0].client_id, town.agent("ann").client_id, True)
@@ -128,6 +130,7 @@ async def test_taking_back_ends_the_keys_that_a_former_resident_has(tmp_path, in
         assert (await as_agent(market, "ann", town.agent("ann").key)).mandate == MANDATE
         assert market.records.household("ann").is_hosted  # so the portal admits no key either
         assert not any(town.keys.glob("ann/*.der"))
+        assert [each.parent.name for each in town.keys.glob("*/pairing.json")] == ["bob"]
         with pytest.raises(RenewalRefused, match="is an officer"):
             await replace_key(town, endpoint_of(market), "bank", take_back=True)
 

@@ -1,13 +1,13 @@
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+from datetime import date, timedelta
 
 import pytest
 from typer.testing import CliRunner
 
 from market.agents.household import Household
-from market.agents.store import Reading
+from market.agents.store import Reading, Source
 from market.commands.market.main import app
 from market.data.curves.quality import Quality
 from market.data.tables.table import DataError
@@ -171,3 +171,37 @@ def test_a_home_and_its_utility_may_change_it_at_the_same_time(town, records):
     assert len(away.result()) == len(leaves.result())
     known = records.household("ann")
     assert (known.trades_from, known.until) == (FIRST, NEXT)
+
+
+def write_days(file, days):
+    rows = [f"{day}T{hour}:00+01:00,AT1,0.5" for day in days for hour in (10, 11)]
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text("\n".join(["slot_start,home_id,load_kwh", *rows]))
+    return file
+
+
+def stored_days(records):
+    return sorted(records.readings(0, 2**40, source=Source.METER, home="ann"))
+
+
+def test_days_far_ahead_are_left_out_unless_the_markets_own_clock_is_there(town, records, tmp_path):
+    far = date(2099, 1, 1)
+    for name in ("far.csv", "near.csv"):
+        write_days(town.inbox / "homes" / "ann" / name, [far if name == "far.csv" else FIRST])
+    assert take_inbox(town, records) == ["far.csv is refused"]
+    note = (town.inbox / "refused" / "far.csv.txt").read_text()
+    assert "its days from 2099-01-01 on are left out, for they are more than a year ahead; check" in note
+    assert stored_days(records) == [start_s(FIRST)]
+    records.note(Event(start_s(far - timedelta(days=366)), Duty.BILL, 0, 0), "done")
+    taken = take_file(town, records, write_days(tmp_path / "a.csv", [far - timedelta(days=1), far]))
+    assert (taken.days, len(taken.left_out)) == ({start_s(far - timedelta(days=1))}, 1)
+
+
+def test_a_file_brings_its_newest_days_and_another_file_the_rest(town, records, tmp_path, monkeypatch):
+    monkeypatch.setattr("market.town.readings.file_import.MOST_DAYS", 3, raising=False)
+    days = [FIRST + timedelta(days=number) for number in range(5)]
+    [sentence] = take_file(town, records, write_days(tmp_path / "all.csv", days)).left_out
+    assert f"its days before {days[2]} are left out, for a file may bring 3 days; if you need" in sentence
+    assert stored_days(records) == list(map(start_s, days[2:]))
+    assert take_file(town, records, write_days(tmp_path / "old.csv", days[:3])).left_out == []
+    assert stored_days(records) == list(map(start_s, days))
