@@ -238,7 +238,7 @@ def test_every_document_takes_its_range_and_payments_and_reminders_know_the_numb
         number = write_reminder(town.invoices, due.reminder).number
         assert "Rechnung RE-2025-0001" in read_pdf(reminder_pdf_of(town.invoices, number).read_bytes())
         assert [each.number for each in find_invoices(town, records, "gs-2025-0002")] == [2]
-        assert any("invoice GS-2025-0002" in each.read_text() for each in town.invoices.glob("bank/*.xml"))
+        assert any("Gutschrift GS-2025-0002" in each.read_text() for each in town.invoices.glob("bank/*.xml"))
 
         for command in (["invoices", "--list"], ["account", "home0001"], ["arrears"]):
             shown = CliRunner().invoke(commands, [command[0], str(town.path), *command[1:]])

@@ -14,6 +14,7 @@ from identity.digests import succession_statement
 from market.agents.household import Household
 from market.billing.bills.proof import check_proof
 from market.service.renewal import KeyRenewal, RenewalRefused, RenewalResult, renew_keys
+from market.town.agenda import Duty, Event
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
@@ -77,6 +78,7 @@ async def test_accounts_mandates_and_proofs_outlive_the_first_certificates(tmp_p
             with pytest.raises(Refused):
                 await as_agent(market, home, key)
         day = ENDED + timedelta(days=1)
+        market.records.note(Event(start_s(ENDED), Duty.BILL, 0, 0), "done")  # as a running service does
         write_readings(town.inbox / "later.csv", day, meters=("AT1", "AT2", "AT3"))
         assert (await morning_after(market, day)).startswith("3 homes billed")
         for each in (proof, await prove(market, "ann")):
