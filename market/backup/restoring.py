@@ -199,15 +199,22 @@ def _users_to_check(town: Town) -> list[str]:
 
 
 def _end_access(town: Town) -> list[str]:
-    """End sessions, pairings and open links: those that ended after the backup would be valid again."""
+    """End sessions, pairings and recovery links: those that ended after the backup would be valid again.
+
+    Invitations stay, since they may be in the post, and accounts that they have made since are lost.
+    """
     for file in (town.keys / "portal.key", *town.keys.glob(f"*/{PAIRING}")):
         file.unlink(missing_ok=True)
     if not (town.path / "accounts.db").exists():
         return []
+    now_s = int(time.time())  # links go by the machine's clock
     with closing(Accounts(town.accounts_url)) as accounts:
-        ended = accounts.withdraw_open_links(now_s=int(time.time()))  # links go by the machine's clock
-    remedy = "send those that are still needed again, by `wattloom market invite-homes` or `invite`"
-    return [f"open invitations and recovery links that have ended: {ended}; {remedy}"] if ended else []
+        ended, kept = accounts.withdraw_recovery_links(now_s=now_s), len(accounts.open_links(now_s=now_s))
+    notes = (
+        (ended, f"recovery links that have ended: {ended}; make those that are still needed again"),
+        (kept, f"open invitations: {kept}; withdraw again those that were withdrawn after the backup"),
+    )
+    return [note for count, note in notes if count]
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:

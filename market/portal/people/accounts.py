@@ -176,10 +176,11 @@ class Accounts:
             connection.execute(delete(invitations).where(same))
         return None if row is None else _link(row)
 
-    def withdraw_open_links(self, *, now_s: int) -> int:
-        """End all invitations that can still be used, and return their number."""
+    def withdraw_recovery_links(self, *, now_s: int) -> int:
+        """End the links that can still reset an account, and return their number."""
+        usable = invitations.c.until_s > now_s, invitations.c.account != ""
         with self._database.writing() as connection:
-            return connection.execute(delete(invitations).where(invitations.c.until_s > now_s)).rowcount
+            return connection.execute(delete(invitations).where(*usable)).rowcount
 
     def invited_homes(self) -> dict[str, int]:
         """Return when homes got their last invitation that is unused, Unix seconds."""

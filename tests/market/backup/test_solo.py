@@ -158,7 +158,7 @@ def test_a_restore_names_the_staff_because_some_may_have_been_removed_since(lost
     assert note.startswith("staff and auditors who can sign in: clerk, eye; before you serve")
 
 
-def test_links_and_pairings_end_because_they_may_have_been_used_or_withdrawn_since(lost, tmp_path):
+def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_path):
     (town, _), now_s = restored(lost.after, tmp_path / "town"), int(time.time())
     with closing(Accounts(town.accounts_url)) as accounts:
         accounts.accept(lost.codes["ann"], "al", "four words in a row", now_s=0)
@@ -170,12 +170,11 @@ def test_links_and_pairings_end_because_they_may_have_been_used_or_withdrawn_sin
     (town.keys / "ann" / "pairing.json").write_text("{}")
     again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
     with closing(Accounts(again.accounts_url)) as accounts:
-        assert [accounts.invitation(each, now_s=now_s) for each in codes] == [None] * 3
+        assert [bool(accounts.invitation(each, now_s=now_s)) for each in codes] == [False, True, True]
         assert accounts.sign_in("al", "four words in a row")
-        assert accounts.invite_once("bob", now_s=now_s)
     assert not (again.keys / "ann" / "pairing.json").exists()
-    [note] = outcome.notes
-    assert note.startswith("open invitations and recovery links that have ended: 3; send those")
+    counts = [each.partition(";")[0] for each in outcome.notes]
+    assert counts == ["recovery links that have ended: 1", "open invitations: 2"]
 
 
 def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):
