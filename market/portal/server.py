@@ -116,6 +116,8 @@ class PortalServer:
                 await asyncio.wait({coming, gone}, timeout=BEAT_S, return_when=asyncio.FIRST_COMPLETED)
                 message = f"event: news\ndata: {coming.result()}\n\n" if coming.done() else ":\n\n"
                 coming.cancel()
+                if message.startswith("event") and await asyncio.to_thread(self._account, headers) is None:
+                    break  # its access has ended since
                 await send({"type": "http.response.body", "body": message.encode(), "more_body": True})
             await send({"type": "http.response.body", "body": b"", "more_body": False})
         finally:

@@ -2,7 +2,7 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -15,6 +15,7 @@ from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
 from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
 from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form, Terms
+from identity.errors import KeyFileError
 from market.agents.forecast.outlook import day_problems
 from market.agents.plan.day_ahead import open_by_admm, plan_together
 from market.agents.plan.session import HostedHome, HostedSession
@@ -64,8 +65,10 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str]) -> str:
             f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
             "neighbours share after delivery. Metered settlement under rules 2 takes more"
         )
-    limits_wh = await _limits_wh(market, [each.home for each in willing])
-    trading = [each for each in willing if limits_wh[each.home]]
+    client_ids, without_key = _client_ids(market, [each.home for each in willing])
+    limits_wh = await _limits_wh(market, client_ids)
+    left_out |= without_key
+    trading = [each for each in willing if limits_wh.get(each.home)]
     at_home = [
         each.home
         for each in market.homes
@@ -75,7 +78,7 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str]) -> str:
     left_out |= {each.household.home: each.model_fault for each in agents if each.model_fault}
     agents = [each for each in agents if not each.model_fault]
     unlimited = day_problems(agents, slots, at_s=event.at_s, left_out=left_out)
-    if len(trading) > len(left_out) and not unlimited:
+    if any(each.home not in left_out for each in trading) and not unlimited:
         if len(at_home) < 2:
             return NOTHING_KNOWN
         return await plan_day(market, period, [], at_home)
@@ -140,12 +143,23 @@ def _within(home: Home, limit_kwh: float) -> Home:
     return home if home.trade_limit_kwh <= limit_kwh else dataclasses.replace(home, trade_limit_kwh=limit_kwh)
 
 
-async def _limits_wh(market: Market, homes: Sequence[str]) -> dict[str, int]:
+def _client_ids(market: Market, homes: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the client ID of each hosted agent, and the fault of each one whose key cannot be read."""
+    client_ids, faults = {}, {}
+    for home in homes:
+        try:
+            client_ids[home] = market.town.agent(home).client_id
+        except KeyFileError as fault:
+            faults[home] = str(fault)
+    return client_ids, faults
+
+
+async def _limits_wh(market: Market, client_ids: Mapping[str, str]) -> dict[str, int]:
     """Return the energy that each home's mandate lets its agent trade in a slot, Wh; 0 without a mandate."""
-    mandates: list[Mandate | None] = []
+    homes, mandates = list(client_ids), list[Mandate | None]()
     for first in range(0, len(homes), ASKED_AT_ONCE):
         some = homes[first : first + ASKED_AT_ONCE]
-        asked = AgentIds(client_ids=[market.town.agent(home).client_id for home in some])
+        asked = AgentIds(client_ids=[client_ids[home] for home in some])
         try:
             mandates += (await market.utility.evaluate("registry:read_mandates", asked, Mandates)).mandates
         except Refused as refusal:

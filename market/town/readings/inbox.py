@@ -9,6 +9,8 @@ import os
 import re
 import shutil
 import sys
+import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -39,6 +41,9 @@ UNFINISHED: Final = (".part", ".tmp", ".crdownload")
 LONGEST_NAME: Final = 200
 """Longest file name that is kept, bytes; this leaves room for a note's suffix and a serial number."""
 
+HOME_S: Final = 20.0
+"""Once a home's own files have taken so long, its others wait for the next run; all bills come after them."""
+
 _AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
 """Finds the folder that a file came from in its stored note, also in notes of earlier releases."""
 
@@ -54,25 +59,38 @@ class FileNote(NamedTuple):
 def take_inbox(town: Town, records: Records) -> list[str]:
     """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
     inbox, notes = town.inbox, [f"{name} is taken again" for name in take_again(town, records)]
-    by_home = [inbox / HOMES / each.home for each in records.households()]
+    homes, spent_s = records.households(), defaultdict[Path, float](float)
     with _sorting(town):
-        waiting = [
-            file
-            for folder in (inbox, *filter(Path.is_dir, by_home))
-            for file in folder.iterdir()
-            if file.is_file() and not file.name.startswith((".", "~$")) and not file.name.endswith(UNFINISHED)
-        ]
+        waiting = _files_in(inbox)
+        for each in homes:
+            try:
+                waiting += _files_in(inbox / HOMES / each.home)
+            except OSError as fault:
+                notes.append(f"{HOMES}/{each.home} cannot be read ({fault.strerror})")
         for file in _oldest_first(waiting):
             check_stop()
-            name = _plain(file.name)
+            name, began_s = _plain(file.name), time.monotonic()
+            if file.parent != inbox and spent_s[file.parent] > HOME_S:
+                notes.append(f"{name} stays in the inbox (the files of {file.parent.name} took too long)")
+                continue
             try:
                 plain = file if name == file.name else file.rename(_free_place(file.parent, name))
                 problem = _verdict(_take_waiting(town, records, plain))
             except OSError as fault:  # such as a folder that others own
                 problem = f"stays in the inbox ({fault.strerror})"
+            spent_s[file.parent] += time.monotonic() - began_s
             if problem:
                 notes.append(f"{name} {problem}")
     return notes
+
+
+def _files_in(folder: Path) -> list[Path]:
+    """Return the finished files of a folder, if it exists."""
+    return [
+        file
+        for file in (folder.iterdir() if folder.is_dir() else ())
+        if file.is_file() and not file.name.startswith((".", "~$")) and not file.name.endswith(UNFINISHED)
+    ]
 
 
 def _oldest_first(waiting: list[Path]) -> list[Path]:

@@ -1,4 +1,5 @@
 import asyncio
+from itertools import count
 from urllib.request import Request, urlopen
 
 from market.portal.server import THREADS, PortalServer
@@ -73,3 +74,21 @@ def test_a_server_that_ends_lets_open_pages_go_without_an_error(portal, sign_in,
     with stream:
         assert stream.read().startswith(b":")
     assert "ERROR" not in capfd.readouterr().err
+
+
+async def test_an_open_page_hears_no_news_once_its_session_has_ended(app, portal, sign_in):
+    server, sent = PortalServer(app, count().__next__), asyncio.Queue()
+    browser = sign_in("home0001")
+    cookie = b"cookie", f"session={browser.get_cookie('session').value}".encode()
+    with browser.session_transaction() as session:
+        name = session["account"]
+
+    async def send(message):
+        if message.get("status") == 200:
+            portal.accounts.end_sessions(name)
+        sent.put_nowait(message)
+
+    await asyncio.wait_for(server(_asked("GET", "/live", cookie), asyncio.Queue().get, send), timeout=120)
+    bodies = [sent.get_nowait().get("body", b"") for _ in range(sent.qsize())]
+    assert len(bodies) >= 2
+    assert b"event" not in b"".join(bodies)

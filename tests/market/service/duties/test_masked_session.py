@@ -300,3 +300,11 @@ async def test_homes_without_a_plan_are_named_and_the_others_share(tmp_path, mon
         assert plans_wh.any(axis=1).tolist() == [False] * 3 + [True] * 3
         [check] = [each for each in market.tasks.checks() if each.key == "market.steering"]
         assert (check.state, check.sentence) == ("warning", "no plan is found for ann, bob, cleo")
+
+
+async def test_a_home_whose_agent_has_a_damaged_key_is_named_and_the_others_share(tmp_path, monkeypatch):
+    async with overheard(tmp_path, monkeypatch) as (market, _):
+        (market.town.keys / "ann" / "agent.key").write_text("")
+        _, note = await noon(market, {})
+        assert re.match(r"5 homes .* [1-9].* kWh; left out, because no plan is found: ann$", note)
+        assert (await market.plans(FIRST)).any(axis=1).tolist() == [False] + [True] * 5

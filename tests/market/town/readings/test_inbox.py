@@ -2,6 +2,7 @@ import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date, timedelta
+from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner
@@ -204,4 +205,31 @@ def test_a_file_brings_its_newest_days_and_another_file_the_rest(town, records, 
     assert f"its days before {days[2]} are left out, for a file may bring 3 days; if you need" in sentence
     assert stored_days(records) == list(map(start_s, days[2:]))
     assert take_file(town, records, write_days(tmp_path / "old.csv", days[:3])).left_out == []
+    assert stored_days(records) == list(map(start_s, days))
+
+
+def test_a_folder_that_cannot_be_read_keeps_no_other_file_waiting(town, records, monkeypatch):
+    closed, list_folder = write_days(town.inbox / "homes" / "bob" / "own.csv", [FIRST]).parent, Path.iterdir
+
+    def iterdir(folder):  # file modes do not stop root, as whom tests may run
+        if folder == closed:
+            raise PermissionError(13, "Permission denied")
+        return list_folder(folder)
+
+    monkeypatch.setattr(Path, "iterdir", iterdir)
+    write_days(town.inbox / "good.csv", [FIRST])
+    assert take_inbox(town, records) == ["homes/bob cannot be read (Permission denied)"]
+    assert stored_days(records) == [start_s(FIRST)]
+
+
+def test_the_files_of_a_home_that_has_used_its_time_wait_and_the_grid_operators_do_not(
+    town, records, monkeypatch
+):
+    monkeypatch.setattr("market.town.readings.inbox.HOME_S", 0.0, raising=False)
+    days = [FIRST + timedelta(days=number) for number in range(4)]
+    for name, day in zip(("a.csv", "b.csv", "homes/ann/c.csv", "homes/ann/d.csv"), days, strict=True):
+        write_days(town.inbox / name, [day])
+    assert take_inbox(town, records)[-1] == "d.csv stays in the inbox (the files of ann took too long)"
+    assert stored_days(records) == list(map(start_s, days[:3]))
+    take_inbox(town, records)
     assert stored_days(records) == list(map(start_s, days))
