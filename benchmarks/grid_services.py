@@ -15,7 +15,6 @@ from functools import partial
 from multiprocessing import get_context
 from pathlib import Path
 from typing import Annotated, Final
-from unittest.mock import patch
 
 import numpy as np
 import typer
@@ -215,11 +214,8 @@ def of_peaks(lived: Lived, without: Lived) -> dict[str, object]:
 
 
 def replay_of(data: Path, days: int, homes: int, tariff: str, resale: bool, with_services: bool) -> Lived:
-    """Replay a new town. No figure needs its homes alone, which would take as long again."""
-    with (
-        tempfile.TemporaryDirectory(prefix="wattloom-") as scratch,
-        patch("market.service.duties.morning.relive_alone"),
-    ):
+    """Replay a new town."""
+    with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         path = Path(scratch) / "town"
         replayed = open_town(path, data, days=days, tariff=tariff, most_homes=homes, live_balance=True)
         if resale:

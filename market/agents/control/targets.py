@@ -169,7 +169,7 @@ def targets_of(
     for row, planned in enumerate(plans):
         if planned.steered_wh:
             need_kwh[row] += np.array(planned.steered_wh) / WH_PER_KWH
-    allowed = _by_peak_rule(homes, envelopes, usual, habits)
+    allowed = _by_peak_rule(homes, envelopes, usual, habits, obligations)
     envelopes = _widened(envelopes, allowed, need_kwh)
 
     # 2. Find the targets that need no device, the highest draw, and the prices.
@@ -289,10 +289,18 @@ def _prices(
 
 
 def _by_peak_rule(
-    homes: Sequence[Household], envelopes: Envelopes, usual: UsualFlow | None, habits: Sequence[Habit | None]
+    homes: Sequence[Household],
+    envelopes: Envelopes,
+    usual: UsualFlow | None,
+    habits: Sequence[Habit | None],
+    obligations: Sequence[Obligation | None],
 ) -> dict[int, Habit]:
-    """Return what the peak rule allows the batteries that have learned it, by row."""
+    """Return what the peak rule allows the batteries that have learned it, by row.
+
+    One that stands ready for a call keeps the session's envelope: only that makes it feed in at a peak.
+    """
     holds = np.isfinite(envelopes.upper_wh[:, 0]) & (envelopes.groups[:, 0] == 0)
+    holds &= [each is None or not each.is_ready[0] for each in obligations]
     return {
         row: habit.with_room(usual.room_kwh)
         for row, habit in enumerate(habits)

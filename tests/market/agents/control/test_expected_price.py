@@ -14,6 +14,7 @@ from market.agents.control.targets import targets_of
 from market.agents.devices import DeviceState
 from market.agents.forecast.community import UsualFlow, usual_flow_of
 from market.agents.grid.envelopes import Envelopes
+from market.agents.grid.promises import Obligation
 from market.agents.household import HomeBattery, Household
 from market.agents.plan.planning import SolvedPlan
 from market.agents.ports import Telemetry
@@ -28,7 +29,18 @@ def usual(mean_kwh, *, spread_kwh=0.1, room_kwh=0.0):
     return UsualFlow(*(np.broadcast_to(each, 4).astype(float) for each in (mean_kwh, spread_kwh, room_kwh)))
 
 
-def battery_w(flow, *, buy=EVENING, need=(0, 0, 1, 1), stored_wh=2_000, habit=None, firm_wh=0, rule=True):
+def battery_w(
+    flow,
+    *,
+    buy=EVENING,
+    need=(0, 0, 1, 1),
+    stored_wh=2_000,
+    habit=None,
+    firm_wh=0,
+    rule=True,
+    upper_wh=9_000.0,
+    obligation=None,
+):
     aims_wh, envelopes = np.array([[1 if buy == NIGHT else -1_000, 0, 0, 0]]), Envelopes.wide(1, 4)
     [targets] = targets_of(
         [HOME],
@@ -40,8 +52,8 @@ def battery_w(flow, *, buy=EVENING, need=(0, 0, 1, 1), stored_wh=2_000, habit=No
         trades_wh=np.array([[firm_wh, 0, 0, 0]]),
         shared_per_kwh=None,
         may_resell=False,
-        envelopes=envelopes._replace(upper_wh=np.full((1, 4), 9_000.0)) if rule else envelopes,
-        obligations=[None],
+        envelopes=envelopes._replace(upper_wh=np.full((1, 4), upper_wh)) if rule else envelopes,
+        obligations=[obligation],
         usual=flow,
         habits=[habit],
     )
@@ -88,6 +100,13 @@ def test_a_battery_keeps_from_neighbours_what_it_would_cover_alone_at_the_peak()
     peak = {"buy": NIGHT, "need": (1, 1, 1, 1), "stored_wh": 3_000}
     assert battery_w(lacking, habit=Habit(np.zeros(4), np.ones(4)), **peak) == -1_000
     assert battery_w(lacking, habit=Habit(np.zeros(4), np.ones(4)), rule=False, **peak) >= 0
+
+
+def test_a_battery_that_stands_ready_feeds_in_what_the_sessions_envelope_asks():
+    ready = Obligation(np.full(4, np.inf), np.zeros(4), np.zeros(4), np.ones(4, bool), 500.0, 3_600)
+    how = {"habit": Habit(np.zeros(4), np.ones(4)), "need": (0, 0, 0, 0), "stored_wh": 5_000}
+    found_w = [battery_w(usual(9.0), upper_wh=each, obligation=ready, **how) for each in (9_000.0, -600.0)]
+    assert found_w == pytest.approx([0, -600])
 
 
 @pytest.mark.parametrize(("room_kwh", "charge_w"), [(0.0, 300), (0.5, 1_300), (5.0, 2_500)])
