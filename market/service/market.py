@@ -13,6 +13,7 @@ import numpy as np
 from chaincode.api import Record
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.grid_records import DayLimits
+from identity.credentials import AgentIdentity
 from market.agents.forecast.community import KnownFlow, UsualFlow
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
@@ -30,6 +31,7 @@ from market.service.meters.service import MeterService
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.town.clock import Clock
 from market.town.folder import Town
+from market.town.key_faults import noting_key_fault
 from market.town.records import Records
 from network.client import AsyncClient, Refused, whole
 from wattloom.supervision import Supervisor
@@ -53,6 +55,7 @@ class Market:
     tasks : supervises the service's background tasks; their checks join the health checks
     slot_work : times the duty of each slot
     on_ledger : names of the homes that the ledger knows
+    without_key : names of the homes that are not registered, because their keys cannot be read
     connections_kw : each home's connection limit, as last sent to the ledger
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
     invoicing : writes a live service's invoices beside its agenda; without it, as in a replay, duties wait
@@ -84,6 +87,7 @@ class Market:
         )
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
+        self.without_key: set[str] = set()
         self.connections_kw: dict[str, float] = {}
         self.before_planning: Callable[[int], Awaitable[None]] | None = None
         self.invoicing: Invoicing | None = None
@@ -115,7 +119,12 @@ class Market:
 
     def agent(self, home: str) -> AsyncClient:
         """Return a ledger client that signs as a home's agent."""
-        return self._acting(f"agent of {home}", lambda: self.utility.acting_as(self.town.agent(home)))
+        return self._acting(f"agent of {home}", lambda: self.utility.acting_as(self.agent_key(home)))
+
+    def agent_key(self, home: str) -> AgentIdentity:
+        """Load the key of a home's agent; raise `KeyFileError`, after which a check names the home."""
+        with noting_key_fault(self.town, home):
+            return self.town.agent(home)
 
     def _acting(self, name: str, make: Callable[[], AsyncClient]) -> AsyncClient:
         if name not in self._members:

@@ -148,7 +148,7 @@ class HostedTraders:
         market = self._market
         if home not in self._traders:
             acting = TradingHome(
-                agent=market.town.agent(home),
+                agent=market.agent_key(home),
                 client=market.utility,
                 chain_id=market.settings.chain_id,
                 amounts_nano=facts.amounts_nano,

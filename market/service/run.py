@@ -14,7 +14,7 @@ from market.service.duties.slots import live_slot
 from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
 from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
-from market.town.agenda import TOO_LATE, WAITS, Duty, DutyResult, Event, agenda, events_of
+from market.town.agenda import TOO_LATE, UNDER_WAY, WAITS, Duty, DutyResult, Event, agenda, events_of
 from market.town.ledger import extend_certificate
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
@@ -97,7 +97,7 @@ def _waiting(market: Market) -> list[Event]:
 
 async def _perform(market: Market, event: Event, *, until_s: int) -> str:
     """Perform a duty, retrying failures until `until_s`; record the result, and return its note."""
-    pause_s, reason = RETRY_S, TOO_LATE
+    pause_s, reason = RETRY_S, ""
     while market.clock.seconds() <= event.latest_s:
         try:
             await _await_ledger(market, event)
@@ -124,8 +124,16 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
         else:
             market.records.note(event, result.status, result.note)
             return result.note
-    market.records.note(event, "skipped", reason)
-    return SKIPPED
+    reason = reason or _earlier_failure(market, event)
+    note = f"{TOO_LATE}; before that: {reason}" if reason else TOO_LATE
+    market.records.note(event, "skipped", note)
+    return f"skipped: {note}"
+
+
+def _earlier_failure(market: Market, event: Event) -> str:
+    """Return why an event waits according to the journal; empty if it has not failed."""
+    entry = market.records.entry_of(event)
+    return entry.note if entry is not None and entry.outcome == WAITS and entry.note != UNDER_WAY else ""
 
 
 async def _await_ledger(market: Market, event: Event) -> None:

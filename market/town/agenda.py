@@ -56,7 +56,10 @@ UNDER_WAY: Final = "are being written"
 """The note of invoices that a live service has begun. Their status is `WAITS`, so a restart resumes them."""
 
 TOO_LATE: Final = "it was too late"
-"""The note of a duty that is skipped because its deadline has passed."""
+"""The note of a duty that is skipped because its deadline has passed; its last failure may follow."""
+
+SESSION_WAITS: Final = "the session waits until"
+"""Part of the note of a session that waits for spot prices, which is no failure."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,6 +29,7 @@ from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
+from market.town.key_faults import UNREADABLE_KEY
 from market.town.periods import LATE_DAYS
 from market.town.readings.day_readings import readings_of
 from market.units import NANO
@@ -81,7 +82,11 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     new = [each for each in households if each.home in known and market.town.party(each.home) not in before]
     if refused := await admit_late(market, new, day):
         known = {home: reading for home, reading in known.items() if home not in refused}
-        warning += f"; the ledger has closed {_some(refused)} for good: add each under a new name"
+        if closed := [home for home in refused if home not in market.without_key]:
+            warning += f"; the ledger has closed {_some(closed)} for good: add each under a new name"
+        if waiting := [home for home in refused if home in market.without_key]:
+            market.records.make_due(slots.start)
+            warning += f"; billed later, because {UNREADABLE_KEY}: {_some(waiting)}"
     signed, lost = await commit_signed(market, day, known, before)
     if lost:
         known = {home: reading for home, reading in known.items() if home not in lost}

@@ -19,6 +19,7 @@ from chaincode.metering.errors import Archived
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.errors import PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
+from identity.errors import KeyFileError
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
 from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
@@ -31,6 +32,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD as AHEAD
 from market.town.folder import KEY_DAYS
+from market.town.key_faults import key_fault, noting_key_fault
 from market.town.proofs import read_lineage, sealed_tariff
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused, list_all_async
@@ -56,7 +58,9 @@ async def prepare(market: Market) -> None:
 async def gather(market: Market, day: date) -> None:
     """Set `market.homes` to the homes that take part on a day, and register arrivals and departures."""
     households = market.records.households()
-    if market.connections_kw != _present(market, households):
+    waiting = market.without_key & market.connections_kw.keys()
+    is_mended = any(not key_fault(market.town, home) for home in waiting)
+    if is_mended or market.connections_kw != _present(market, households):
         await _match_homes(market)
     shut_out = market.connections_kw.keys() - market.on_ledger
     market.homes = [each for each in households if each.takes_part(day) and each.home not in shut_out]
@@ -65,7 +69,8 @@ async def gather(market: Market, day: date) -> None:
 async def admit_late(market: Market, homes: Sequence[Household], day: date) -> list[str]:
     """Make homes billable on a day on which the ledger has them as closed, or does not know them.
 
-    Such a home is registered, and closed again if it has left. Returns those that the ledger refuses.
+    Such a home is registered, and closed again if it has left. Returns those that the ledger refuses, and
+    those that `market.without_key` now names.
     """
     registrar, start_s = market.member("registrar"), market.slots_of(day).start
     refused, is_changed = [], False
@@ -306,20 +311,29 @@ def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandat
 async def _add_home(market: Market, household: Household) -> bool:
     """Give a home an account, credit and an agent with limits; its registration comes last.
 
-    Returns False for a home that has moved out, and that the ledger cannot take back.
+    Returns False for a home whose keys cannot be read, and for one that has moved out and that the ledger
+    cannot take back.
     """
+    try:
+        with noting_key_fault(market.town, household.home):
+            own, agent_key = market.town.member(household.home), market.town.agent(household.home).key
+    except KeyFileError as fault:
+        log.warning("a home is not registered yet", home=household.home, reason=str(fault))
+        market.without_key.add(household.home)
+        return False
+    market.without_key.discard(household.home)
     party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
     registrar = market.member("registrar")
     await submit_once(registrar, "accounts:open", Party(party_id=party_id))
     await _allow_credit(market, household.home, market.settings.credit * NANO)
     now_s = int(market.clock.seconds())
     agent = AgentKey(
-        public_key=market.town.agent(household.home).key.public_key.spki,
+        public_key=agent_key.public_key.spki,
         mandate=usual_mandate(household, market.tariff, now_s=now_s),
         until_s=now_s + KEY_DAYS * DAY_S,
     )
     try:
-        await market.member(household.home).submit("registry:authorise_agent", agent)
+        await market.utility.acting_as(own).submit("registry:authorise_agent", agent)
     except Refused as refusal:
         if refusal.code != PartyBound.code:  # else it has taken its key over, and authorises agents itself
             raise

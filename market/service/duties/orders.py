@@ -11,8 +11,11 @@ from chaincode.auction.errors import BookClosed, BookFull
 from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
+from identity.errors import KeyFileError
+from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
+from market.town.key_faults import UNREADABLE_KEY
 from market.town.order_books import ask_misfit
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
@@ -36,7 +39,7 @@ async def place_orders(
     orders = await _orders_of(market, slot_start_s, wanted_wh)
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
     placed: list[Receipt[Order]] = []
-    refused = Counter[str]()
+    refused, without_key = Counter[str](), list[str]()
 
     async def place(home: str) -> None:
         try:
@@ -44,10 +47,16 @@ async def place_orders(
         except Refused as refusal:
             log.info("order refused", home=home, code=refusal.code)
             refused[refusal.code] += 1
+        except KeyFileError:
+            without_key.append(home)
 
     await in_turns(map(place, takewhile(lambda _: TOO_LATE.isdisjoint(refused), orders)))
     displaced = await _count_displaced(market, slot_start_s, placed)
-    return _result(len(orders), len(placed) - displaced, refused, displaced)
+    result = _result(len(orders) - len(without_key), len(placed) - displaced, refused, displaced)
+    if not without_key:
+        return result
+    left_out = f"no order, because {UNREADABLE_KEY}: {some_of(sorted(without_key))}"
+    return DutyResult.join([result, DutyResult(left_out, INCOMPLETE)])
 
 
 async def _orders_of(
@@ -77,7 +86,7 @@ async def _orders_of(
 async def _send(market: Market, home: str, order: PlaceOrder, until_s: int) -> Receipt[Order]:
     """Place an order exactly once: a restarted or second service signs the same transaction."""
     tx = sign(
-        market.town.agent(home),
+        market.agent_key(home),
         chain_id=market.settings.chain_id,
         function="auction:place_order",
         arguments=encode(order),

@@ -29,6 +29,7 @@ from market.service.duties.settlement_mode import plans_only
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import Event
+from market.town.key_faults import UNREADABLE_KEY
 from market.transactive.sessions import SessionCoordinator
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused
@@ -45,13 +46,16 @@ NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
 async def agree_on_day(market: Market, event: Event) -> str:
     """Let homes plan or trade the next day; return a note for the journal, which names the homes left out."""
     left_out: dict[str, str] = {}
-    note = await _agree(market, event, left_out)
-    for home, reason in left_out.items():
+    without_key: dict[str, str] = {}
+    notes = [await _agree(market, event, left_out, without_key)]
+    for home, reason in (left_out | without_key).items():
         log.warning("home stays out of the session", party_id=market.town.party(home), reason=reason)
-    return f"{note}; left out, because no plan is found: {some_of(sorted(left_out))}" if left_out else note
+    for cause, homes in (("no plan is found", left_out), (UNREADABLE_KEY, without_key)):
+        notes += [f"left out, because {cause}: {some_of(sorted(homes))}"] if homes else []
+    return "; ".join(notes)
 
 
-async def _agree(market: Market, event: Event, left_out: dict[str, str]) -> str:
+async def _agree(market: Market, event: Event, left_out: dict[str, str], without_key: dict[str, str]) -> str:
     if market.settings.trading.coordination == "none":
         return "no session: neighbours share after delivery"
     day = market.day(event.subject_s)
@@ -65,9 +69,9 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str]) -> str:
             f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
             "neighbours share after delivery. Metered settlement under rules 2 takes more"
         )
-    client_ids, without_key = _client_ids(market, [each.home for each in willing])
+    client_ids, faults = _client_ids(market, [each.home for each in willing])
     limits_wh = await _limits_wh(market, client_ids)
-    left_out |= without_key
+    without_key |= faults
     trading = [each for each in willing if limits_wh.get(each.home)]
     at_home = [
         each.home
@@ -148,7 +152,7 @@ def _client_ids(market: Market, homes: Sequence[str]) -> tuple[dict[str, str], d
     client_ids, faults = {}, {}
     for home in homes:
         try:
-            client_ids[home] = market.town.agent(home).client_id
+            client_ids[home] = market.agent_key(home).client_id
         except KeyFileError as fault:
             faults[home] = str(fault)
     return client_ids, faults

@@ -141,6 +141,8 @@ def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterato
         yield from work.check_days(moment, records, views, homes)
     yield from meters.check_meters(moment, records)
     yield from payments.check_payments(moment, records)
+    if keys := files.check_home_keys(moment.town, homes):
+        yield keys
     if customers := files.check_customers(moment.town, records, homes):
         yield customers
 

@@ -20,6 +20,7 @@ from market.tariffs.tariff import TariffError
 from market.town.agenda import moment_s
 from market.town.exchange_prices import days_to_correct
 from market.town.folder import OFFICERS, Town
+from market.town.key_faults import key_fault, noted_homes
 from market.town.last_backup import check_backup
 from market.town.readings.inbox import file_notes
 from market.town.records import Records
@@ -35,6 +36,12 @@ KEYS: Final = Concern(
     "certificates",
     "All homes: the ledger refuses the market once its keys have expired.",
     "Stop the service and run `wattloom market renew-keys`.",
+)
+HOME_KEYS: Final = Concern(
+    Part.MARKET,
+    "home_keys",
+    "The homes named: they are left out of sessions and orders. A new one gets its bills later.",
+    "Put the file back from a backup, readable by the service's user alone. No restart is needed.",
 )
 TARIFF: Final = Concern(
     Part.MARKET,
@@ -109,6 +116,16 @@ def _warns_at_s(town: Town, spot: Spot, today: date) -> int:
 def _keys(moment: CheckMoment) -> Check:
     now_s = min(moment.market_s, moment.now_s) if moment.town.is_simulated else moment.now_s
     return check_certificates(KEYS, key_ends_s(moment.town), now_s=now_s)
+
+
+def check_home_keys(town: Town, homes: Sequence[Household]) -> Check | None:
+    """Check the keys that the service has failed to read; None if it never has."""
+    if not (noted := sorted(noted_homes(town) & {each.home for each in homes})):
+        return None
+    if faults := {home: fault for home in noted if (fault := key_fault(town, home))}:
+        first = next(iter(faults.values()))
+        return HOME_KEYS.warning(f"the keys of {some_of(list(faults))} cannot be read: {first}")
+    return HOME_KEYS.ok("they can be read again")
 
 
 def key_ends_s(town: Town) -> dict[str, int]:

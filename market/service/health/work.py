@@ -7,7 +7,16 @@ from typing import Final, NamedTuple
 from market.agents.household import Household
 from market.service.health.moment import CheckMoment, some_of
 from market.store.views import Views
-from market.town.agenda import INCOMPLETE, TOO_LATE, UNDER_WAY, WAITS, Duty, moment_s
+from market.town.agenda import (
+    BILL_WITHIN,
+    INCOMPLETE,
+    SESSION_WAITS,
+    TOO_LATE,
+    UNDER_WAY,
+    WAITS,
+    Duty,
+    moment_s,
+)
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.readings.silent_meters import estimated_days
@@ -82,7 +91,13 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
     """Return each duty that is tried again, or that failed for good within two days, with its last reason."""
     newest, calendar = records.last_entry(), town.settings.calendar
     since_s, awaited = 0 if newest is None else newest.at_s - 2 * DAY_S, town.spot_prices.waiting_days()
-    failed = [each for each in records.entries("skipped", from_s=since_s) if each.note != TOO_LATE]
+    failed = [
+        each
+        for each in records.entries("skipped", from_s=since_s - int(BILL_WITHIN.total_seconds()))
+        if each.note != TOO_LATE
+        and SESSION_WAITS not in each.note
+        and (each.at_s >= since_s or each.duty in (Duty.BILL, Duty.INVOICES))  # these are given up so late
+    ]
     failed += [
         each
         for each in records.entries(WAITS, from_s=since_s - OPEN_DAYS * DAY_S)

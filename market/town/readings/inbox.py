@@ -5,13 +5,14 @@ instant loses no reading and counts none twice.
 """
 
 import fcntl
+import math
 import os
 import re
 import shutil
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -42,7 +43,7 @@ LONGEST_NAME: Final = 200
 """Longest file name that is kept, bytes; this leaves room for a note's suffix and a serial number."""
 
 HOME_S: Final = 20.0
-"""Once a home's own files have taken so long, its others wait for the next run; all bills come after them."""
+"""Time for one home's own files in a run, half to read their dates and half to import them."""
 
 _AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
 """Finds the folder that a file came from in its stored note, also in notes of earlier releases."""
@@ -56,22 +57,32 @@ class FileNote(NamedTuple):
     sentences: list[str]
 
 
+class _Age(NamedTuple):
+    """When a file has arrived, and the date that it states; 0 if it states none."""
+
+    arrived_ns: int
+    stated_s: int
+
+
 def take_inbox(town: Town, records: Records) -> list[str]:
     """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
     inbox, notes = town.inbox, [f"{name} is taken again" for name in take_again(town, records)]
     homes, spent_s = records.households(), defaultdict[Path, float](float)
     with _sorting(town):
-        waiting = _files_in(inbox)
-        for each in homes:
+        waiting, postponed = _ages(_files_in(inbox)), list[Path]()
+        for folder in (inbox / HOMES / each.home for each in homes):
             try:
-                waiting += _files_in(inbox / HOMES / each.home)
+                own = _files_in(folder)
+                waiting |= _ages(own, within_s=HOME_S / 2)
             except OSError as fault:
-                notes.append(f"{HOMES}/{each.home} cannot be read ({fault.strerror})")
+                notes.append(f"{HOMES}/{folder.name} cannot be read ({fault.strerror})")
+            else:
+                postponed += [file for file in own if file not in waiting]
         for file in _oldest_first(waiting):
             check_stop()
             name, began_s = _plain(file.name), time.monotonic()
-            if file.parent != inbox and spent_s[file.parent] > HOME_S:
-                notes.append(f"{name} stays in the inbox (the files of {file.parent.name} took too long)")
+            if file.parent != inbox and spent_s[file.parent] > HOME_S / 2:
+                postponed.append(file)
                 continue
             try:
                 plain = file if name == file.name else file.rename(_free_place(file.parent, name))
@@ -81,7 +92,19 @@ def take_inbox(town: Town, records: Records) -> list[str]:
             spent_s[file.parent] += time.monotonic() - began_s
             if problem:
                 notes.append(f"{name} {problem}")
-    return notes
+    return notes + _postponed_notes(postponed)
+
+
+def _postponed_notes(postponed: Sequence[Path]) -> list[str]:
+    """Return one note for each home whose files wait, however many they are."""
+    names = defaultdict[str, list[str]](list)
+    for file in postponed:
+        names[file.parent.name].append(_plain(file.name))
+    return [
+        f"{f'{own[0]} stays' if len(own) == 1 else f'{len(own)} files stay'} in the inbox "
+        f"(the files of {home} took too long)"
+        for home, own in names.items()
+    ]
 
 
 def _files_in(folder: Path) -> list[Path]:
@@ -93,10 +116,21 @@ def _files_in(folder: Path) -> list[Path]:
     ]
 
 
-def _oldest_first(waiting: list[Path]) -> list[Path]:
+def _ages(waiting: Sequence[Path], *, within_s: float = math.inf) -> dict[Path, _Age]:
+    """Read the ages of files in the order of their arrival; those after `within_s` are left out."""
+    ages, began_s = {}, time.monotonic()
+    for arrived_ns, _, file in sorted((each.stat().st_mtime_ns, each.name, each) for each in waiting):
+        check_stop()
+        ages[file] = _Age(arrived_ns, _stated_date_s(file))
+        if time.monotonic() - began_s > within_s:
+            break
+    return ages
+
+
+def _oldest_first(ages: Mapping[Path, _Age]) -> list[Path]:
     """Sort files by their arrival; those that state a date, as MSCONS does, swap places to follow it."""
-    arrived = sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name))
-    dates_s = {file: date_s for file in arrived if (date_s := _stated_date_s(file))}
+    arrived = sorted(ages, key=lambda each: (ages[each].arrived_ns, each.name))
+    dates_s = {file: ages[file].stated_s for file in arrived if ages[file].stated_s}
     dated = iter(sorted(dates_s, key=dates_s.__getitem__))
     return [next(dated) if file in dates_s else file for file in arrived]
 
@@ -164,7 +198,7 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
             each for each in file_notes(town, sys.maxsize)[0] if _awaits(town, each, known, has_new_meters)
         ]
         waiting = [each.path.with_suffix("") for each in found]
-        for file in reversed(_oldest_first(waiting)):
+        for file in reversed(_oldest_first(_ages(waiting))):
             check_stop()
             try:
                 _take_waiting(town, records, file, is_old=True)

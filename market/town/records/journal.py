@@ -41,6 +41,12 @@ class JournalRecords(RecordsPart):
         row = next(iter(self._database.rows(_LAST_ENTRY.where(journal.c.duty == int(duty)))), None)
         return None if row is None else Entry(row.at_s, duty, row.subject_s, row.outcome, row.note)
 
+    def entry_of(self, event: Event) -> Entry | None:
+        """Return an event's entry, if it has one."""
+        own = select(journal).where(journal.c.at_s == event.at_s, journal.c.duty == int(event.duty))
+        row = next(iter(self._database.rows(own)), None)
+        return None if row is None else Entry(row.at_s, event.duty, row.subject_s, row.outcome, row.note)
+
     def entries(self, outcome: str, *, from_s: int = 0) -> list[Entry]:
         """Return the journal's entries of one outcome, the oldest first."""
         found = select(journal).where(journal.c.outcome == outcome, journal.c.at_s >= from_s)

@@ -2,13 +2,15 @@ import json
 from datetime import timedelta
 
 import numpy as np
+import pytest
 
 from chaincode.metering.records import PeriodRef
 from market.billing.bills.settlement import make_statements
+from market.service.health.work import failing_duties
 from market.service.run import DUTIES, run
 from market.town.agenda import Duty, events_of
 from market.town.folder import SIMULATED
-from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
+from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 from tests.releases.shell import attempt
 
 INVOICES = OPENS + timedelta(days=4)
@@ -107,3 +109,46 @@ async def test_a_program_gets_strings_from_duties_and_may_wrap_or_replace_them(t
     assert (slot.outcome, bills.outcome) == ("done", "incomplete")
     assert heard == ["my own slot", *returned] == [slot.note, bills.note]
     assert returned[0].startswith("no bills: no home's readings are complete")
+
+
+@pytest.mark.parametrize("name", ["agent.key", "client.key", "client.pem"])
+async def test_a_new_home_with_a_damaged_key_holds_up_no_other_and_is_billed_once_it_is_mended(
+    tmp_path, name
+):
+    town = make_town(tmp_path / "town", chain_id=SIMULATED)
+    file = town.keys / "ann" / name
+    whole = file.read_bytes()
+    file.write_bytes(whole[:40])
+    async with opened(town) as market:
+        write_readings(town.inbox / "first.csv")
+        note = await morning_after(market, FIRST)
+        assert note.startswith("1 homes billed")
+        assert "billed later, because a key file cannot be read: ann" in note
+        shown = attempt("market status", town.path).stdout
+        assert f"market.home_keys: the keys of ann cannot be read: {file}" in shown
+        assert "back from a backup" in shown
+
+        file.write_bytes(whole)
+        assert f"{FIRST}: 2 homes billed" in await morning_after(market, FIRST + timedelta(days=1))
+        assert [each.home for each in market.homes] == ["ann", "bob"]
+        assert "back from a backup" not in attempt("market status", town.path).stdout
+
+
+@pytest.mark.parametrize(
+    ("duty", "cause", "is_failing"),
+    [
+        (Duty.SLOT, "the disk is full", True),
+        (Duty.BILL, "the disk is full", True),
+        (Duty.SESSION, "no prices yet; the session waits until 17:00", False),
+    ],
+)
+async def test_a_duty_that_has_waited_until_it_is_skipped_keeps_its_cause(tmp_path, duty, cause, is_failing):
+    async with opened(make_town(tmp_path / "town")) as market:
+        event = next(each for each in events_of(market.settings, FIRST) if each.duty is duty)
+        market.records.note(event, "waits", cause)
+        await market.clock.wait_until(event.latest_s + 1)
+        later_s = event.latest_s + 3_600
+        await run(market, until_s=later_s, only=lambda each: each.at_s >= later_s)
+        [skipped] = market.records.entries("skipped")
+        assert skipped.note == f"it was too late; before that: {cause}"
+        assert bool(failing_duties(market.town, market.records)) is is_failing

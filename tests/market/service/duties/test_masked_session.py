@@ -24,6 +24,7 @@ from market.portal.console import market_day
 from market.service.duties import masked_session, sessions
 from market.service.duties.opening import prepare, usual_mandate
 from market.service.health.checks import town_checks
+from market.service.health.files import check_home_keys
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.run import run
@@ -306,5 +307,6 @@ async def test_a_home_whose_agent_has_a_damaged_key_is_named_and_the_others_shar
     async with overheard(tmp_path, monkeypatch) as (market, _):
         (market.town.keys / "ann" / "agent.key").write_text("")
         _, note = await noon(market, {})
-        assert re.match(r"5 homes .* [1-9].* kWh; left out, because no plan is found: ann$", note)
+        assert re.match(r"5 homes .* [1-9].* kWh; left out, because a key file cannot be read: ann$", note)
+        assert check_home_keys(market.town, market.homes).state == "warning"
         assert (await market.plans(FIRST)).any(axis=1).tolist() == [False] + [True] * 5

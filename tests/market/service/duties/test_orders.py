@@ -74,3 +74,10 @@ async def test_the_slots_entry_in_the_journal_has_the_note(market, monkeypatch):
 
     [entry] = market.records.entries(INCOMPLETE)
     assert entry.note == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
+
+
+async def test_a_home_with_a_damaged_key_is_named_and_the_others_order(market):
+    (market.town.keys / "h0" / "agent.key").write_text("")
+    result, demand_wh = await order(market, NOON_S, 100, 200, 300, 0, 0)
+    assert result == DutyResult("no order, because a key file cannot be read: h0", INCOMPLETE)
+    assert demand_wh == 500

@@ -233,3 +233,15 @@ def test_the_files_of_a_home_that_has_used_its_time_wait_and_the_grid_operators_
     assert stored_days(records) == list(map(start_s, days[:3]))
     take_inbox(town, records)
     assert stored_days(records) == list(map(start_s, days))
+
+
+def test_a_home_that_has_used_its_time_has_no_further_file_opened_for_its_date(town, records, monkeypatch):
+    opened = []
+    monkeypatch.setattr("market.town.readings.inbox.HOME_S", 0.0)
+    monkeypatch.setattr(
+        "market.town.readings.inbox._stated_date_s", lambda file: opened.append(file.name) or 0
+    )
+    for name in ("a.csv", "b.csv", "homes/ann/c.csv", "homes/ann/d.csv", "homes/ann/e.csv"):
+        write_days(town.inbox / name, [FIRST])
+    assert take_inbox(town, records)[-1] == "2 files stay in the inbox (the files of ann took too long)"
+    assert opened == ["a.csv", "b.csv", "c.csv"]

@@ -1,0 +1,50 @@
+"""The homes whose key files the service could not read; a note in `run/` names them for the checks.
+
+Reading all homes' keys takes seconds, so a check reads only those that the note names.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, Literal
+
+import msgspec
+
+from identity.errors import IdentityError, KeyFileError
+from market.town.folder import Town
+from market.town.heartbeat import file_of, read_note, write_note
+
+NOTE: Final = "key-faults"
+
+UNREADABLE_KEY: Final = "a key file cannot be read"
+"""The journal's reason for leaving such a home out."""
+
+
+class _Noted(msgspec.Struct, frozen=True):
+    homes: frozenset[str] = frozenset()
+    format: Literal[1] = 1
+
+
+@contextmanager
+def noting_key_fault(town: Town, home: str) -> Iterator[None]:
+    """Note a home for the checks if its key cannot be loaded, and raise `KeyFileError`."""
+    try:
+        yield
+    except IdentityError as fault:
+        if home not in (noted := noted_homes(town)):
+            write_note(file_of(town, NOTE), _Noted(noted | {home}))
+        raise KeyFileError(str(fault)) from fault
+
+
+def noted_homes(town: Town) -> frozenset[str]:
+    """Return the homes whose keys could not be read at some time."""
+    return (read_note(file_of(town, NOTE), _Noted) or _Noted()).homes
+
+
+def key_fault(town: Town, home: str) -> str:
+    """Return why a home's own key or its agent's cannot be read now; empty if both can."""
+    try:
+        town.member(home)
+        town.agent(home)
+    except IdentityError as fault:
+        return str(fault)
+    return ""
