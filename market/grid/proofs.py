@@ -61,16 +61,15 @@ def make_proof(
     below_wh = _below_wh(event, measured, gave_wh, zone, allows_weather=rules_version >= 3)
     # Homes of the programme are also netted by themselves, or a town's calm evening would hide any of them.
     own_wh = {home: below_wh.get(home, 0) for home in promised}
-    if rules_version >= 3:  # there a home takes from the others no more than it has promised
+    if rules_version >= 3:  # a home undoes at most one other's delivery; in this sum, at most its own promise
+        given_wh = max([0, *(below_wh[home] for home, wh in gave_wh.items() if any(wh))])
+        below_wh = Counter({home: max(wh, -given_wh) for home, wh in below_wh.items()})
         own_wh = {
-            home: max(wh, -sum(delivery.asked_wh(event, promised[home].power_w)))
-            for home, wh in own_wh.items()
+            home: max(below_wh[home], -sum(delivery.asked_wh(event, promise.power_w)))
+            for home, promise in promised.items()
         }
     bounds_wh = [sum(map(sum, gave_wh.values())), sum(own_wh.values())]
     if event.terms.netting is Netting.COMMUNITY:
-        if rules_version >= 3:  # there a home can undo what one other has given, and no more
-            given_wh = max([0, *(below_wh[home] for home, wh in gave_wh.items() if any(wh))])
-            below_wh = Counter({home: max(wh, -given_wh) for home, wh in below_wh.items()})
         bounds_wh.append(sum(below_wh.values()))
     return Prove(event=event.ref, deliveries=deliveries, relief_wh=max(min(bounds_wh), 0))
 

@@ -206,6 +206,13 @@ def test_one_home_voids_no_more_than_one_delivery():
     assert evening_cents([500] * 4, [43_000, 0, 0]) == [37.5] * 4
 
 
+@pytest.mark.parametrize("netting", Netting)
+def test_a_large_false_promise_voids_no_more_than_one_delivery(netting):
+    feeder = opened([500] * 4 + [10_000], netting=netting)
+    rows = [day_with({18: 500, 19: 500})] * 4 + [day_with({18: 9_000, 19: 9_000})]
+    assert paid(feeder, feeder.announce(), *rows) == [37.5 * CENT] * 4 + [0]
+
+
 def test_a_friend_takes_up_all_that_a_home_gives_also_beyond_its_promise():
     feeder = opened([500, 0])
     assert paid(feeder, feeder.announce(), KEPT, day_with({18: 3_000, 19: 3_000})) == [0, 0]
