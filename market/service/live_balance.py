@@ -76,7 +76,7 @@ class LiveBalance:
         names = list(self._at_home)
         groups = envelopes_of(day, [f"{organisation}.{each}" for each in names], {}, len(slots)).groups
         self._groups = dict(zip(names, groups[:, place].tolist(), strict=True))
-        self._balance.limit = _limit_of_all(day, place, slots.step)
+        self._balance.limit = _limit_of_all(day, place, slots.step, trusts_plan=not names)
 
     def signal(self, agents: Sequence[Agent], at_s: int) -> Signal | None:
         """Compute the signal, and store it for agents at home; this is a `SignalOf`."""
@@ -92,7 +92,9 @@ class LiveBalance:
         signal = signal_in(self._balance, agents, at_s)
         if self.meter is not None:
             with self._tasks.attempt(METERING):
-                self._balance.meter(self.meter.read(at_s).grid_w, at_s=at_s)
+                grid_w = self.meter.read(at_s).grid_w
+                if signal is not None:  # else nobody answers a correction, and it would wind up
+                    self._balance.meter(grid_w, at_s=at_s)
             signal = self._balance.signal(at_s)
         if uses_records:
             self._records.put_signal(signal if self._may_have_rows else None)
@@ -104,8 +106,11 @@ class LiveBalance:
             self.meter.close()
 
 
-def _limit_of_all(day: DayLimits, place: int, slot_s: int) -> MeteredLimit | None:
-    """Return what bounds all homes together in a slot: the grid's limit, or a peak planned for them all."""
+def _limit_of_all(day: DayLimits, place: int, slot_s: int, *, trusts_plan: bool) -> MeteredLimit | None:
+    """Return what bounds all homes together in a slot: the grid's limit, or a peak planned for them all.
+
+    One agent at home can lower a planned peak by far more than its connection, and no meter shows that.
+    """
     for number, group in enumerate(day.groups):
         limits, plan = group.limits, group.plan
         if limits.group != ALL:
@@ -114,6 +119,6 @@ def _limit_of_all(day: DayLimits, place: int, slot_s: int) -> MeteredLimit | Non
         if both_wh != (None, None):
             export_w, import_w = (UNLIMITED_W if each is None else each * 3600 / slot_s for each in both_wh)
             return MeteredLimit(1 << number, -export_w, import_w)
-        if plan is not None and plan.peak_wh is not None and plan.size == limits.size:
-            return MeteredLimit(0, -UNLIMITED_W, plan.peak_wh * 3600 / slot_s)
+        if trusts_plan and plan is not None and plan.peak_wh is not None and plan.size == limits.size:
+            return MeteredLimit(0, -UNLIMITED_W, max(plan.peak_wh, plan.flow_wh[place]) * 3600 / slot_s)
     return None

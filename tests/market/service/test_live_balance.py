@@ -1,6 +1,8 @@
 """The running market checks reports of agents at home against the groups and limits on its ledger."""
 
 import asyncio
+from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -80,19 +82,63 @@ async def test_a_home_counts_only_in_its_own_groups_and_the_meter_checks_a_limit
         assert (found[0], found[-1]) == ({everyone: -0.5}, {everyone: pytest.approx(0, abs=0.01)})
 
 
-@pytest.mark.parametrize(("planned_homes", "relief"), [(4, 0), (3, -0.5)])
-def test_the_meter_checks_a_peak_only_if_it_was_planned_for_all_homes(tmp_path, planned_homes, relief):
+def relief_at_a_peak(tmp_path, reports_at, *, is_hosted, planned_homes=4, peak_wh=1_500, flow_wh=0):
+    """Return the relief after an hour with a meter, under the peak rule; 1,500 Wh are 6 kW."""
     limits = Limited(group="all", homes=[], size=4, import_wh=[None], export_wh=[None])
     plan = GroupPlan(
-        size=planned_homes, homes=[], flow_wh=[0], price_nano_per_wh=[0], shortfall_wh=[0], peak_wh=1_500
+        size=planned_homes,
+        homes=[],
+        flow_wh=[flow_wh],
+        price_nano_per_wh=[0],
+        shortfall_wh=[0],
+        peak_wh=peak_wh,
     )
-    records = make_town(tmp_path / "town", []).records()
-    balance = LiveBalance(records)
-    balance.meter = Transformer(records, 0)
-    balance.expect(HOMES)
-    balance.set_limits(DayLimits(groups=[GroupDay(limits=limits, plan=plan)]), "town", range(0, 900, 900), 0)
-    for at_s in range(0, 3_600, 170):
-        records.put_reports(reports(0, at_s))
-        signal = balance.signal([], at_s)
-    records.close()
-    assert signal.relief == {0: pytest.approx(relief, abs=0.01)}
+    with closing(make_town(tmp_path / "town", []).records()) as records:
+        balance = LiveBalance(records)
+        balance.meter = Transformer(records, 0)
+        balance.expect([] if is_hosted else HOMES)
+        balance.set_limits(
+            DayLimits(groups=[GroupDay(limits=limits, plan=plan)]), "town", range(0, 900, 900), 0
+        )
+        for at_s in range(0, 3_600, 170):
+            sent = reports_at(0, at_s)
+            records.put_reports({} if is_hosted else sent)
+            agents = [
+                SimpleNamespace(household=each, report=sent[each.home][1]) for each in HOMES if is_hosted
+            ]
+            records.put_signal(signal := balance.signal(agents, at_s))
+    return signal.relief[0]
+
+
+def true_reports(groups, at_s):
+    return reports(groups, at_s) | {"liar": (at_s, BalanceReport(draw_w=0))}
+
+
+@pytest.mark.parametrize(
+    ("is_hosted", "planned_homes", "relief"), [(True, 4, 0), (True, 3, -0.5), (False, 4, -0.5)]
+)
+def test_the_meter_checks_a_peak_only_if_the_market_has_planned_it_for_all_homes(
+    tmp_path, is_hosted, planned_homes, relief
+):
+    found = relief_at_a_peak(tmp_path, reports, is_hosted=is_hosted, planned_homes=planned_homes)
+    assert found == pytest.approx(relief, abs=0.01)
+
+
+@pytest.mark.parametrize(
+    ("is_hosted", "flow_wh"), [(False, -12_000), (True, 1_500)], ids=["false flows", "a plan above the peak"]
+)
+def test_the_meter_leaves_homes_their_plans_however_low_the_peak(tmp_path, is_hosted, flow_wh):
+    found = relief_at_a_peak(tmp_path, true_reports, is_hosted=is_hosted, peak_wh=4, flow_wh=flow_wh)
+    assert found == pytest.approx(0, abs=0.01)
+
+
+def test_the_meter_corrects_nothing_while_too_few_report_for_a_signal(tmp_path):
+    with closing(make_town(tmp_path / "town", []).records()) as records:
+        balance, offer = LiveBalance(records), BalanceReport(draw_w=3_000, less_w=10_000)
+        balance.meter = Transformer(records, 0)
+        balance.expect(HOMES)
+        for at_s in range(0, 3_600, 170):
+            records.put_reports(dict.fromkeys(NAMES[:2], (at_s, offer)))
+            assert balance.signal([], at_s) is None
+        records.put_reports({"liar": (at_s, BalanceReport(draw_w=0))})
+        assert balance.signal([], at_s).share == -0.3
