@@ -4,9 +4,9 @@ A trade over a longer or shifted slot is taken to flow evenly: up to the time t,
 it has flowed, rounded towards zero, so parts add up to the whole, however a stretch is cut. Money is spread
 alike.
 
-What a home earns by selling is held in its account until its delivery has been metered and billed, or the
-market's `hold_s` has passed. Otherwise two homes could sell each other energy that never flows, and leave the
-bill to their utility.
+What a home earns by selling is held in its account until its bill takes it, or the market's `hold_s` has
+passed. Otherwise two homes could sell each other energy that never flows, and leave the bill to their
+utility. In a period that caps gains it is also held until the bill has come.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,7 +19,7 @@ from chaincode.accounts import issuing, transfers
 from chaincode.api import Context, Int64Array
 from chaincode.api.keys import SEPARATOR, prefix_range
 from chaincode.governance.rules import market_rules
-from chaincode.metering import keys
+from chaincode.metering import gain_caps, keys
 from chaincode.metering.records import NOTHING, HomeDay, Traded, Trades
 from wattloom import DAY_S
 
@@ -29,8 +29,8 @@ QUARTERS = DAY_S // QUARTER_S
 
 ZEROS = (0,) * QUARTERS
 
-FREE_WORK = 4
-"""Work of a timer that frees a day's earnings."""
+FREE_WORK, AWAIT_WORK = 4, 4
+"""Work of a timer that frees a day's earnings, and under rules 3 of its search for an awaited bill."""
 
 Shares = list[tuple[int, int]]
 """Quarter hours of a day, and what of a flow falls into each."""
@@ -171,8 +171,31 @@ def _hold(ctx: Context, party_id: str, day: int, amount_nano: int) -> None:
 
 def free_earnings(ctx: Context, due: HomeDay) -> None:
     """Free what is left of a day's earnings, once its readings have been awaited long enough."""
-    ctx.take_work(FREE_WORK)
-    _free_held(ctx, due.party_id, due.day, most_nano=None)
+    ctx.take_work(FREE_WORK + AWAIT_WORK * (ctx.rules_version >= 3))
+    if (until_s := _free_unless_awaited(ctx, due.party_id, due.day)) is not None:
+        ctx.schedule(until_s, "free_earnings", due)
+
+
+def free_after_bill(ctx: Context, party_id: str, slots: range) -> None:
+    """Free what a late bill has left of its days' earnings, if they were held only for it."""
+    if ctx.rules_version >= 3:
+        over_s = ctx.block_time_s - market_rules(ctx).hold_s
+        for day in days_of(slots):
+            if (day + 1) * DAY_S < over_s:
+                _free_unless_awaited(ctx, party_id, day)
+
+
+def _free_unless_awaited(ctx: Context, party_id: str, day: int) -> int | None:
+    """Free a day's earnings; or return until when they wait for a bill that caps gains."""
+    traded = ctx.state.find(keys.traded(party_id, day), Traded) if ctx.rules_version >= 3 else None
+    if traded is not None and traded.held_nano:
+        starts = range(day * DAY_S, (day + 1) * DAY_S, QUARTER_S)
+        rows = zip(starts, traded.energy_wh.values or ZEROS, traded.paid_nano.values or ZEROS, strict=True)
+        times = [range(start_s, start_s + QUARTER_S) for start_s, wh, nano in rows if wh or nano]
+        if (until_s := gain_caps.bill_awaited_until_s(ctx, party_id, times)) is not None:
+            return until_s
+    _free_held(ctx, party_id, day, most_nano=None)
+    return None
 
 
 def free_for_bill(ctx: Context, party_id: str, slots: range, amount_nano: int) -> None:

@@ -1,14 +1,17 @@
 """Caps on gains: a utility's choice, for each period, that its credit buys energy alone.
 
 Bills of such a period follow `by_meter.cap_gain`. Sessions also move money that is no price of energy, and
-ask `creditor_of` whether credit may pay that.
+ask `creditor_of` whether credit may pay that. A seller's earnings stay held until its bill has come.
 """
 
+from collections.abc import Sequence
+
 from chaincode.api import Context
-from chaincode.api.records import organisation_of
+from chaincode.api.records import decode, organisation_of
 from chaincode.metering import keys
-from chaincode.metering.kept import require_kept
-from chaincode.metering.records import Creditor, GainCap, Period, PeriodRef
+from chaincode.metering.kept import closes_s, require_kept
+from chaincode.metering.records import MAX_SLOTS, Creditor, GainCap, HomeBill, Period, PeriodRef
+from wattloom import DAY_S
 
 
 def record(ctx: Context, period: Period, cap: GainCap | None) -> None:
@@ -51,3 +54,28 @@ def is_billed_at_once(ctx: Context, party_id: str, slots: range) -> bool:
     """Tell whether a period of a home's utility begins with the slots and has them all; for any context."""
     period = ctx.within("metering").state.find(keys.period(organisation_of(party_id), slots.start), Period)
     return period is not None and slots.stop <= period.end_s
+
+
+def bill_awaited_until_s(ctx: Context, party_id: str, traded: Sequence[range]) -> int | None:
+    """Return until when a period with a cap can still bill a home's trades; None if no such bill is awaited.
+
+    `traded` are the times of the trades, in order and within one day.
+    """
+    organisation, ends_s = organisation_of(party_id), []
+    for period in _periods_during(ctx, organisation, traded[0].start, traded[-1].stop) if traded else ():
+        start_s = period.slot_start_s
+        has_trades = any(each.start < period.end_s and start_s < each.stop for each in traded)
+        if has_trades and ctx.state.exists(keys.gain_cap(organisation, start_s)):
+            bill = ctx.state.find(keys.bill(party_id, start_s), HomeBill)
+            if bill is None or bill.scheduled:
+                ends_s.append(closes_s(ctx, period))
+    return min((each for each in ends_s if each >= ctx.block_time_s), default=None)
+
+
+def _periods_during(ctx: Context, organisation: str, start_s: int, end_s: int) -> list[Period]:
+    """Return the periods that begin within a time, and the last one before it."""
+    first, stop = keys.period(organisation, start_s + 1), keys.period(organisation, end_s)
+    for back_s in (2 * DAY_S, MAX_SLOTS * 3_600):  # most periods are days
+        if begun := list(ctx.state.scan(keys.period(organisation, max(start_s - back_s, 0)), first))[-1:]:
+            break
+    return [decode(value, Period) for _, value in (*begun, *ctx.state.scan(first, stop))]

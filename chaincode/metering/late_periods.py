@@ -24,18 +24,20 @@ def open_late_period(ctx: Context, request: OpenLatePeriod) -> Period:
     ------
     NotYetDelivered : it is not over
     PeriodOverlaps : the organisation has, or has had, a period in its slots
-    InvalidArgument : it began more than five years ago, is provisional or caps gains; or as in `open_period`
+    InvalidArgument : it began more than five years ago, or is provisional; or as in `open_period`
     PriceTooHigh, NotFound : as in `open_period`
     """
     # READ
     period = period_of(ctx, request, previous_end_s=0)
     # CHECK
     require_past_and_free(ctx, period.slot_start_s, period.end_s)
-    if request.provisional or request.gain_cap:
-        raise InvalidArgument(reason="a period that is over has final prices, and no gain_cap")
+    if request.provisional:
+        raise InvalidArgument(reason="a period that is over has final prices")
     check_terms(ctx, period)
     # WRITE
     ctx.state.put(keys.period(period.organisation, period.slot_start_s), period)
+    if request.gain_cap:  # private trades need no open period
+        ctx.state.put(keys.gain_cap(period.organisation, period.slot_start_s), request.gain_cap)
     window = LateWindow(closes_s=ctx.block_time_s + max(period.correct_s, request.window_s))
     ctx.state.put(keys.late(period.organisation, period.slot_start_s), window)
     ctx.emit("period_opened", period)

@@ -11,7 +11,7 @@ from market.billing.invoicing.months import months_later
 from market.office.invoice_runs.months import first_closed_day
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import invoiced_through
-from market.service.duties.settlement_mode import with_community_price
+from market.service.duties.settlement_mode import with_community_price, with_gain_cap
 from market.service.market import Market
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import TariffError
@@ -42,7 +42,7 @@ async def open_late(market: Market, day: date) -> Period | None:
         log.warning("a day cannot be opened late", day=str(day), reason=str(error))
         return None
     period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
-    late = OpenLatePeriod(**asdict(await with_community_price(market, period)))
+    late = OpenLatePeriod(**asdict(await with_gain_cap(market, await with_community_price(market, period))))
     if settings.day.on_demand:  # invoices follow at once, and pay out only what the ledger has moved
         late = replace(late, wait_s=1, window_s=(CORRECTABLE_DAYS + LEEWAY_DAYS) * DAY_S)
     await market.utility.submit("metering:open_late_period", late)

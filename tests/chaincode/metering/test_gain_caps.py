@@ -3,11 +3,13 @@
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec import UNSET
 
 from chaincode.accounts.records import Amount, CreditLimit
-from chaincode.api import InvalidArgument, NotFound
+from chaincode.api import Int64Array, InvalidArgument, NotFound
 from chaincode.api.records import decode
 from chaincode.metering.records import GainCap, PeriodRef
+from chaincode.metering.split_records import OpenLatePeriod
 from chaincode.transactive.messages import WithdrawalsPaid
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import Billing
@@ -68,7 +70,7 @@ def test_rules_2_take_no_cap():
         World(rules_version=2).open_period(gain_cap=CAP)
 
 
-def on_credit(homes, own_nano=0):
+def on_credit(homes, own_nano=0, **period):
     """Return a world that caps gains, in which only the last home has money of its own."""
     world = World(homes, money_nano=0)
     for each in world.homes:
@@ -77,7 +79,7 @@ def on_credit(homes, own_nano=0):
         )
     if own_nano:
         world.submit(BANK, "accounts:mint", Amount(party_id=world.homes[-1].party_id, amount_nano=own_nano))
-    world.open_period(gain_cap=CAP)
+    world.open_period(**{"gain_cap": CAP} | period)
     return world
 
 
@@ -135,3 +137,43 @@ def test_a_sale_on_a_later_day_is_no_way_to_cash_out_the_refund_of_a_purchase():
     world.advance_to(DELIVERY_S + 7_200)
     assert (world.account(first).balance_nano, world.account(first).own_nano) == (9_000 * 60_000, 0)
     world.assert_timers_never_fail()
+
+
+SOLD_NANO = 9_000 * 300_000
+
+
+def sold_on_credit(after_days, **period):
+    """Return a world in which no bill has come for some days, and its seller. The hold is three days."""
+    world = on_credit(2, correct_s=30 * DAY_S, **period)
+    trade_at(world, 300_000, [[9_000], [-9_000]])
+    world.advance_to(DELIVERY_S + (1 + after_days) * DAY_S + 1)
+    return world, world.homes[1]
+
+
+@pytest.mark.parametrize(
+    ("cap", "days", "own_nano"), [(CAP, 3, 0), (CAP, 29, 0), (CAP, 30, SOLD_NANO), (UNSET, 3, SOLD_NANO)]
+)
+def test_under_a_cap_a_silent_meter_frees_no_earnings_while_a_bill_can_come(cap, days, own_nano):
+    world, seller = sold_on_credit(days, gain_cap=cap)
+    world.next_block()
+    assert world.account(seller).own_nano == own_nano
+    world.assert_timers_never_fail()
+
+
+@pytest.mark.parametrize("days", [1, 5])
+@pytest.mark.parametrize(("fed_wh", "own_nano"), [(9_000, SOLD_NANO), (0, 0)])
+def test_what_a_bill_leaves_of_earnings_is_free_once_the_hold_is_over(days, fed_wh, own_nano):
+    world, seller = sold_on_credit(days)
+    world.settle({world.homes[0].party_id: [9_000], seller.party_id: [-fed_wh]})
+    world.next_block()
+    assert world.account(seller).own_nano == (own_nano if days > 3 else 0)
+    world.advance_to(max(world.time_s, DELIVERY_S + 4 * DAY_S) + 1)
+    assert (world.account(seller).own_nano, world.account(seller).held_nano) == (own_nano, 0)
+
+
+def test_a_period_that_opens_late_may_cap_gains(world):
+    world.advance_to(DELIVERY_S + DAY_S)
+    prices = {"shortfall_nano_per_wh": Int64Array([BUY]), "surplus_nano_per_wh": Int64Array([SELL])}
+    late = OpenLatePeriod(slot_start_s=DELIVERY_S, slots=1, wait_s=1, correct_s=DAY_S, gain_cap=CAP, **prices)
+    world.submit(UTILITY, "metering:open_late_period", late)
+    assert world.evaluate(UTILITY, "metering:read_gain_cap", REF, GainCap) == CAP

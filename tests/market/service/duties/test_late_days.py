@@ -4,6 +4,8 @@ from datetime import timedelta
 
 import pytest
 
+from chaincode.metering.records import GainCap, PeriodRef
+from market.billing.bills.statement import read_gain_cap
 from market.town.folder import Town
 from tests.market.service.town import FIRST, OPENS, bill_of, make_town, morning_after, opened, write_readings
 
@@ -32,6 +34,8 @@ async def test_a_day_before_the_first_start_is_shared_and_corrected(tmp_path, is
             500 * market.tariff.prices(market.slots_of(EARLY)).utility.sum(),
         )
         assert 0 < shared.amount_nano < alone_nano
+        ref = PeriodRef(organisation="town", slot_start_s=shared.slot_start_s)
+        assert await read_gain_cap(market.utility, ref) == GainCap()
         write_readings(town.inbox / "again.csv", EARLY, meters=["AT1"], kwh="0.25")
         await morning_after(market, FIRST)
         assert 0 < (await bill_of(market, "ann", EARLY)).amount_nano < shared.amount_nano
