@@ -17,6 +17,7 @@ from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Pe
 from chaincode.registry import keys
 from chaincode.registry.records import FormerHome, Home, PageOfHomes
 from identity.certificates import Authority
+from identity.errors import IdentityError
 from market.backup.archive import BackupError, Facts
 from market.backup.lost_invoices import require_at_least
 from market.billing.bills.key import BillingError, SharingKey, make_period
@@ -45,6 +46,7 @@ class Missed:
     now_s : the ledger's time
     seen_number : the highest invoice number that payments name
     new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
+    damaged_keys : homes that could not be compared or renewed, because a key file cannot be read
     billed_days : they were billed by readings that the backup lacks
     dropped_days : the ledger has dropped them, and the backup lacks their copies
     other_tariff : the first day that was opened under a tariff that the backup lacks
@@ -58,6 +60,7 @@ class Missed:
     billed_days: list[date] = field(default_factory=list)
     other_tariff: date | None = None
     dropped_days: list[date] = field(default_factory=list)
+    damaged_keys: list[str] = field(default_factory=list)
 
 
 async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
@@ -116,10 +119,12 @@ async def _match_homes(town: Town, records: Records, renewal: KeyRenewal, missed
     listed = list_all_async(renewal.registrar, "registry:list_homes", asked, whole(Home))
     homes = {each.home: each for each in homes_with_keys(town, records)}
     missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
-    refused = [name for name in homes if not await renewal.is_accepted(name)]
+    refused = [name for name in homes if not await _may_act(renewal, name)]
     for name, outcome in (await renewal.renew_members(refused, homes.values())).items():
         if outcome is RenewalResult.UNKNOWN_KEY:
             missed.other_keys.append(name)
+        elif outcome is RenewalResult.DAMAGED_KEY:
+            missed.damaged_keys.append(name)
         elif outcome is RenewalResult.LEFT:
             former = await renewal.read(keys.former_home(town.party(name)), FormerHome)
             closed_on = local_time(former.until_s if former else missed.now_s, town.settings.zone).date()
@@ -127,6 +132,14 @@ async def _match_homes(town: Town, records: Records, renewal: KeyRenewal, missed
             if last < (homes[name].until or date.max):
                 records.change_household(name, until=last)
                 missed.left.append(name)
+
+
+async def _may_act(renewal: KeyRenewal, home: str) -> bool:
+    """Tell whether a home's key can be read, and the ledger accepts it."""
+    try:
+        return await renewal.is_accepted(home)
+    except IdentityError:
+        return False
 
 
 async def _match_day(

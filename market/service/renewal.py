@@ -33,12 +33,14 @@ from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity, SigningKey, load_pem, to_pem
 from identity.digests import succession_statement
+from identity.errors import IdentityError
 from identity.parsing import describe, parse
 from identity.tls import renew_tls_authority
 from market.agents.household import Household
 from market.endpoint import Endpoint
 from market.service.market import submit_once
 from market.town.folder import KEY_DAYS, PAIRING, Town
+from market.town.key_faults import key_fault
 from market.town.proofs import read_lineage
 from market.town.records import Records
 from network.client import Refused
@@ -69,6 +71,8 @@ class RenewalResult(StrEnum):
     """The home keeps its key in a browser, which alone can authorise its agents anew."""
     UNKNOWN_KEY = "unknown_key"
     """The home acts through a key that the market folder lacks, as after a restore."""
+    DAMAGED_KEY = "damaged_key"
+    """A key file of the home cannot be read, so its certificate stays as it is."""
     LEFT = "left"
 
 
@@ -140,7 +144,13 @@ class KeyRenewal:
 
         async def renew(name: str) -> tuple[str, RenewalResult]:
             async with turn:
-                return name, await self._renew(name, by_name.get(name), take_back=name in take_back)
+                try:
+                    return name, await self._renew(name, by_name.get(name), take_back=name in take_back)
+                except IdentityError:
+                    if name not in by_name or not key_fault(self._town, name):
+                        raise
+                has_left = await self.bound_to(name, self._clerk(HOME, name)) == NO_CERTIFICATE
+                return name, RenewalResult.LEFT if has_left else RenewalResult.DAMAGED_KEY
 
         return dict(await asyncio.gather(*map(renew, names)))
 
@@ -170,6 +180,8 @@ class KeyRenewal:
         ):  # it serves once the home gives its key back
             files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
             return outcome
+        if home is not None:
+            self._agent_of(home)  # a damaged key must show before the ledger ends the home's agents
         pending = folder / f"{PENDING}{bound}.pem"
         files.replace(pending, to_pem(new.chain), mode=files.PUBLIC)
         files.sync_folder(folder)
@@ -196,7 +208,7 @@ class KeyRenewal:
         client = self.registrar.acting_as(new)
         listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
         live = {each.public_key: each for each in listed.items if each.authorised_by == former}
-        own = bytes.fromhex(home.own_agent) or self._town.agent(home.home).key.public_key.spki
+        own = self._agent_of(home)
         if live and not keeps_others:
             live = {own: live.get(own) or next(iter(live.values()))}
         ledger = await client.describe()
@@ -208,6 +220,10 @@ class KeyRenewal:
             if each.mandate is not None and until_s > ledger.block_time_s + LAST_MOMENTS_S:
                 again = AgentKey(public_key=public_key, mandate=each.mandate, until_s=until_s)
                 await client.submit("registry:authorise_agent", again)
+
+    def _agent_of(self, home: Household) -> bytes:
+        """Return the public key of a home's own agent, at home or hosted; raise `KeyFileError`."""
+        return bytes.fromhex(home.own_agent) or self._town.agent(home.home).key.public_key.spki
 
     async def bound_to(self, name: str, new: ClientIdentity) -> str | None:
         """Return the ID of the certificate that the ledger binds a party to; None if it has never acted."""
@@ -247,13 +263,13 @@ class KeyRenewal:
         )
         return ClientIdentity(key, chain)
 
-    def _clerk(self, role: str) -> ClientIdentity:
+    def _clerk(self, role: str, name: str = "") -> ClientIdentity:
         own = parse(self.authority.certificate)
         if own.not_after_s < self._clock():
             raise RenewalRefused(
                 f"the market's authority ended on {describe(own.der).not_after[:10]}, and cannot be renewed"
             )
-        name = f"renewal-{secrets.token_hex(6)}"
+        name = name or f"renewal-{secrets.token_hex(6)}"
         return self.authority.issue_client(name, role=role, not_before_s=self._since_s(), days=1)
 
     def _since_s(self) -> int:
@@ -285,6 +301,7 @@ def homes_with_keys(town: Town, records: Records) -> list[Household]:
 def officers_of(town: Town, homes: Iterable[Household]) -> list[str]:
     """Return the names of the members with a key in the market folder that are not homes."""
     names = {file.parent.name for file in town.keys.glob("*/client.pem")} - {each.home for each in homes}
+    names -= {file.parent.name for file in town.keys.glob("*/agent.key")}  # of homes without a record
     roles = {name: describe(town.member(name).certificate).membership for name in sorted(names)}
     return [name for name, stated in roles.items() if stated is not None and stated.role != HOME]
 

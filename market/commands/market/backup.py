@@ -244,11 +244,13 @@ def renew_keys(
     """Give the market's authority, officers, homes, agents and own ledger another ten years.
 
     Stop the service first. Accounts, mandates and proofs stay good. Private keys stay too: after a theft,
-    use replace-key. If it is interrupted, run it again.
+    use replace-key. If it is interrupted, run it again. The exit code is 1 if a home's key file is damaged;
+    all others are renewed.
     """
     from market.office.change_log import log_renewal
     from market.service import renewal
     from market.town.clock import LiveClock
+    from market.town.key_faults import key_fault
     from market.town.ledger import running_ledger
 
     town, issuer = Town(folder), None if authority is None else Authority.load(authority)
@@ -262,13 +264,14 @@ def renew_keys(
         outcomes = asyncio.run(main())
     by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.RenewalResult}
     in_browser, unknown = by[renewal.RenewalResult.IN_BROWSER], by[renewal.RenewalResult.UNKNOWN_KEY]
+    damaged = by[renewal.RenewalResult.DAMAGED_KEY]
+    taken_back = [name for name in take_back or () if name not in damaged]
     ends = describe(town.member("utility").certificate).not_after[:10]
     with closing(town.records()) as records:
-        log_renewal(records, ends, issuer.chain[0] if issuer else None, take_back or ())
+        log_renewal(records, ends, issuer.chain[0] if issuer else None, taken_back)
     facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.RenewalResult.RENEWED])}
-    show_facts(
-        facts | ({"in_browser": in_browser, "unknown_key": unknown} if as_json else {}), as_json=as_json
-    )
+    named = {"in_browser": in_browser, "unknown_key": unknown, "damaged_key": damaged}
+    show_facts(facts | (named if as_json else {}), as_json=as_json)
     if in_browser:
         warn(
             f"keys in a browser keep their end, until they are given back and taken again: {_all(in_browser)}"
@@ -278,6 +281,14 @@ def renew_keys(
     if town.settings.ledger.gateways:
         tell(f"{town.keys / 'ca' / 'ca.pem'} is the organisation's certificate now; replace its other copies")
     tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
+    for name in damaged:
+        warn(f"{name}: {key_fault(town, name)}")
+    if damaged:
+        fail(
+            f"not renewed, because a key file cannot be read: {_all(damaged)}; put it back from a backup, "
+            "with mode 0600, and run this again",
+            exit_code=1,
+        )
 
 
 def replace_key(
@@ -346,6 +357,9 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
             yield f"add these homes again, then name each to renew-keys --take-back: {_all(missed.new_homes)}"
         if missed.other_keys:
             yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
+        if missed.damaged_keys:
+            homes = _all(missed.damaged_keys)
+            yield f"put these homes' key files back from an earlier backup, then run renew-keys: {homes}"
         if missed.left:
             yield f"these homes have left, and have their last day again: {_all(missed.left)}"
         if (day := missed.other_tariff) is not None:

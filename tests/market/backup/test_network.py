@@ -155,3 +155,18 @@ async def test_days_that_the_old_machine_opened_get_their_spot_prices(tmp_path):
             await set_prices(market)
             assert missed.other_tariff is None
             assert not (await market.period(day)).provisional
+
+
+async def test_a_homes_damaged_key_stops_no_restore(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
+    with town_on_a_network(tmp_path, clock, homes) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            for each in homes:
+                (old.keys / each.home / "client.key").write_text("damaged")
+            file = back_up(old, tmp_path).file
+            running.records.change_household("bob", until=DAYS[0])
+            await morning_after(running, DAYS[1])
+        _, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        assert (missed.damaged_keys, missed.left) == (["ann"], ["bob"])

@@ -1,5 +1,8 @@
 """A market's certificates are renewed in their last month, and all goes on after the old ones have ended."""
 
+import json
+import shutil
+import time
 from dataclasses import replace
 from datetime import date, timedelta
 
@@ -15,10 +18,12 @@ from market.agents.household import Household
 from market.billing.bills.proof import check_proof
 from market.service.renewal import KeyRenewal, RenewalRefused, RenewalResult, renew_keys
 from market.town.agenda import Duty, Event
+from market.town.folder import Town
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 from tests.market.town.test_proofs import endpoint_of, prove
+from tests.releases.shell import attempt, run
 
 LAST_MONTH, ENDED = date(2034, 5, 15), date(2034, 7, 1)
 MANDATE = Mandate(limit_wh=123, highest_nano_per_wh=456_000, lowest_nano_per_wh=0)
@@ -136,3 +141,36 @@ async def test_a_market_follows_its_organisation_to_an_authority_with_another_ke
     assert Authority.load(town.keys / "ca").public_key.spki == new.public_key.spki
     async with opened(town) as market:
         await as_agent(market, "ann", town.agent("ann").key)
+
+
+async def test_homes_with_damaged_keys_stay_as_they_are_and_the_others_are_renewed(tmp_path):
+    homes = [Household(home=name, meter=name) for name in ("ann", "bob", "cleo")]
+    town = make_town(tmp_path / "town", homes)
+    damaged = [town.keys / "ann" / "client.key", town.keys / "bob" / "agent.key"]
+    async with opened(town) as market:
+        shutil.copytree(town.keys / "ann", town.keys / "dora")  # a crash has left keys without a record
+        (town.keys / "dora" / "client.key").write_text("damaged")
+        whole = {file: file.read_bytes() for file in damaged}
+        for file in damaged:
+            file.write_text("damaged")
+        outcomes = await renew_keys(town, endpoint_of(market))
+        assert [outcomes[each.home] for each in homes] == ["damaged_key", "damaged_key", "renewed"]
+        for file, content in whole.items():
+            file.write_bytes(content)
+        for each in homes:
+            await as_agent(market, each.home, town.agent(each.home).key)
+        assert set((await renew_keys(town, endpoint_of(market))).values()) == {RenewalResult.RENEWED}
+
+
+def test_the_command_names_a_home_with_a_damaged_key_and_fails(tmp_path):
+    run("market init", tmp_path / "town", "--time-zone", "Europe/Vienna")
+    settings = tmp_path / "town" / "market.toml"
+    settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))
+    town = Town(tmp_path / "town")
+    town.add_homes([Household(home="ann", meter="AT1")], now_s=int(time.time()))
+    (town.keys / "ann" / "client.pem").unlink()
+    done = attempt("market renew-keys --json --take-back ann", town.path)
+    assert (done.exit_code, json.loads(done.stdout)["damaged_key"]) == (1, ["ann"])
+    assert "ann/client.pem: cannot be read" in done.stderr
+    assert "from a backup" in done.stderr
+    assert "taken_back" not in run("market changes --json", town.path)
