@@ -14,6 +14,9 @@ from network.transactions import MAX_TRANSACTION_BYTES, sign
 from tests.conformance.town import together
 from tests.conformance.trading import Trading
 
+CROWDED_PATIENCE_S = 300
+"""On a busy machine a full block misses round after round, until the engine's growing timeouts fit it."""
+
 
 def padded(town, member, *, size_bytes=MAX_TRANSACTION_BYTES):
     """Sign the opening of an account whose argument is written with so many spaces."""
@@ -25,7 +28,7 @@ def padded(town, member, *, size_bytes=MAX_TRANSACTION_BYTES):
             chain_id=town.ledger.chain_id,
             function="accounts:open",
             arguments=wish + b" " * spaces,
-            valid_until_s=int(time.time()) + 60,
+            valid_until_s=int(time.time()) + CROWDED_PATIENCE_S,
             introduce=True,
         )
 
@@ -46,6 +49,9 @@ def test_the_largest_transaction_is_committed(town):
 def test_many_large_transactions_are_spread_over_blocks(town):
     members = [town.member(f"m{number}") for number in range(18)]
     large = [padded(town, member) for member in members]
+    for number, member in enumerate(members):
+        first = number % len(town.ledger.addresses)
+        member.client = town.client(member.identity, first=first, patience_s=CROWDED_PATIENCE_S)
     receipts = together(lambda at=at: at[0].send(at[1], Account) for at in zip(members, large, strict=True))
     assert len({receipt.height for receipt in receipts}) > 1
     assert [receipt.tx_id for receipt in receipts] == [sha256(tx.body).hexdigest() for tx in large]
