@@ -172,14 +172,14 @@ def _log_and_tell(town: Town, records: Records, entry: LoggedChange, last_day: d
         change_notices.plan_notices(town, log, entry, customer, last_day)
 
 
-def log_new_key(records: Records, name: str, old_id: str, new_id: str, *, is_home: bool) -> None:
-    """Log that a command has replaced the key of an officer, or of a home's agent."""
+def log_new_key(records: Records, column: str, old_id: str, new_id: str, *, home: str = "") -> None:
+    """Log that a command has replaced a key; `column` is an officer's name, or says which key of a home."""
     entry = LoggedChange(
         at_s=int(time.time()),
         by=command_user(),
         subject=ChangeSubject.KEY,
-        home=name if is_home else "",
-        fields=(FieldChange("agent" if is_home else name, old_id, new_id),),
+        home=home,
+        fields=(FieldChange(column, old_id, new_id),),
     )
     with records.transaction() as transaction:
         transaction.log.add([entry])

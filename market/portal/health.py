@@ -1,4 +1,4 @@
-"""`/healthz` for uptime monitors, and what pages say while a database is away or behind."""
+"""`/healthz` for uptime monitors, and what pages say while a database or a key file fails."""
 
 import time
 from http import HTTPStatus
@@ -11,10 +11,12 @@ from msgspec.structs import replace
 from sqlalchemy.exc import OperationalError, SQLAlchemyError
 from werkzeug.exceptions import ServiceUnavailable
 
+from identity.errors import IdentityError
 from market.portal.context import the_portal
 from market.portal.people.access import public
 from market.portal.people.accounts import OFFICE
 from market.service.health.checks import START_DATABASE
+from market.town.key_faults import key_fault, note_key_fault
 from wattloom.health import Part, State, reason_of, worst
 from wattloom.logs import log
 from wattloom.monitoring import HEALTHZ, http_status
@@ -43,6 +45,16 @@ def healthz() -> ResponseReturnValue:
         http_status(worst(checks)),
         {"Cache-Control": "no-store"},
     )
+
+
+@bp.app_errorhandler(IdentityError)
+def _key_damaged(error: IdentityError) -> ResponseReturnValue:
+    """Ask a family to tell its utility, and let the checks name the home."""
+    log.error("a page lacks a key", reason=str(error))
+    town, account = the_portal().town, g.get("account")
+    if account is not None and account.home and key_fault(town, account.home):
+        note_key_fault(town, account.home)
+    return current_app.handle_http_exception(ServiceUnavailable(retry_after=RETRY_S))
 
 
 @bp.app_errorhandler(OperationalError)

@@ -1,20 +1,23 @@
-"""Replace the private key of an officer or of a hosted agent, as after a theft.
+"""Replace the private key of an officer or of a hosted agent, as after a theft; and a home's damaged key.
 
 The new key is first stored beside the old one, then registered on the ledger, and only then moved into the
 old one's place. So every step can be done again after a kill.
 """
 
 import shutil
-from contextlib import aclosing, closing
+from contextlib import aclosing, closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from chaincode.api import Page
+from chaincode.registry import keys
 from chaincode.registry.homes import NO_CERTIFICATE
 from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents
 from identity import digests, files
 from identity.certificates import Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey, load_pem, to_pem
+from identity.errors import IdentityError
+from identity.parsing import parse
 from market.agents.household import Household
 from market.endpoint import Endpoint
 from market.office.change_log import log_new_key
@@ -27,9 +30,13 @@ from market.service.renewal import (
     homes_with_keys,
 )
 from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
+from market.town.records import Records
 
 NEXT: Final = "next"
 """The folder of a member's new key, until it has taken the old one's place."""
+
+NEXT_OWN: Final = "next-own"
+"""The same for a home's own key. Its file `former` has the ID of the certificate that the home has used."""
 
 
 class ReplacedKey(NamedTuple):
@@ -44,6 +51,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
     """Replace the key of an officer, or of the hosted agent of a home, while the service is stopped.
 
     `take_back` also ends a home's keys on computers and in browsers; the market then hosts its agent.
+    A home's own key is replaced too if it cannot be read.
 
     Raises
     ------
@@ -62,7 +70,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
                 f"{name}: its agent runs at home, where its key is; the family revokes it in the portal "
                 "under Keys, and pairs a new one; or end all of the home's keys with --take-back"
             )
-        if home is None and (town.keys / name / "client.key").read_bytes().startswith(b"pkcs11:"):
+        if (home is None or not _has_own_key(town, name)) and _is_in_token(town.keys / name / "client.key"):
             raise RenewalRefused(
                 f"{name}: its key is in a hardware token, and a new one would be a plain file"
             )
@@ -78,11 +86,13 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
                 )
             if home is None:
                 replaced = await _of_officer(town, renewal, name)
+                log_new_key(records, name, replaced.old_id, replaced.new_id)
             else:
+                await _of_damaged_home(town, records, renewal, name, take_back=take_back)
                 replaced = await _of_agent(town, renewal, home, take_back=take_back)
                 if not home.is_hosted:
                     records.change_household(name, own_agent="")
-        log_new_key(records, name, replaced.old_id, replaced.new_id, is_home=home is not None)
+                log_new_key(records, "agent", replaced.old_id, replaced.new_id, home=name)
     shutil.rmtree(town.keys / name / NEXT)
     return replaced
 
@@ -90,7 +100,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
 async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey:
     folder = town.keys / name
     if not (folder / NEXT).exists():
-        draft = _draft(folder)
+        draft = _draft(folder / NEXT)
         renewal.certify(town.member(name), SigningKey.generate()).save(draft)
         _keep(draft)
     new, old_id = ClientIdentity.load(folder / NEXT), digests.client_id(load_pem(folder / "client.pem")[0])
@@ -100,10 +110,50 @@ async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey
         await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=bound))
         binding = Binding(party_id=town.party(name), client_id=new.client_id)
         await submit_once(renewal.registrar, "registry:replace_client", binding)
-    files.replace(folder / "client.key", new.key.to_pem(), mode=files.PRIVATE)
-    files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
-    files.sync_folder(folder)
+    _install(new, folder)
     return ReplacedKey(old_id, new.client_id)
+
+
+async def _of_damaged_home(
+    town: Town, records: Records, renewal: KeyRenewal, name: str, *, take_back: bool
+) -> None:
+    """Give a home a new key and certificate if its own cannot be read; its agents keep their mandates."""
+    staged = town.keys / name / NEXT_OWN
+    if not staged.exists() and _has_own_key(town, name):
+        return
+    new = ClientIdentity.load(staged) if staged.exists() else renewal.certify_home(name)
+    bound, old = await renewal.bound_to(name, new), _certificate_in(staged.parent)
+    if bound == NO_CERTIFICATE:
+        raise RenewalRefused(f"{name}: has left, so all its keys have ended already")
+    if bound is not None and not take_back and not await _is_kept_here(renewal, staged.parent, bound):
+        raise RenewalRefused(
+            f"{name}: acts through a key that the market lacks, as in a browser; put its files back from a "
+            "backup, or end that key with --take-back"
+        )
+    if not staged.exists():
+        new.save(draft := _draft(staged))
+        former = bound or (digests.client_id(old) if old else "")
+        files.write_new(draft / "former", former.encode(), mode=files.PUBLIC)
+        _keep(draft)
+    former = (staged / "former").read_text()
+    if bound is not None:
+        binding = Binding(party_id=town.party(name), client_id=new.client_id)
+        await submit_once(renewal.registrar, "registry:replace_client", binding)
+    if former:  # else a copy of it could take a party that has never acted
+        await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=former))
+    if not take_back:
+        await renewal.bring_agents(new, former)
+    _install(new, staged.parent)
+    log_new_key(records, "certificate", former, new.client_id, home=name)
+    shutil.rmtree(staged.rename(_draft(staged)))  # at once, so that no half of it stays
+
+
+async def _is_kept_here(renewal: KeyRenewal, folder: Path, bound: str) -> bool:
+    """Tell whether a home acts through the key of its folder, as far as the readable files show."""
+    old, found = _certificate_in(folder), await renewal.read(keys.client(bound), Client)
+    if old and found is not None:
+        return found.public_key == parse(old).spki
+    return not (folder / f"{bound}.der").exists()
 
 
 async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, take_back: bool) -> ReplacedKey:
@@ -116,20 +166,18 @@ async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, ta
             f"{name}: has left, or keeps its own key in a browser, which alone can authorise an agent; let "
             "it give that key back, or end it with --take-back"
         )
-    folder, home, old = town.keys / name, town.member(name), town.agent(name)
+    folder, home = town.keys / name, town.member(name)
     if not (folder / NEXT).exists():
-        draft = _draft(folder)
+        draft = _draft(folder / NEXT)
         SigningKey.generate().save(draft / "agent.key")
         _keep(draft)
-    new = AgentIdentity(SigningKey.load(folder / NEXT / "agent.key"), old.party_id)
+    new = AgentIdentity(SigningKey.load(folder / NEXT / "agent.key"), town.party(name))
     client = renewal.registrar.acting_as(home)
     listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
-    old_id = old.client_id
-    if household.own_agent:
-        old_id = digests.agent_id(old.party_id, bytes.fromhex(household.own_agent))
     live = {
         each.client_id: each for each in listed.items if take_back or each.authorised_by == home.client_id
     }
+    old_id = _old_agent_id(town, household, live.keys() - {new.client_id})
     if take_back:  # first, for a home may have as many agents as the ledger allows
         for other_id in sorted(live.keys() - {old_id, new.client_id}):
             await submit_once(client, "registry:revoke_agent", ClientId(client_id=other_id))
@@ -148,6 +196,15 @@ async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, ta
     return ReplacedKey(old_id, new.client_id, may_act)
 
 
+def _old_agent_id(town: Town, household: Household, authorised: set[str]) -> str:
+    """Return the ID of a home's agent. With a damaged key it is the only authorised one, or else empty."""
+    if household.own_agent:
+        return digests.agent_id(town.party(household.home), bytes.fromhex(household.own_agent))
+    with suppress(IdentityError):
+        return town.agent(household.home).client_id
+    return min(authorised) if len(authorised) == 1 else ""
+
+
 async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
     """Let a home act through its key in the market folder again and no other, and end its pairing."""
     own = town.member(name)
@@ -162,8 +219,35 @@ async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
     (town.keys / name / PAIRING).unlink(missing_ok=True)  # or its key could still fetch a mandate
 
 
-def _draft(folder: Path) -> Path:
-    draft = folder / f"{NEXT}.new"
+def _has_own_key(town: Town, home: str) -> bool:
+    try:
+        town.member(home)
+    except IdentityError:
+        return False
+    return True
+
+
+def _is_in_token(key_file: Path) -> bool:
+    with suppress(OSError):
+        return key_file.read_bytes().startswith(b"pkcs11:")
+    return False
+
+
+def _certificate_in(folder: Path) -> bytes:
+    """Return a member's certificate, DER; empty if it cannot be read."""
+    with suppress(IdentityError):
+        return parse(load_pem(folder / "client.pem")[0]).der
+    return b""
+
+
+def _install(new: ClientIdentity, folder: Path) -> None:
+    files.replace(folder / "client.key", new.key.to_pem(), mode=files.PRIVATE)
+    files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
+    files.sync_folder(folder)
+
+
+def _draft(staged: Path) -> Path:
+    draft = staged.with_suffix(".new")
     shutil.rmtree(draft, ignore_errors=True)
     files.make_folder(draft)
     return draft
@@ -172,5 +256,5 @@ def _draft(folder: Path) -> Path:
 def _keep(draft: Path) -> None:
     """Put a new key's folder in place whole and durably, before the ledger hears of the key."""
     files.sync_folder(draft)
-    draft.rename(draft.with_name(NEXT))
+    draft.rename(draft.with_suffix(""))
     files.sync_folder(draft.parent)

@@ -194,21 +194,21 @@ class KeyRenewal:
         binding = Binding(party_id=self._town.party(name), client_id=new.client_id)
         await submit_once(self.registrar, "registry:replace_client", binding)
         if home is not None:
-            await self._bring_agents(home, new, pending.stem.removeprefix(PENDING), keeps_others=keeps_others)
+            former = pending.stem.removeprefix(PENDING)
+            await self.bring_agents(new, former, own=self._agent_of(home), keeps_others=keeps_others)
         pending.replace(pending.with_name("client.pem"))
         files.sync_folder(pending.parent)
         if not keeps_others:
             for file in pending.parent.glob("*.der"):
                 file.unlink()  # so that a lost browser cannot take over again
 
-    async def _bring_agents(
-        self, home: Household, new: ClientIdentity, former: str, *, keeps_others: bool
+    async def bring_agents(
+        self, new: ClientIdentity, former: str, *, own: bytes = b"", keeps_others: bool = True
     ) -> None:
-        """Authorise the former certificate's agents again; only the home's own gets a longer validity."""
+        """Authorise the former certificate's agents again; only the key `own` gets a longer validity."""
         client = self.registrar.acting_as(new)
         listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
         live = {each.public_key: each for each in listed.items if each.authorised_by == former}
-        own = self._agent_of(home)
         if live and not keeps_others:
             live = {own: live.get(own) or next(iter(live.values()))}
         ledger = await client.describe()
@@ -262,6 +262,10 @@ class KeyRenewal:
             days=KEY_DAYS,
         )
         return ClientIdentity(key, chain)
+
+    def certify_home(self, name: str) -> ClientIdentity:
+        """Return a home with a new key and certificate."""
+        return self.authority.issue_client(name, role=HOME, not_before_s=self._since_s(), days=KEY_DAYS)
 
     def _clerk(self, role: str, name: str = "") -> ClientIdentity:
         own = parse(self.authority.certificate)

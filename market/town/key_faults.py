@@ -30,9 +30,14 @@ def noting_key_fault(town: Town, home: str) -> Iterator[None]:
     try:
         yield
     except IdentityError as fault:
-        if home not in (noted := noted_homes(town)):
-            write_note(file_of(town, NOTE), _Noted(noted | {home}))
+        note_key_fault(town, home)
         raise KeyFileError(str(fault)) from fault
+
+
+def note_key_fault(town: Town, home: str) -> None:
+    """Let the checks read a home's keys from now on."""
+    if home not in (noted := noted_homes(town)):
+        write_note(file_of(town, NOTE), _Noted(noted | {home}))
 
 
 def noted_homes(town: Town) -> frozenset[str]:

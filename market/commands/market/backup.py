@@ -286,7 +286,7 @@ def renew_keys(
     if damaged:
         fail(
             f"not renewed, because a key file cannot be read: {_all(damaged)}; put it back from a backup, "
-            "with mode 0600, and run this again",
+            "with mode 0600, or use replace-key; then run this again",
             exit_code=1,
         )
 
@@ -308,7 +308,8 @@ def replace_key(
 ) -> None:
     """Give an officer or a home's hosted agent a new private key, and revoke the old one on the ledger.
 
-    Stop the service first. Accounts and mandates stay. If it is interrupted, run it again.
+    Stop the service first. Accounts and mandates stay. A home's own key is replaced too if its file is
+    damaged. If it is interrupted, run it again.
     """
     from market.service import key_replacement
     from market.town.clock import LiveClock
@@ -324,7 +325,11 @@ def replace_key(
         shown.show("the key is replaced on the ledger")
         replaced = asyncio.run(main())
     show_facts({"name": name, "old_id": replaced.old_id, "new_id": replaced.new_id}, as_json=as_json)
-    if not replaced.may_act:
+    if not replaced.old_id:
+        warn(
+            f"{name}: the ledger cannot tell its old agent; the family gives the new one a mandate under Keys"
+        )
+    elif not replaced.may_act:
         warn(f"{name}: its agent had no mandate in force, so the new key has none yet")
     tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
 
@@ -359,7 +364,7 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
             yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
         if missed.damaged_keys:
             homes = _all(missed.damaged_keys)
-            yield f"put these homes' key files back from an earlier backup, then run renew-keys: {homes}"
+            yield f"homes with a damaged key file; name each to replace-key: {homes}"
         if missed.left:
             yield f"these homes have left, and have their last day again: {_all(missed.left)}"
         if (day := missed.other_tariff) is not None:

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from chaincode.escrow.statements import purpose_of
 from chaincode.registry.homes import NO_CERTIFICATE
-from identity.errors import IdentityRejected
+from identity.errors import IdentityError, IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
 from market.agents.bounds import require_bounds, steerable
@@ -232,6 +232,13 @@ def countersignature() -> Response:
 def explain(error: ClientError) -> Response:
     """Answer a ledger error with status 503 and its reason as JSON."""
     return answer(PortalProblem(error=f"the ledger has not done it ({error}); try again in a minute"), 503)
+
+
+@bp.errorhandler(IdentityError)
+def explain_key(error: IdentityError) -> Response:
+    """Answer with status 503 if a key in the market's folder is damaged; only the log names the file."""
+    log.error("an agent's request lacks a key", reason=str(error))
+    return answer(PortalProblem(error="the portal cannot read a key; tell your utility"), 503)
 
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:

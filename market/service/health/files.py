@@ -41,7 +41,8 @@ HOME_KEYS: Final = Concern(
     Part.MARKET,
     "home_keys",
     "The homes named: they are left out of sessions and orders. A new one gets its bills later.",
-    "Put the file back from a backup, readable by the service's user alone. No restart is needed.",
+    "Put the file back from a backup, readable by the service's user alone. No restart is needed. "
+    "Without a backup, use `wattloom market replace-key`.",
 )
 TARIFF: Final = Concern(
     Part.MARKET,

@@ -5,6 +5,7 @@ import pytest
 from identity.credentials import SigningKey
 from identity.digests import P256_ORDER
 from market.portal.people.accounts import Role
+from market.town.key_faults import noted_homes
 from tests.market.portal.conftest import PASSWORD, copy_of, hidden_fields
 from tests.market.portal.test_orders import form, own, portal  # noqa: F401 - fixtures
 
@@ -121,3 +122,15 @@ def test_the_ledgers_refusal_is_a_sentence_in_the_familys_language(home, order):
     answers = (confirm(home, "/market/orders", order | {"energy_kwh": "0,1"}) for _ in range(40))
     refused = next(each for each in answers if each.status_code != 303)
     assert "Ihr Zuhause hat für diese Zeit zu viele Aufträge." in refused.text
+
+
+@pytest.mark.parametrize("file", ["client.key", "agent.key"])
+def test_a_damaged_key_fails_no_page_with_a_traceback_and_the_checks_name_the_home(app, town, home, file):
+    (town.keys / "home0002" / file).write_text("damaged")
+    pages = [each.rule for each in app.url_map.iter_rules() if "GET" in each.methods and not each.arguments]
+    answers = {path: home.get(path, buffered=True) for path in pages if path.startswith(("/home", "/market"))}
+    answers["revoke"] = home.post("/home/keys/revoke", data={"key": "00"})
+    assert [path for path, each in answers.items() if each.status_code == 500 or file in each.text] == []
+    assert (answers["/home/keys"].status_code, answers["/home/keys.json"].status_code) == (503, 503)
+    assert "tell your utility" in answers["/home/keys"].text
+    assert noted_homes(town) == {"home0002"}

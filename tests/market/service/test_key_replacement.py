@@ -135,6 +135,65 @@ async def test_taking_back_ends_the_keys_that_a_former_resident_has(tmp_path, in
             await replace_key(town, endpoint_of(market), "bank", take_back=True)
 
 
+@pytest.mark.parametrize("damaged", ["client.key", "client.pem", "agent.key", "*.*"])
+async def test_a_homes_damaged_key_is_replaced_also_after_a_break(tmp_path, damaged):
+    town = make_town(tmp_path / "town")
+    old, agent = town.member("ann"), town.agent("ann")
+    async with opened(town) as market:
+        await authorise(market.member("ann"), agent.key, until=date(2030, 1, 1))
+        for file in (town.keys / "ann").glob(damaged):
+            file.write_text("damaged")
+        with (
+            patch("identity.files.replace", side_effect=OSError("full")),
+            pytest.raises(OSError, match="full"),
+        ):
+            await replace_key(town, endpoint_of(market), "ann")
+        assert (await replace_key(town, endpoint_of(market), "ann")).may_act
+        assert [await is_taken(market, each) for each in (old, agent)] == [damaged == "agent.key", False]
+    assert list(town.keys.glob("*/next*")) == []
+    async with opened(town) as market:
+        known = await as_agent(market, "ann", town.agent("ann").key)
+        assert (known.mandate, known.not_after_s) == (MANDATE, start_s(date(2030, 1, 1)))
+        write_readings(town.inbox / "first.csv")
+        assert (await morning_after(market, FIRST)).startswith("2 homes billed")
+
+
+async def test_a_damaged_key_is_no_way_to_end_a_familys_other_keys_unasked(tmp_path):
+    town, helper = make_town(tmp_path / "town"), SigningKey.generate()
+    async with opened(town) as market:
+        await authorise(market.member("ann"), helper)
+        browser = Authority.load(town.keys / "ca").issue_client(
+            "bob", role="home", not_before_s=start_s(OPENS)
+        )
+        binding = Binding(party_id="town.bob", client_id=browser.client_id)
+        await market.member("registrar").submit("registry:replace_client", binding)
+        assert await is_taken(market, browser)
+        (town.keys / "bob" / f"{browser.client_id}.der").write_bytes(browser.certificate)
+        for file in ("ann/agent.key", "ann/client.key", "bob/client.key"):
+            (town.keys / file).write_text("damaged")
+        done = await replace_key(town, endpoint_of(market), "ann")
+        assert (done.old_id, done.may_act) == ("", False)
+        await as_agent(market, "ann", helper)
+        with pytest.raises(RenewalRefused, match="--take-back"):
+            await replace_key(town, endpoint_of(market), "bob")
+        assert await is_taken(market, browser)
+        assert (await replace_key(town, endpoint_of(market), "bob", take_back=True)).may_act
+        assert [await is_taken(market, each) for each in (browser, town.member("bob"))] == [False, True]
+
+
+async def test_a_home_whose_damaged_key_kept_it_off_the_ledger_is_registered_with_a_new_one(tmp_path):
+    town = make_town(tmp_path / "town")
+    old = town.member("ann")
+    (town.keys / "ann" / "client.key").unlink()
+    async with opened(town) as market:
+        await replace_key(town, endpoint_of(market), "ann")
+        assert not await is_taken(market, old)
+    async with opened(town) as market:
+        write_readings(town.inbox / "first.csv")
+        assert (await morning_after(market, FIRST)).startswith("2 homes billed")
+        await as_agent(market, "ann", town.agent("ann").key)
+
+
 def test_the_command_waits_for_a_stopped_service_and_is_logged(tmp_path):
     run("market init", tmp_path / "town", "--time-zone", "Europe/Vienna")
     settings = tmp_path / "town" / "market.toml"

@@ -109,7 +109,7 @@ async def test_a_renewal_that_breaks_off_is_finished_by_the_next_and_leaves_a_br
             raise NotSubmitted("the ledger is away")
 
         with monkeypatch.context() as patch:
-            patch.setattr(KeyRenewal, "_bring_agents", lose_the_ledger)
+            patch.setattr(KeyRenewal, "bring_agents", lose_the_ledger)
             with pytest.raises(NotSubmitted):
                 await renew_keys(town, endpoint_of(market))
         outcomes = await renew_keys(town, endpoint_of(market))
