@@ -8,7 +8,7 @@ Nothing of this reaches the ledger. Power is in W, and positive where it is draw
 import math
 import threading
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Annotated, Final, NamedTuple
 
@@ -153,11 +153,18 @@ class BalanceAggregator:
             last_s = self._metered_s
             if last_s is None or not 0 <= at_s - last_s <= FRESH_S:
                 self._correction, last_s = _Correction(), at_s
-            expected_w = _respond(self._fresh(at_s), self._correction, self.limit).flow_w
-            unreported_w, weight = self._correction
+            received = _counted(self._fresh(at_s), self._correction)
+            expected = _respond(list(received.values()), self._correction, self.limit)
+            unreported_w, weight, before_w, _ = self._correction
             step = -math.expm1((last_s - at_s) / METER_LAG_S)
+            reported_w = {home: (1 - step) * each for home, each in before_w.items() if abs(each) >= 1}
+            for home, each in received.items():
+                reported_w[home] = reported_w.get(home, 0.0) + step * _power_at(each, expected)
             self._correction = _Correction(
-                unreported_w + step * (grid_w - expected_w), weight + step * (1 - weight)
+                unreported_w + step * (grid_w - expected.flow_w),
+                weight + step * (1 - weight),
+                reported_w,
+                step,
             )
             self._metered_s = at_s
 
@@ -168,25 +175,71 @@ class BalanceAggregator:
             received, correction = self._fresh(at_s), self._correction if is_metered else _Correction()
         if len(received) < FEWEST_HOMES:
             return None
-        share, relief, _ = _respond(received, correction, self.limit)
+        share, relief, _ = _respond(list(_counted(received, correction).values()), correction, self.limit)
         rounded = {  # to the safe side
             groups: math.copysign(math.ceil(STEPS * abs(each)) / STEPS, each)
             for groups, each in relief.items()
         }
         return Signal(at_s=at_s, share=share, relief=rounded, is_metered=is_metered)
 
-    def _fresh(self, at_s: int) -> list[_Received]:
+    def _fresh(self, at_s: int) -> dict[str, _Received]:
         self._reports = {
             home: each for home, each in self._reports.items() if abs(at_s - each.at_s) <= FRESH_S
         }
-        return list(self._reports.values())
+        return dict(self._reports)
 
 
 class _Correction(NamedTuple):
-    """What the meter adds to the reports, and its weight, which rises from 0 to 1 with the same lag."""
+    """What the meter adds to the reports, and its weight, which rises from 0 to 1 with the same lag.
+
+    `reported_w` is each home's reported power, with that lag too. If it was false, `unreported_w` cancels it.
+    `step` is the weight of the last reading.
+    """
 
     unreported_w: float = 0.0
     weight: float = 0.0
+    reported_w: Mapping[str, float] = {}
+    step: float = 0.0
+
+
+def _counted(received: dict[str, _Received], correction: _Correction) -> dict[str, _Received]:
+    """Hold each report within its connection's power of the home's recent mean, while a meter corrects.
+
+    Else the correction of a lie would add to the opposite lie, and both would move twice that power.
+    Batteries follow one reading late, which adds `step` of a full swing; the distance leaves room for that.
+    """
+    if not correction.weight:
+        return received
+    counted = {}
+    for home, each in received.items():
+        cancelled_w = correction.reported_w.get(home, 0.0)
+        low_w, high_w = sorted((cancelled_w, cancelled_w / correction.weight))  # they differ for a new meter
+        distance_w = each.connection_w / (1 + 2 * correction.step)
+        counted[home] = _between(each, high_w - distance_w, low_w + distance_w)
+    return counted
+
+
+def _between(received: _Received, least_w: float, most_w: float) -> _Received:
+    """Move a report's powers into a range; its envelope moves with it."""
+    at_s, report, connection_w = received
+
+    def held(power_w: float) -> float:
+        return min(max(power_w, least_w), most_w)
+
+    draw_w = held(report.draw_w)
+    if (room := report.room) is not None:
+        shift_w = draw_w - report.draw_w
+        room = Room(
+            groups=room.groups,
+            lower_w=room.lower_w + shift_w,
+            upper_w=room.upper_w + shift_w,
+            lowest_w=held(room.lowest_w),
+            highest_w=held(room.highest_w),
+        )
+    less_w, more_w = draw_w - held(report.at(-1)), held(report.at(1)) - draw_w
+    return _Received(
+        at_s, BalanceReport(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room), connection_w
+    )
 
 
 class _Response(NamedTuple):
@@ -230,13 +283,22 @@ def _response_at(
             continue
         over_w, under_w, less_w, more_w = map(math.fsum, zip(*pools[groups], strict=True))
         if limit is not None and groups == limit.groups:  # it comes last, so it knows what other pools shift
-            unreported_w, weight = correction
+            unreported_w, weight = correction.unreported_w, correction.weight
             over_w += unreported_w + weight * (flow_w - limit.upper_w - over_w)
             under_w += weight * (limit.lower_w - flow_w - under_w) - unreported_w
         over_w, under_w = max(over_w, 0.0), max(under_w, 0.0)
         relief[groups] = under_w / max(more_w, under_w, 1.0) - over_w / max(less_w, over_w, 1.0)
         flow_w += relief[groups] * (more_w if relief[groups] > 0 else less_w)
     return _Response(share, relief, flow_w + correction.unreported_w)
+
+
+def _power_at(received: _Received, response: _Response) -> float:
+    """Return one home's part of a response's flow."""
+    power_w, room = received.report.at(response.share), received.report.room
+    if room is None or not (relief := response.relief.get(room.groups)):
+        return power_w
+    excess = _excess(power_w, room, received.connection_w)
+    return power_w + relief * (excess.more_w if relief > 0 else excess.less_w)
 
 
 class _Excess(NamedTuple):

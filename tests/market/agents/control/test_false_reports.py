@@ -105,3 +105,65 @@ def test_a_meter_at_the_transformer_takes_no_relief_from_a_feeder():
     homes, limit = street(4, 3_000, upper_w=2_000, groups=3), MeteredLimit(1, -100_000, 100_000)
     given_w = batteries_w(homes, [], limit=limit, metered_min=60, unreported_w=-20_000)
     assert sum(given_w) == pytest.approx(-4_000, abs=100)
+
+
+def most_moved_w(homes, lies, *, limit=None, every_s=15):
+    """Return how far a liar of 14 kW moves all batteries at most; `lies` has minutes and a report or None."""
+    steps = [lie for minutes, lie in lies for _ in range(60 * minutes // every_s)]
+    sums_w = []
+    for told in ([None] * len(steps), steps):
+        balance, powers_w = BalanceAggregator(), [0.0] * len(homes)
+        balance.limit = limit
+        sums_w.append([])
+        for step, lie in enumerate(told):
+            at_s, seen = step * every_s, []
+            for number, ((targets, load_w), now_w) in enumerate(zip(homes, powers_w, strict=True)):
+                seen.append(Telemetry(at_s=at_s, grid_w=load_w + now_w, battery_w=now_w, stored_wh=10_000.0))
+                balance.tell(str(number), report_of(targets, seen[-1]), at_s=at_s, connection_kw=14)
+            if lie is None:
+                balance.forget("liar")
+            else:
+                balance.tell("liar", lie, at_s=at_s, connection_kw=14)
+            balance.meter(sum(each.grid_w for each in seen), at_s=at_s)
+            signal = balance.signal(at_s)
+            for number, ((targets, load_w), each) in enumerate(zip(homes, seen, strict=True)):
+                asked_w = set_points(targets, each, signal, until_s=at_s + 120).battery_w
+                powers_w[number] = min(max(-load_w, -2_500), 2_500) if asked_w is None else asked_w
+            sums_w[-1].append(sum(powers_w))
+    return max(abs(lied_w - honest_w) for honest_w, lied_w in zip(*sums_w, strict=True))
+
+
+DRAWS, FEEDS = BalanceReport(draw_w=14_000), BalanceReport(draw_w=-14_000)
+FREE, POOLED = street(14, 0, targets=WILLING), street(14, 2_000, upper_w=2_000)
+ON_ALL = MeteredLimit(1, -100_000, 28_000)
+
+
+@pytest.mark.parametrize("every_s", [15, 30])
+@pytest.mark.parametrize(
+    ("homes", "lies", "limit"),
+    [
+        (FREE, [(20, FEEDS), (10, DRAWS), (2, FEEDS), (2, DRAWS)], None),
+        (FREE, [(20, DRAWS), (1, None), (5, FEEDS)], None),
+        (POOLED, [(20, replace(WORST, draw_w=-14_000)), (5, WORST)], ON_ALL),
+        (POOLED, [(5, FEEDS), (5, WORST)], ON_ALL),
+        (POOLED + FREE, [(20, FEEDS), (5, WORST)], None),
+    ],
+    ids=["flips", "pauses", "under a limit", "with a new meter", "on a feeder"],
+)
+def test_with_a_meter_a_changing_lie_moves_no_more_than_its_connection(homes, lies, limit, every_s):
+    assert most_moved_w(homes, lies, limit=limit, every_s=every_s) <= 14_000 + 21 * len(homes)
+
+
+def test_with_a_meter_an_honest_swing_beyond_the_connection_is_answered_in_full_within_minutes():
+    balance, offers, shares = (
+        BalanceAggregator(),
+        BalanceReport(draw_w=0, less_w=10_000, more_w=10_000),
+        [0.0],
+    )
+    for at_s in range(0, 1_500, 15):
+        draw_w = -8_000 if at_s < 1_200 else 11_000
+        for home, report in enumerate([BalanceReport(draw_w=draw_w), offers, offers]):
+            balance.tell(str(home), report, at_s=at_s, connection_kw=14)
+        balance.meter(draw_w + 20_000 * shares[-1], at_s=at_s)
+        shares.append(balance.signal(at_s).share)
+    assert shares[-1] == pytest.approx(-0.55, abs=0.1)
