@@ -20,7 +20,7 @@ from market.office.customers import customer_of
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
-from market.portal.people.access import guests_too, sees_customer
+from market.portal.people.access import guests_too, sees_customer, sign_in_names
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.desk_figures import trade_figures
@@ -109,7 +109,7 @@ def erase() -> ResponseReturnValue:
 def _erasure(portal: Portal, household: Household) -> Erasure:
     today = portal.today()
     last = last_day(household, today)
-    people = [each.name for each in portal.accounts.of_home(household.home)]
+    people = sign_in_names(household.home)
     erased_on = max(erasure_day(last), today + timedelta(days=1))
     return Erasure(home=household.home, people=people, last_day=last, erased_on=erased_on)
 

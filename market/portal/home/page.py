@@ -12,6 +12,7 @@ from market.agents.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import gettext, locale
+from market.portal.people.access import sign_in_names
 
 bp = Blueprint("home", __name__)
 
@@ -74,11 +75,10 @@ def tariff_name() -> str:
 
 
 def _settings(portal: Portal, household: Household) -> MyHomePage:
-    people = [each.name for each in portal.accounts.of_home(household.home)]
     return MyHomePage(
         today=portal.today(),
         household=household,
-        people=people,
+        people=sign_in_names(household.home),
         has_order_books=bool(portal.town.settings.trading.market),
     )
 

@@ -63,6 +63,11 @@ def sees_customer() -> bool:
     return the_account().role is not Role.AUDITOR
 
 
+def sign_in_names(home: str) -> list[str]:
+    """Return the names of a home's accounts; none for an auditor, since many are e-mail addresses."""
+    return [each.name for each in the_portal().accounts.of_home(home)] if sees_customer() else []
+
+
 def first_page(account: Account) -> str:
     """Return the URL of an account's start page: the console for staff and auditors, else Today."""
     return url_for("console.overview.show" if account.role in OFFICE else "today.show")

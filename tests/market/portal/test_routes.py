@@ -39,7 +39,8 @@ HOME, WITH_AGENT, LEAVING = "home0001", "home0002", "home0003"
 CUSTOMER = msgspec.structs.replace(
     CUSTOMERS["ann"], name="Zora Quill", address=("Hidden Lane 7",), email="zora@example.org"
 )
-PERSONAL = (CUSTOMER.name, *CUSTOMER.address, CUSTOMER.email, CUSTOMER.iban)
+SIGN_IN_NAME = "quill.family@example.org"
+PERSONAL = (CUSTOMER.name, *CUSTOMER.address, CUSTOMER.email, CUSTOMER.iban, SIGN_IN_NAME)
 NEW_PASSWORD = "four other plain words"
 
 REFUSES_WITH = {"GET /welcome/<code>": 404, "POST /welcome/<code>": 400}
@@ -168,6 +169,7 @@ def site(town, tmp_path_factory):
         made, compiled = Site(stack.enter_context(with_ledger(portal))), folder.with_name("templates")
         compiled.mkdir(exist_ok=True)
         made.app.jinja_env.bytecode_cache = FileSystemBytecodeCache(str(compiled))
+        accounts.accept(made.link(Role.HOME), SIGN_IN_NAME, PASSWORD, now_s=int(time.time()))
         yield made
 
 
