@@ -104,6 +104,16 @@ class Database:
         except (SQLAlchemyError, sqlite3.Error) as error:
             raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
 
+    def is_empty(self) -> bool:
+        """Tell whether it has no tables, without making a missing SQLite file; raise `DatabaseUnusable`."""
+        if self._is_sqlite and not Path(make_url(self.url).database or "").exists():
+            return True
+        try:
+            with self.reading() as connection:
+                return not inspect(connection).get_table_names()
+        except (SQLAlchemyError, sqlite3.Error) as error:
+            raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
+
     def check(self, concern: Concern) -> Check:
         """Return whether the database answers now."""
 

@@ -44,7 +44,9 @@ A copy from before a migration is left out too: it may hold homes that were eras
 rollback counters, by whose absence a restored meter knows that its one-time keys may have been used.
 """
 
-COUPLED: Final = re.compile(r"(keys|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)")
+COUPLED: Final = re.compile(
+    r"(keys|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)|last-invoices\.json"
+)
 """Files that must be consistent with the databases."""
 
 PATIENCE_S, LOOK_AGAIN_S = 900, 0.25

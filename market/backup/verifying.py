@@ -12,7 +12,7 @@ from market.billing.bank.account_terms import read_terms
 from market.billing.bank.journal import read_journal
 from market.billing.bank.waiting import read_waiting
 from market.billing.invoicing.documents import read_issued
-from market.billing.invoicing.numbering import read_gap
+from market.billing.invoicing.numbering import read_gap, require_whole
 from market.town.folder import OFFICERS, Town
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger
@@ -50,7 +50,8 @@ def verify(
 def problems_of(folder: Path) -> list[str]:
     """Return the problems of an unpacked backup; only the databases in the folder are opened."""
     found = []
-    for check in (databases.require_sound, _check_keys, _check_ledger, _check_tariffs, _check_invoices):
+    checks = _check_records, _check_keys, _check_ledger, _check_tariffs, _check_invoices
+    for check in (databases.require_sound, *checks):
         try:
             check(folder)
         except WattloomError as error:
@@ -65,6 +66,11 @@ def height_of(ledger: LedgerFolder) -> int:
     with ledger.read_store() as store, store.snapshot() as view:
         version = read_version(view)
     return 0 if version is None else version.height
+
+
+def _check_records(folder: Path) -> None:
+    if Town(folder).has_served_homes() and not (folder / "records.db").exists():
+        raise BackupError("records.db: is missing, although the market has homes")
 
 
 def _check_keys(folder: Path) -> None:
@@ -97,5 +103,5 @@ def _check_tariffs(folder: Path) -> None:
 
 def _check_invoices(folder: Path) -> None:
     invoices = Town(folder).invoices
-    for read in (read_issued, read_gap, read_journal, read_waiting, read_terms):
+    for read in (read_issued, read_gap, require_whole, read_journal, read_waiting, read_terms):
         read(invoices)

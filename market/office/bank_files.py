@@ -15,7 +15,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction
 from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, preview, unbanked
 from market.billing.bank.renewing import BankFile
-from market.billing.invoicing.numbering import require_resumed, writing
+from market.billing.invoicing.numbering import note_written, require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
 from market.office.customers import customers_of
 from market.office.today import market_today
@@ -99,6 +99,7 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
         require_resumed(folder)
         follow_setting(folder, set_off=town.settings.accounts.set_off)
         written, _ = await write_bank_files(folder, client, today=today, customers=customers)
+        note_written(folder)
     return [each.name for each in written if each.suffix == ".xml"]
 
 

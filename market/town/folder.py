@@ -185,8 +185,12 @@ class Town:
         return self.settings.chain_id == SIMULATED
 
     def records(self) -> Records:
-        """Open the utility's records."""
-        return Records(self.records_url)
+        """Open the utility's records; raise `DatabaseUnusable`, also if they are lost."""
+        return Records(self.records_url, must_exist=self.has_served_homes())
+
+    def has_served_homes(self) -> bool:
+        """Tell by the folder alone whether the market has homes and has opened a day."""
+        return any(self.tariffs.path.glob("*.yaml")) and any(self.keys.glob("*/agent.key"))
 
     @property
     def records_url(self) -> str:

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -16,6 +16,7 @@ from market.town.folder import Town
 from market.town.heartbeat import read_heartbeat
 from network.client import AsyncClient
 from network.gateway.server import GatewayThread
+from network.solo.folder import LedgerFolderError
 from network.solo.local_client import LocalClient
 from network.solo.sequencer import SoloEngine, present_ns
 from wattloom.logs import log
@@ -47,6 +48,7 @@ async def running_ledger(town: Town, clock: Clock, *, asks_directly: bool = Fals
     if settings.gateways:
         yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
         return
+    _require_blocks(town)
     extend_certificate(town)
     folder = town.ledger()
     replayed = clock if isinstance(clock, ReplayClock) else None
@@ -66,6 +68,18 @@ async def running_ledger(town: Town, clock: Clock, *, asks_directly: bool = Fals
         with GatewayThread(engine, tls=tls, address=address) as gateway:
             place = [gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock.seconds
             yield _LocalEndpoint(*place, engine=engine) if asks_directly else Endpoint(*place)
+
+
+def _require_blocks(town: Town) -> None:
+    """Refuse to begin the own ledger again from its genesis if the journal has duties done on it."""
+    folder = town.ledger()
+    if (folder.data_path / "data.mdb").exists():
+        return
+    with closing(town.records()) as records:
+        last = records.last_entry()
+    # A ledger that is carried over has no blocks either, but begins after the journal's end.
+    if last is not None and (not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds):
+        raise LedgerFolderError(f"{folder.path}: has lost its blocks; put them back, or restore a backup")
 
 
 def extend_certificate(town: Town) -> None:

@@ -2,6 +2,9 @@
 
 The lost machine may have used numbers, and written bank files, of which the backup knows nothing. No ledger
 has them all. So a restored folder of invoices is held until its operator names the last number that was sent.
+
+A market also notes its last numbers beside the folder. Else a folder that is deleted, or whose disk is not
+mounted, would look new, and its months would be invoiced and collected again.
 """
 
 import time
@@ -40,6 +43,15 @@ class InvoicesHeld(BillingError):
         )
 
 
+class InvoicesLost(BillingError):
+    """A market's folder of invoices lacks documents or bank files that it has had."""
+
+    def __init__(self, folder: Path, first: int, last: int) -> None:
+        super().__init__(
+            f"{folder}: has lost files of the invoices {first} to {last}; put them back, or restore a backup"
+        )
+
+
 class InvoicesBusy(BillingError):
     """Another process or thread writes in the folder of invoices."""
 
@@ -66,6 +78,14 @@ class Gap(Record, frozen=True, kw_only=True):
     last_number: int = 0
     lost_months: tuple[str, ...] = ()
     unbooked: tuple[int, ...] = ()
+
+
+class _LastWritten(Record, frozen=True, kw_only=True):
+    """The highest `last_number` and `last_banked` that a market's folder has had."""
+
+    format: int = 1
+    number: int = 0
+    banked: int = 0
 
 
 @contextmanager
@@ -119,11 +139,39 @@ def write_gap(folder: Path, gap: Gap) -> None:
 
 
 def require_resumed(folder: Path) -> Gap:
-    """Return the folder's `Gap`; raise `InvoicesHeld` if invoices are on hold after a restore."""
+    """Return the folder's `Gap`; raise `InvoicesHeld` after a restore, or `InvoicesLost`."""
     gap = read_gap(folder)
     if gap.held_since_s is not None:
         raise InvoicesHeld(folder)
+    require_whole(folder)
     return gap
+
+
+def require_whole(folder: Path) -> None:
+    """Raise `InvoicesLost` if the folder ends before the numbers of `note_written`."""
+    noted = _last_written(folder)  # first: readers hold no lock
+    if noted.number and (number := last_number(folder)) < noted.number:
+        raise InvoicesLost(folder, number + 1, noted.number)
+    if noted.banked and (banked := last_banked(folder)) < noted.banked:
+        raise InvoicesLost(folder, banked + 1, noted.banked)
+
+
+def note_written(folder: Path) -> None:
+    """Note the last numbers of a market's folder beside it; under its lock, after `require_resumed`."""
+    now = _LastWritten(number=last_number(folder), banked=last_banked(folder))
+    if now != _last_written(folder):
+        files.replace(_note_of(folder), encode(now), mode=files.PRIVATE)
+
+
+def _last_written(folder: Path) -> _LastWritten:
+    try:
+        return decode(_note_of(folder).read_bytes(), _LastWritten)
+    except (FileNotFoundError, MalformedRecord):  # the next writer makes it again
+        return _LastWritten()
+
+
+def _note_of(folder: Path) -> Path:
+    return folder.parent / f"last-{folder.name}.json"
 
 
 def issued_numbers(folder: Path) -> set[int]:

@@ -15,7 +15,7 @@ from market.billing.bank.account_terms import follow_setting
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
-from market.billing.invoicing.numbering import require_resumed, writing
+from market.billing.invoicing.numbering import note_written, require_resumed, writing
 from market.endpoint import Endpoint
 from market.office.change_log import follow_files
 from market.office.customers import customers_of
@@ -68,7 +68,7 @@ async def write_run(
     Raises
     ------
     InvoicesBusy, InvoicesHeld : another writer is at work, or a restore is not finished; nothing has changed
-    BillingError, TariffError : a file has a mistake
+    BillingError, TariffError : a file has a mistake, or invoices are lost
     ClientError : the ledger does not answer
     """
     # The PDF libraries take a second to import, which nothing else should wait for.
@@ -100,6 +100,7 @@ async def write_run(
             else:
                 await asyncio.to_thread(write_document, folder, new.issued)
         later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
+        note_written(folder)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
         names = [file.name for file in (*earlier.written, *later.written) if file.suffix == ".xml"]
         listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []

@@ -23,7 +23,13 @@ from market.billing.invoicing import terms as stored_terms
 from market.billing.invoicing.corrections import changes_of, standing_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import DAY
-from market.billing.invoicing.numbering import issued_numbers, last_number, require_resumed, writing
+from market.billing.invoicing.numbering import (
+    issued_numbers,
+    last_number,
+    note_written,
+    require_resumed,
+    writing,
+)
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
 from market.billing.vat import TREATMENTS, charged_percent
@@ -310,6 +316,7 @@ class DocumentDesk:
             ask_for_run(self.town)  # first, so that a crash leaves no payment without its bank file
             for each in signed:
                 _write(self.town.invoices, each)
+            note_written(self.town.invoices)
         return signed
 
 

@@ -12,6 +12,7 @@ from identity.credentials import load_pem
 from identity.parsing import load_certificate, to_seconds
 from market.agents.household import Household
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import InvoicesLost, require_whole
 from market.office.customers import CUSTOMERS, customers_in_file
 from market.service.health.moment import CheckMoment, some_of
 from market.tariffs.mistakes import no_prices
@@ -36,6 +37,12 @@ KEYS: Final = Concern(
     "certificates",
     "All homes: the ledger refuses the market once its keys have expired.",
     "Stop the service and run `wattloom market renew-keys`.",
+)
+INVOICE_FILES: Final = Concern(
+    Part.MARKET,
+    "invoice_files",
+    "All homes: no invoice or bank file is written, so that none is issued twice.",
+    "Mount the disk of the folder invoices, put its files back, or restore a backup.",
 )
 HOME_KEYS: Final = Concern(
     Part.MARKET,
@@ -72,11 +79,15 @@ METER_FILES: Final = Concern(
 
 
 def check_files(moment: CheckMoment) -> Iterator[Check]:
-    """Yield the checks of disks, certificates, backup, tariff, spot prices and refused meter files."""
+    """Yield the checks of disks, certificates, lost invoices, backup, tariff, spot prices and meter files."""
     town = moment.town
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
     yield KEYS.judge(partial(_keys, moment))
+    try:
+        require_whole(town.invoices)
+    except InvoicesLost as lost:
+        yield INVOICE_FILES.failing(str(lost))
     if not town.is_simulated:
         yield from check_backup(town, now_s=moment.now_s)
     if moment.last is not None or not town.is_simulated:  # else its day is unknown

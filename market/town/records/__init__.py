@@ -34,10 +34,17 @@ _HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("h
 
 
 class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecords, CommunityRecords):
-    """The database, with its homes and customers; `url` is as in `wattloom.databases`."""
+    """The database, with its homes and customers; `url` is as in `wattloom.databases`.
 
-    def __init__(self, url: str) -> None:
+    A new database is made, unless it `must_exist`: then `DatabaseUnusable` is raised.
+    """
+
+    def __init__(self, url: str, *, must_exist: bool = False) -> None:
         super().__init__(databases.Database(url, migrations=MIGRATIONS))
+        if must_exist and self._database.is_empty():
+            self.close()
+            reason = "is missing or empty, although the market has homes; put it back, or restore a backup"
+            raise databases.DatabaseUnusable(url=url, reason=reason)
         self._database.migrate()
 
     def close(self) -> None:

@@ -1,0 +1,84 @@
+"""A market that has lost its invoices, records or blocks says so, and does not begin them anew."""
+
+import asyncio
+import shutil
+
+import pytest
+
+from market.backup.taking import back_up
+from market.billing.bills.key import BillingError
+from market.office.bank_files import write_ready
+from market.office.invoice_runs.run import write_run
+from market.service.health.checks import town_checks
+from market.town.agenda import DONE, Duty, events_of
+from network.solo.folder import LedgerFolderError
+from tests.market.office.invoice_runs.test_run import office_of
+from tests.market.office.invoice_runs.test_single_documents import JULY_5, command, run_on
+from tests.market.service.duties.test_opening import bill, june, town_of
+from tests.market.service.town import FIRST, make_town, opened
+from tests.releases.shell import attempt
+
+
+def failing(town):
+    return {each.key: each.sentence for each in town_checks(town) if each.state == "failing"}
+
+
+async def test_no_invoice_or_debit_is_written_twice_while_files_of_invoices_are_missing(tmp_path):
+    async with opened(town_of(tmp_path)) as market:
+        town, aside = market.town, tmp_path / "aside"
+        for home in ("ann", "bob"):
+            market.records.change_household(home, until=june(3))
+        await bill(market, 2, 3)
+        assert len((await run_on(market, JULY_5)).invoices) == 2
+        assert (await command(market, "charge", "ann", "5", "--text", "Fee", "--write")).exit_code == 0
+
+        for lost in (town.invoices, town.invoices / "bank", town.invoices / "issued" / "3.json"):
+            lost.rename(aside)
+            with pytest.raises(BillingError, match="has lost"):
+                await write_run(office_of(market))
+            with pytest.raises(BillingError, match="has lost"):
+                await write_ready(town, market.records, market.member("bank"), JULY_5)
+            charged = await command(market, "charge", "bob", "5", "--text", "Fee", "--write")
+            assert "has lost" in charged.stderr
+            assert "market.invoice_files" in await asyncio.to_thread(failing, town)
+            shutil.rmtree(lost, ignore_errors=True)  # it has only the lock
+            aside.rename(lost)
+
+        assert not (await write_run(office_of(market))).invoices
+        assert "market.invoice_files" not in await asyncio.to_thread(failing, town)
+
+    shutil.rmtree(town.invoices)
+    assert "has lost files of the invoices 1 to 3" in "".join(back_up(town, tmp_path).problems)
+
+
+@pytest.mark.parametrize("is_emptied", [False, True])
+async def test_lost_records_are_not_taken_for_a_market_without_homes(tmp_path, is_emptied):
+    town = make_town(tmp_path / "town")
+    async with opened(town):
+        pass
+    file = town.path / "records.db"
+    file.rename(tmp_path / "aside")
+    if is_emptied:
+        file.touch()
+
+    refused = attempt("market homes", town.path)
+    assert (refused.exit_code, "is missing or empty" in refused.stderr) == (2, True)
+    assert "is missing or empty" in failing(town)["market.records"]
+    assert "records.db" in "".join(back_up(town, tmp_path).problems)
+    assert file.exists() == is_emptied
+
+    (tmp_path / "aside").replace(file)
+    assert "ann" in attempt("market homes", town.path).stdout
+
+
+async def test_a_ledger_without_its_blocks_does_not_begin_again(tmp_path):
+    town = make_town(tmp_path / "town")
+    async with opened(town) as market:
+        duty = next(each for each in events_of(town.settings, FIRST) if each.duty is Duty.BILL)
+        market.records.note(duty, DONE)
+    shutil.rmtree(town.ledger().data_path)
+
+    with pytest.raises(LedgerFolderError, match="has lost its blocks"):
+        async with opened(town):
+            pass
+    assert not town.ledger().data_path.exists()
