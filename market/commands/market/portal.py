@@ -98,6 +98,8 @@ def portal(
             metrics_port=metrics_port,
         ) as server,
     ):
+        if town.is_simulated and not replayed:
+            warn(f"{folder} is a simulation, but the pages go by today's date; add --replayed for its days")
         tell(f"the portal of {town.settings.organisation} is at {origin or f'http://localhost:{port}'}")
         gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
         server.run()

@@ -4,13 +4,17 @@ import re
 import signal
 import subprocess
 import sys
+from contextlib import nullcontext
+from unittest.mock import Mock
 from urllib.request import urlopen
 
 import pytest
+from typer.testing import CliRunner
 
 from market.town.folder import Town
 from tests.market.portal.visitor import signed_in
 from tests.releases.shell import attempt
+from wattloom.cli import app as commands
 from wattloom.ports import free_ports
 
 
@@ -46,6 +50,15 @@ def test_an_invitation_leads_to_where_the_portal_is_served(town):
         finally:
             served.kill()
     assert wattloom("invite", town.path, "home0001").stdout.startswith(f"http://localhost:{port}/welcome/")
+
+
+@pytest.mark.parametrize(("options", "is_warned"), [([], True), (["--replayed"], False)])
+def test_the_portal_of_a_replay_warns_unless_it_goes_by_its_clock(town, monkeypatch, options, is_warned):
+    monkeypatch.setattr("market.commands.market.portal._server", lambda *_, **__: nullcontext(Mock()))
+    monkeypatch.setattr("gc.freeze", lambda: None)
+    monkeypatch.setattr("wattloom.logs.configure", lambda: None)
+    served = CliRunner().invoke(commands, ["market", "portal", str(town.path), *options])
+    assert (served.exit_code, "add --replayed" in served.stderr) == (0, is_warned)
 
 
 def test_nobody_is_invited_to_a_home_that_does_not_exist(town):
