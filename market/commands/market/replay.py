@@ -4,6 +4,7 @@ import asyncio
 import atexit
 import gc
 import math
+import shlex
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
@@ -160,6 +161,8 @@ def replay(
         tell(_changes(records.households()))
         records.close()
     _show(found, f"{replayed.first} to {last}", as_json=as_json)
+    if not as_json:
+        tell(f"to see it in a browser: wattloom market portal {shlex.quote(str(to))} --replayed")
 
 
 def _spare_collector() -> None:
@@ -183,6 +186,8 @@ def _changes(homes: "Sequence[Household]") -> str:
 
 def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
     ways, saved = found.ways, float(found.saved.sum())
+    by_sharing = ways["alone"].total - ways["sharing"].total
+    by_coordination = ways["sharing"].total - ways["market"].total
     if found.perfect_in_groups:
         tell("in so large a town the one planner works in groups, which costs a little more than the least")
     if as_json:
@@ -195,6 +200,8 @@ def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
             "invoiced": found.invoiced_cents / 100,
             "rebate": round(float(found.rebate.sum()), 2),
             "saved": round(saved, 2),
+            "by_sharing": round(by_sharing, 2),
+            "by_coordination": round(by_coordination, 2),
             "kept_percent": round(100 * found.kept, 1),
             "kept_is_valid": found.is_bounded,
             "losers": found.losers,
@@ -214,10 +221,13 @@ def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
     _show_ways(found)
     if found.limits.slots:
         typer.echo(found.limits.sentence)
-    outcome = f"saved {_money(saved)}" if round(saved, 2) >= 0 else f"lost {_money(-saved)}"
     paid, invoiced, unit = _money(ways["market"].paid), _money(found.invoiced_cents / 100), found.currency
-    typer.echo(f"{days}: {len(found.homes)} homes paid {paid} {unit}, and {outcome} {unit}")
+    typer.echo(f"{days}: {len(found.homes)} homes paid {paid} {unit}, and {_outcome(saved)} {unit}")
     typer.echo(f"with VAT and fixed charges, their invoices come to {invoiced} {unit}")
+    typer.echo(
+        f"plain sharing has {_outcome(by_sharing)} {unit}, "
+        f"and coordination has {_outcome(by_coordination)} {unit} on top of it"
+    )
 
 
 def _show_ways(found: "TownResult") -> None:
@@ -231,6 +241,10 @@ def _show_ways(found: "TownResult") -> None:
     typer.echo(
         "no share of the possible saving is shown: at these prices the planner may miss the least cost"
     )
+
+
+def _outcome(saved: float) -> str:
+    return f"saved {_money(saved)}" if round(saved, 2) >= 0 else f"lost {_money(-saved)}"
 
 
 def _money(amount: float) -> str:

@@ -1,5 +1,6 @@
 """A replay under spot prices, and what its command tells."""
 
+import json
 from dataclasses import replace
 from datetime import date
 
@@ -77,6 +78,17 @@ def test_shares_are_shown_only_of_a_true_bound(capsys, change, has_shares):
     _show(replace(found, **change), "today", as_json=False)
     shown = capsys.readouterr().out
     assert ("%" in shown, "no share of the possible saving" in shown) == (has_shares, not has_shares)
+
+
+@pytest.mark.parametrize(("paid", "outcome"), [(7.5, "has saved 0.25 EUR"), (8.5, "has lost 0.75 EUR")])
+def test_the_saving_is_split_into_sharing_and_coordination_after_wear(capsys, paid, outcome):
+    costs = {"rebate": np.ones(1), "wear": 0.5, "alone_wear": 0.25, "sharing": Cost(8, 0.25)}
+    found = TownResult(("a",), np.array([paid]), np.array([9.0]), 7.0, 1, currency="EUR", **costs)
+    _show(found, "today", as_json=False)
+    assert f"plain sharing has saved 1.00 EUR, and coordination {outcome}" in capsys.readouterr().out
+    _show(found, "today", as_json=True)
+    facts = json.loads(capsys.readouterr().out)
+    assert (facts["by_sharing"], facts["by_coordination"]) == (1, facts["saved"] - 1)
 
 
 def test_days_without_spot_prices_are_refused_before_anything_is_written(tmp_path):
