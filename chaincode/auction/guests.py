@@ -6,11 +6,11 @@ flowed. The market takes no fee from a guest.
 
 from collections.abc import Iterator
 
-from chaincode.api import Context
+from chaincode.api import Context, Forbidden
 from chaincode.api.records import decode, organisation_of
 from chaincode.auction.errors import NoTariff
 from chaincode.auction.records import LONGEST_DAY_S, Market
-from chaincode.metering import keys
+from chaincode.metering import gain_caps, keys
 from chaincode.metering.archive import LONGEST_PERIOD_S
 from chaincode.metering.prices import FREE
 from chaincode.metering.records import Latest, Period
@@ -22,6 +22,15 @@ def is_guest(ctx: Context, market: Market, party_id: str) -> bool:
     if ctx.rules_version < 3 or organisation == organisation_of(market.utility):
         return False
     return (ctx.within("metering").state.find(keys.latest(organisation), Latest) or Latest()).end_s > 0
+
+
+def require_same_cap(ctx: Context, market: Market, flow: range) -> None:
+    """Raise `Forbidden` if only one of the caller's utility and the market's caps gains during a flow.
+
+    Else a home without a cap could cash out the credit of a friend whose utility has one.
+    """
+    if gain_caps.caps_differ(ctx, {ctx.caller.organisation, organisation_of(market.utility)}, flow):
+        raise Forbidden(needed="a utility that caps gains at that time if, and only if, the market's does")
 
 
 def own_rates(ctx: Context, party_id: str, start_s: int, duration_s: int) -> list[int]:

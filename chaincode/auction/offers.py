@@ -27,6 +27,7 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offer:
     Raises
     ------
     NotFound : no such request, the home is not registered, or has no account
+    Forbidden : only one of the home's utility and the market's caps gains
     OwnRequest : the request is the caller's
     BiddingClosed, TooManyOrders : the request takes no more offers, or no more of this home
     BookFull : it is full, and no other offer would save the buyer less
@@ -43,6 +44,7 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offer:
     if asked.party_id == home.party_id:
         raise OwnRequest(request_id=asked.request_id)
     _require_open(ctx, asked)
+    guests.require_same_cap(ctx, home.market, asked.flow)
     prices.require_price_between(
         request.price_nano_per_wh,
         lowest=_lowest_offer(ctx, home.market, asked),

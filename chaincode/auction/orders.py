@@ -34,6 +34,7 @@ def place_order(ctx: Context, request: PlaceOrder) -> Order:
     ------
     NotFound : no such market, the home is not registered, or has no account
     BookClosed, BookFull, TooManyOrders : the slot takes no more orders, or no more of this home
+    Forbidden : only one of the home's utility and the market's caps gains
     WrongForm : the market takes sealed orders
     NoTariff, NotConnected : the utility has not set the tariff, or not connected the home
     PriceOutOfBounds : the price is below the feed-in tariff or above the grid's, of the home's own utility
@@ -119,6 +120,7 @@ def commit_order(ctx: Context, request: CommitOrder) -> SealedOrder:
     Raises
     ------
     NotFound : no such market, the home is not registered, or has no account
+    Forbidden : only one of the home's utility and the market's caps gains
     WrongForm : the market takes open orders
     BookClosed, BookFull, TooManyOrders : the slot takes no more orders, or no more of this home
     NoTariff, NotConnected : the utility has not set the tariff, or not connected the home

@@ -132,7 +132,7 @@ def request_energy(ctx: Context, request: RequestEnergy) -> Request:
     Raises
     ------
     NotFound : no such market, the home is not registered, or has no account
-    Forbidden : without bidding, and the utility is of another organisation
+    Forbidden : without bidding, and the utility is of another organisation; or only one of both caps gains
     TooLateToBid : delivery begins before offers could come in, or within the market's gate closure
     TooFarAhead : delivery lies beyond the market's horizon
     InvalidArgument, NoTariff : see `prices.mean_rates`
@@ -151,6 +151,7 @@ def request_energy(ctx: Context, request: RequestEnergy) -> Request:
         raise Forbidden(needed="a home of the utility's organisation, or bidding")
     _require_time(ctx, request)
     asked = _new_request(ctx, market, request, connection)
+    guests.require_same_cap(ctx, market, asked.flow)
     ctx.caller.require_price(asked.grid_nano_per_wh, buying=True)
     home = home.promise(Side.BUY, asked.need_wh)
     account = account.lock(asked.cost_nano)

@@ -6,7 +6,7 @@ alike.
 
 What a home earns by selling is held in its account until its bill takes it, or the market's `hold_s` has
 passed. Otherwise two homes could sell each other energy that never flows, and leave the bill to their
-utility. In a period that caps gains it is also held until the bill has come.
+utility. In a period that caps gains it is also held until a bill by a measured reading has come.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -188,14 +188,27 @@ def free_after_bill(ctx: Context, party_id: str, slots: range) -> None:
 def _free_unless_awaited(ctx: Context, party_id: str, day: int) -> int | None:
     """Free a day's earnings; or return until when they wait for a bill that caps gains."""
     traded = ctx.state.find(keys.traded(party_id, day), Traded) if ctx.rules_version >= 3 else None
-    if traded is not None and traded.held_nano:
-        starts = range(day * DAY_S, (day + 1) * DAY_S, QUARTER_S)
-        rows = zip(starts, traded.energy_wh.values or ZEROS, traded.paid_nano.values or ZEROS, strict=True)
-        times = [range(start_s, start_s + QUARTER_S) for start_s, wh, nano in rows if wh or nano]
-        if (until_s := gain_caps.bill_awaited_until_s(ctx, party_id, times)) is not None:
-            return until_s
-    _free_held(ctx, party_id, day, most_nano=None)
-    return None
+    until_s = _awaited_until_s(ctx, party_id, day, traded) if traded and traded.held_nano else None
+    if until_s is None:
+        _free_held(ctx, party_id, day, most_nano=None)
+    return until_s
+
+
+def _awaited_until_s(ctx: Context, party_id: str, day: int, traded: Traded) -> int | None:
+    starts = range(day * DAY_S, (day + 1) * DAY_S, QUARTER_S)
+    rows = zip(starts, traded.energy_wh.values or ZEROS, traded.paid_nano.values or ZEROS, strict=True)
+    times = [range(start_s, start_s + QUARTER_S) for start_s, wh, nano in rows if wh or nano]
+    return gain_caps.bill_awaited_until_s(ctx, party_id, times)
+
+
+def hold_refund(ctx: Context, party_id: str, slots: range, refund_nano: int) -> None:
+    """Hold again the earnings that a corrected bill gives back, if they still wait for a measured one."""
+    for day in days_of(slots) if ctx.rules_version >= 3 and refund_nano > 0 else ():
+        traded = ctx.state.find(keys.traded(party_id, day), Traded) or Traded()
+        part_nano = min(refund_nano, sum(max(-nano, 0) for nano in traded.paid_nano) - traded.held_nano)
+        if part_nano > 0 and _awaited_until_s(ctx, party_id, day, traded) is not None:
+            _hold(ctx, party_id, day, part_nano)
+            refund_nano -= part_nano
 
 
 def free_for_bill(ctx: Context, party_id: str, slots: range, amount_nano: int) -> None:

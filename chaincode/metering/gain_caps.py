@@ -1,16 +1,17 @@
 """Caps on gains: a utility's choice, for each period, that its credit buys energy alone.
 
 Bills of such a period follow `by_meter.cap_gain`. Sessions also move money that is no price of energy, and
-ask `creditor_of` whether credit may pay that. A seller's earnings stay held until its bill has come.
+ask `creditor_of` whether credit may pay that. A seller's earnings stay held until a measured bill has come.
+The cap is in the bill of the home that gains, so firm trades need it on both sides or on neither.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from chaincode.api import Context
 from chaincode.api.records import decode, organisation_of
 from chaincode.metering import keys
 from chaincode.metering.kept import closes_s, require_kept
-from chaincode.metering.records import MAX_SLOTS, Creditor, GainCap, HomeBill, Period, PeriodRef
+from chaincode.metering.records import MAX_SLOTS, Creditor, GainCap, HomeBill, Period, PeriodRef, Quality
 from wattloom import DAY_S
 
 
@@ -50,6 +51,26 @@ def creditor_of(ctx: Context, party_id: str) -> str | None:
     return None if found is None else found.utility
 
 
+def caps_differ(ctx: Context, organisations: Collection[str], slots: range) -> bool:
+    """Tell whether some of the organisations cap gains during slots, and others do not; for any context.
+
+    Where one has opened no period yet, its latest choice counts.
+    """
+    if ctx.rules_version < 3 or len(organisations) < 2:
+        return False
+    metering = ctx.within("metering")
+    return len({each for name in sorted(organisations) for each in _has_caps(metering, name, slots)}) > 1
+
+
+def _has_caps(ctx: Context, organisation: str, slots: range) -> list[bool]:
+    """Tell of each of an organisation's periods during slots whether it has a cap."""
+    found = _periods_during(ctx, organisation, slots.start, slots.stop)
+    caps = [keys.gain_cap(organisation, each.slot_start_s) for each in found if each.end_s > slots.start]
+    if not found or found[-1].end_s < slots.stop:
+        caps.append(keys.creditor(organisation))
+    return [ctx.state.exists(key) for key in caps]
+
+
 def is_billed_at_once(ctx: Context, party_id: str, slots: range) -> bool:
     """Tell whether a period of a home's utility begins with the slots and has them all; for any context."""
     period = ctx.within("metering").state.find(keys.period(organisation_of(party_id), slots.start), Period)
@@ -59,7 +80,7 @@ def is_billed_at_once(ctx: Context, party_id: str, slots: range) -> bool:
 def bill_awaited_until_s(ctx: Context, party_id: str, traded: Sequence[range]) -> int | None:
     """Return until when a period with a cap can still bill a home's trades; None if no such bill is awaited.
 
-    `traded` are the times of the trades, in order and within one day.
+    `traded` are the times of the trades, in order and within one day. An estimate awaits its correction.
     """
     organisation, ends_s = organisation_of(party_id), []
     for period in _periods_during(ctx, organisation, traded[0].start, traded[-1].stop) if traded else ():
@@ -67,7 +88,7 @@ def bill_awaited_until_s(ctx: Context, party_id: str, traded: Sequence[range]) -
         has_trades = any(each.start < period.end_s and start_s < each.stop for each in traded)
         if has_trades and ctx.state.exists(keys.gain_cap(organisation, start_s)):
             bill = ctx.state.find(keys.bill(party_id, start_s), HomeBill)
-            if bill is None or bill.scheduled:
+            if bill is None or bill.scheduled or bill.quality is Quality.STATED:
                 ends_s.append(closes_s(ctx, period))
     return min((each for each in ends_s if each >= ctx.block_time_s), default=None)
 

@@ -314,6 +314,7 @@ def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
         paid_nano = amount_nano if payer == owed.party_id else -amount_nano
         owed = replace(owed, paid_nano=owed.paid_nano + paid_nano)
     ctx.state.put(keys.bill(owed.party_id, owed.slot_start_s), owed)
+    firm_trades.hold_refund(ctx, owed.party_id, _whole(owed), before_nano - max(owed.paid_nano, 0))
     firm_trades.free_after_bill(ctx, owed.party_id, _whole(owed))
     done = Reconciled(
         party_id=owed.party_id,

@@ -9,7 +9,7 @@ from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context, Int64Array, InvalidArgument
 from chaincode.api.records import organisation_of
 from chaincode.governance.rules import market_rules
-from chaincode.metering import connection, periods
+from chaincode.metering import connection, gain_caps, periods
 from chaincode.metering.connection import Promise
 from chaincode.registry.homes import load_home
 from chaincode.transactive import keys, limits, terms
@@ -175,6 +175,8 @@ def create(ctx: Context, request: OpenSession, *, has_host: bool = False) -> Ses
         load_home(ctx, party_id)
         if agreed.metered and organisation_of(party_id) != ctx.caller.organisation:
             raise InvalidArgument(reason=f"a metered session is for homes of {ctx.caller.organisation}")
+    if gain_caps.caps_differ(ctx, set(map(organisation_of, request.homes)), agreed.delivery()):
+        raise InvalidArgument(reason="the utilities of all homes must cap gains at that time, or none")
     session = Session(
         session_id=session_id,
         coordinator=ctx.caller.party_id,

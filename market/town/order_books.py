@@ -1,14 +1,17 @@
-"""Whether another utility's order books fit this market: the same slots and days, and a gate in time."""
+"""Whether another utility's order books fit this market: the same slots, days and cap, and a gate in time."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from chaincode.api import InvalidArgument, NotFound
+from chaincode.api.errors import UnknownFunction
+from chaincode.api.records import organisation_of
 from chaincode.auction.messages import MarketRef, SlotRef
 from chaincode.auction.records import Market, Tariff
+from chaincode.metering.records import GainCap, Period, PeriodRef
 from market.local_time import local_time
 from market.town.settings import MarketSettings
-from network.client import AsyncClient, Client, Refused
+from network.client import AsyncClient, Client, Refused, whole
 
 
 def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> str:
@@ -20,7 +23,14 @@ def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> str:
         market = client.evaluate("auction:read_market", MarketRef(market_id=settings.market_id), Market)
         asked = SlotRef(market_id=settings.market_id, slot_start_s=at_s)
         tariff = client.evaluate("auction:read_tariff", asked, Tariff)
-    return _misfit(settings, market, tariff, at_s)
+    has_cap: dict[str, bool] = {}
+    for ref in _days(settings, market, at_s):
+        with _if_found():
+            client.evaluate("metering:read_period", ref, whole(Period))
+            has_cap[ref.organisation] = False
+            client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
+            has_cap[ref.organisation] = True
+    return _misfit(settings, market, tariff, at_s) or _cap_misfit(has_cap)
 
 
 async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -> str:
@@ -32,7 +42,28 @@ async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -
         market = await client.evaluate("auction:read_market", MarketRef(market_id=settings.market_id), Market)
         asked = SlotRef(market_id=settings.market_id, slot_start_s=at_s)
         tariff = await client.evaluate("auction:read_tariff", asked, Tariff)
-    return _misfit(settings, market, tariff, at_s)
+    has_cap: dict[str, bool] = {}
+    for ref in _days(settings, market, at_s):
+        with _if_found():
+            await client.evaluate("metering:read_period", ref, whole(Period))
+            has_cap[ref.organisation] = False
+            await client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
+            has_cap[ref.organisation] = True
+    return _misfit(settings, market, tariff, at_s) or _cap_misfit(has_cap)
+
+
+def _days(settings: MarketSettings, market: Market | None, at_s: int) -> list[PeriodRef]:
+    """Name both utilities' periods of a time."""
+    start_s = settings.slots_of(settings.calendar.day(at_s)).start
+    names = () if market is None else (settings.organisation, organisation_of(market.utility))
+    return [PeriodRef(organisation=name, slot_start_s=start_s) for name in names]
+
+
+def _cap_misfit(has_cap: dict[str, bool]) -> str:
+    if len(set(has_cap.values())) < 2:
+        return ""
+    without, capping = sorted(has_cap, key=has_cap.__getitem__)
+    return f"only {capping} caps gains on that day; {without} needs cap_gains = true for its next days"
 
 
 @contextmanager
@@ -40,7 +71,8 @@ def _if_found() -> Iterator[None]:
     try:
         yield
     except Refused as refusal:
-        if refusal.code not in (NotFound.code, InvalidArgument.code):  # or no market can have the name
+        # No market can have such a name, or the rules know no caps yet.
+        if refusal.code not in (NotFound.code, InvalidArgument.code, UnknownFunction.code):
             raise
 
 

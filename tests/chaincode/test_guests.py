@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from chaincode.accounts.debts import DebtDays, DebtStatement
 from chaincode.accounts.records import Amount, Party
-from chaincode.api import Int64Array
+from chaincode.api import Forbidden, Int64Array, InvalidArgument
 from chaincode.auction.errors import NoTariff, PriceOutOfBounds
 from chaincode.auction.messages import (
     AmendOrder,
@@ -23,11 +23,13 @@ from chaincode.auction.records import Order, OrderTerms, Request, Side, Zone
 from chaincode.installed import CONTRACTS
 from chaincode.metering.billing import HomeEnergy, costs_of, sums_of
 from chaincode.metering.firm_trades import Trade
-from chaincode.metering.records import HomePeriod, Missed, PeriodRef, StateSums, Trades
+from chaincode.metering.records import GainCap, HomePeriod, Missed, PeriodRef, StateSums, Trades
 from chaincode.registry.records import Home
 from chaincode.testing import caller
+from chaincode.transactive.messages import OpenSession
 from tests import two_utilities as by_hand
 from tests.chaincode.metering.world import DELIVERY_S, World, key
+from tests.chaincode.transactive.community import terms as session_terms
 from tests.two_utilities import Deal, Prices, cents
 
 PRICES = {"north": Prices(30, 7, 3), "south": Prices(20, 6, "4.5"), "west": Prices(25, 5, 1)}
@@ -53,7 +55,7 @@ def home(name):
 class Valley(World):
     """One home of each utility, north's market, and an hour of delivery."""
 
-    def __init__(self, *, rules_version=3, zones=(), **southern):
+    def __init__(self, *, rules_version=3, zones=(), capping=(), **southern):
         super().__init__(1, rules_version=rules_version)
         self.contracts.update({name: each.under(rules_version) for name, each in CONTRACTS.items()})
         for name in ("south", "west"):
@@ -64,13 +66,13 @@ class Valley(World):
             self.submit(office, "registry:register_home", Home(party_id=party_id, limit_wh=10_000))
             money = Amount(party_id=party_id, amount_nano=10**12)
             self.submit(caller(f"{name}.bank", "settlement-agent"), "accounts:mint", money)
-        self.periods = {}
+        self.periods, self.capping = {}, capping
         for name, each in PRICES.items():
             terms = {
                 "shortfall_nano_per_wh": row(each.utility),
                 "surplus_nano_per_wh": row(each.feed_in),
                 "sharing": key(inside=nano(10), fee=nano(each.fee)),
-            }
+            } | ({"gain_cap": GainCap()} if name in capping else {})
             self.periods[name] = self.open_period(
                 utility(name), **terms | (southern if name == "south" else {})
             )
@@ -103,6 +105,7 @@ class Valley(World):
         private = private or Trade(0, 0)
         energy = HomeEnergy.of(party_id, [metered_wh], trades)
         energy = energy._replace(private_wh=[private.energy_wh], private_nano=[private.paid_nano])
+        energy = energy._replace(gain_cap=GainCap() if name in self.capping else None)
         missed = self.evaluate(
             home(name), "metering:read_missed", PeriodRef(organisation=name, **ref), Missed
         )
@@ -188,3 +191,56 @@ def test_a_guest_has_the_markets_fees_only_under_rules_2(rules_version, fee):
     connect = Connect(market_id="north", party_id=home("south").party_id, zone="far")
     valley.submit(utility("north"), "auction:connect", connect)
     assert valley.order("south", Side.BUY, 20).fee_nano_per_wh == nano(fee)
+
+
+def cash_out(valley, debtor, friend):
+    """Let a home buy 2,000 Wh dearly from a friend and sell 1,999 back; return the friend's cost, cents."""
+    valley.offer(friend, valley.request(debtor), 15)
+    valley.order(debtor, Side.SELL, 7, energy_wh=1_999)
+    valley.order(friend, Side.BUY, 7 + PRICES[friend].fee, energy_wh=1_999)
+    valley.advance_to(DELIVERY_S - 599)
+    valley.deliver(valley.periods["north"])
+    valley.bill(debtor, 1)
+    return valley.bill(friend, -1)
+
+
+@pytest.mark.parametrize(("debtor", "friend"), [("north", "south"), ("south", "north"), ("south", "west")])
+def test_a_friend_at_a_utility_without_a_cap_cannot_cash_out_a_capped_homes_credit(debtor, friend):
+    assert cash_out(Valley(), debtor, friend) < -15
+    assert cash_out(Valley(capping=PRICES), debtor, friend) > -0.1
+    with pytest.raises(Forbidden, match="caps gains"):
+        cash_out(Valley(capping=[debtor]), debtor, friend)
+
+
+@pytest.mark.parametrize("capping", [["north"], ["south"]])
+def test_a_guest_trades_in_no_way_unless_both_utilities_cap_gains_or_neither(capping):
+    valley = Valley(capping=capping)
+    asked = valley.request("north")
+    for trade in (
+        lambda: valley.order("south", Side.SELL, 13),
+        lambda: valley.request("south"),
+        lambda: valley.offer("south", asked, 13),
+    ):
+        with pytest.raises(Forbidden, match="caps gains"):
+            trade()
+
+
+def test_a_firm_session_has_no_homes_with_and_without_a_cap():
+    opening = OpenSession(
+        session_id="s",
+        homes=["north.h00", "south.h00"],
+        terms=session_terms(slot_start_s=DELIVERY_S, slots=1),
+    )
+    coordinator = caller("south.coordinator", "coordinator")
+    Valley(capping=PRICES).submit(coordinator, "transactive:open_session", opening)
+    with pytest.raises(InvalidArgument, match="cap gains"):
+        Valley(capping=["north"]).submit(coordinator, "transactive:open_session", opening)
+
+
+@pytest.mark.parametrize(("capping", "refund"), [(["north"], 2 * 6), (["north", "south"], 0)])
+def test_an_unkept_private_sale_costs_the_sellers_utility_the_same_whatever_the_buyers_caps(capping, refund):
+    valley = Valley(capping=capping)
+    valley.deliver(valley.periods["north"])
+    valley.bill("north", 0, Trade(-2_000, -2_000 * nano(13)))
+    assert valley.bill("south", 0, Trade(2_000, 2_000 * nano(13))) == 2 * 13 - refund
+    assert sum(valley.debt("north", "south").values()) == 2 * (27 - 6)

@@ -150,6 +150,14 @@ def sold_on_credit(after_days, **period):
     return world, world.homes[1]
 
 
+def bill(world, fed_wh, *, is_measured):
+    buyer, seller = world.homes
+    if is_measured:
+        world.vouch(seller, [-fed_wh])
+    world.settle({buyer.party_id: [9_000], seller.party_id: [-fed_wh]})
+    world.next_block()
+
+
 @pytest.mark.parametrize(
     ("cap", "days", "own_nano"), [(CAP, 3, 0), (CAP, 29, 0), (CAP, 30, SOLD_NANO), (UNSET, 3, SOLD_NANO)]
 )
@@ -164,11 +172,33 @@ def test_under_a_cap_a_silent_meter_frees_no_earnings_while_a_bill_can_come(cap,
 @pytest.mark.parametrize(("fed_wh", "own_nano"), [(9_000, SOLD_NANO), (0, 0)])
 def test_what_a_bill_leaves_of_earnings_is_free_once_the_hold_is_over(days, fed_wh, own_nano):
     world, seller = sold_on_credit(days)
-    world.settle({world.homes[0].party_id: [9_000], seller.party_id: [-fed_wh]})
-    world.next_block()
+    bill(world, fed_wh, is_measured=True)
     assert world.account(seller).own_nano == (own_nano if days > 3 else 0)
     world.advance_to(max(world.time_s, DELIVERY_S + 4 * DAY_S) + 1)
     assert (world.account(seller).own_nano, world.account(seller).held_nano) == (own_nano, 0)
+
+
+@pytest.mark.parametrize("estimates_wh", [[9_000], [0, 9_000]], ids=["at once", "as a correction"])
+@pytest.mark.parametrize(("fed_wh", "own_nano"), [(9_000, SOLD_NANO), (0, 0), (None, SOLD_NANO)])
+def test_an_estimate_frees_no_earnings_while_a_reading_can_come(estimates_wh, fed_wh, own_nano):
+    world, seller = sold_on_credit(4)
+    for each in estimates_wh:
+        bill(world, each, is_measured=False)
+    world.advance_to(DELIVERY_S + 20 * DAY_S)
+    assert (world.account(seller).own_nano, world.account(seller).held_nano) == (0, SOLD_NANO)
+    if fed_wh is None:
+        world.advance_to(DELIVERY_S + 31 * DAY_S)
+    else:
+        bill(world, fed_wh, is_measured=True)
+    assert (world.account(seller).own_nano, world.account(seller).balance_nano) == (own_nano, own_nano)
+    world.assert_timers_never_fail()
+
+
+def test_without_a_cap_a_corrected_estimate_is_paid_at_once():
+    world, seller = sold_on_credit(1, gain_cap=UNSET)
+    for each in (0, 9_000):
+        bill(world, each, is_measured=False)
+    assert world.account(seller).own_nano == SOLD_NANO
 
 
 def test_a_period_that_opens_late_may_cap_gains(world):

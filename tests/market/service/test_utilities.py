@@ -23,6 +23,7 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.service.duties.opening import gather
 from market.service.duties.orders import place_orders
+from market.service.duties.settlement_mode import with_gain_cap
 from market.service.views import keeping_views, open_views
 from market.store.views import Views
 from network.client import Refused
@@ -172,6 +173,19 @@ def test_agents_order_nothing_in_books_with_other_slots_or_days_and_the_journal_
     for note, setting in zip(valley.notes, ("slot_minutes = 60", "time_zone", "trading.market"), strict=True):
         assert note.startswith("no orders: ")
         assert setting in note
+
+
+async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_journal_says_why(tmp_path):
+    tariffs = [TARIFF.format(*map(float, (each.top, each.fee, each.feed_in))) for each in (NORTH, EAST)]
+
+    async def north_alone(market, period):
+        return await with_gain_cap(market, period) if market.settings.organisation == "north" else period
+
+    with patch("market.service.duties.opening.with_gain_cap", north_alone):
+        async with two_markets(tmp_path, tariffs, since=FIRST, until=FIRST) as (_, east):
+            assert await order(east, 20, Side.BUY, 20) == "FORBIDDEN"
+            done = await place_orders(east, start_s(FIRST), {"ann": 100}, due_s=int(east.clock.seconds()))
+    assert "only north caps gains on that day; east needs cap_gains = true" in done.note
 
 
 @contextmanager
