@@ -169,7 +169,7 @@ def targets_of(
     for row, planned in enumerate(plans):
         if planned.steered_wh:
             need_kwh[row] += np.array(planned.steered_wh) / WH_PER_KWH
-    allowed = _by_peak_rule(homes, envelopes, usual, habits, obligations)
+    allowed = _by_peak_rule(homes, envelopes, usual, habits, obligations, need_kwh)
     envelopes = _widened(envelopes, allowed, need_kwh)
 
     # 2. Find the targets that need no device, the highest draw, and the prices.
@@ -189,7 +189,7 @@ def targets_of(
         export_kwh = _export_kwh(
             list(batteries.values()), [plans[row] for row in rows], need_kwh[rows], may_resell=may_resell
         )
-        free = Habit(np.full(len(starts), np.inf), np.zeros(len(starts)))
+        free = Habit(np.full(len(starts), np.inf), *np.zeros((2, len(starts))))
         least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], scenarios_kwh)
         below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
         ahead = Horizon(
@@ -294,6 +294,7 @@ def _by_peak_rule(
     usual: UsualFlow | None,
     habits: Sequence[Habit | None],
     obligations: Sequence[Obligation | None],
+    need_kwh: FloatArray,
 ) -> dict[int, Habit]:
     """Return what the peak rule allows the batteries that have learned it, by row.
 
@@ -302,7 +303,7 @@ def _by_peak_rule(
     holds = np.isfinite(envelopes.upper_wh[:, 0]) & (envelopes.groups[:, 0] == 0)
     holds &= [each is None or not each.is_ready[0] for each in obligations]
     return {
-        row: habit.with_room(usual.room_kwh)
+        row: habit.with_room(usual.room_kwh, need_kwh[row])
         for row, habit in enumerate(habits)
         if usual is not None and habit is not None and holds[row] and homes[row].battery is not None
     }

@@ -25,7 +25,7 @@ def habits_of(agents: Sequence[Agent], starts: range) -> list[Habit | None]:
     if stale := [each for each in agents if each.household.battery and each.habit[0] != day]:
         _learn(stale, day)
     return [
-        Habit(habit.charge_kwh[places], habit.cover_share[places])
+        Habit(*(by_time[places] for by_time in habit))
         if (habit := each.habit[1]) is not None and each.household.battery
         else None
         for each in agents
@@ -55,5 +55,7 @@ def _habit(days: Sequence[Reading]) -> Habit | None:
     beyond_need_wh = np.maximum(net_wh, 0) - need_wh
     covered = np.maximum(-beyond_need_wh, 0).sum(axis=0) / np.maximum(need_wh.sum(axis=0), 1)
     return Habit(
-        np.maximum(beyond_need_wh, 0).mean(axis=0) / WH_PER_KWH, np.minimum(covered / WHOLE_COVER, 1.0)
+        charge_kwh=np.maximum(beyond_need_wh, 0).mean(axis=0) / WH_PER_KWH,
+        cover_share=np.minimum(covered / WHOLE_COVER, 1.0),
+        spare_kwh=np.maximum((sun_wh - load_wh).mean(axis=0), 0) / WH_PER_KWH,
     )

@@ -29,6 +29,10 @@ def usual(mean_kwh, *, spread_kwh=0.1, room_kwh=0.0):
     return UsualFlow(*(np.broadcast_to(each, 4).astype(float) for each in (mean_kwh, spread_kwh, room_kwh)))
 
 
+def habit_of(*, charge_kwh=0.0, cover_share=0.0, spare_kwh=0.0):
+    return Habit(*(np.broadcast_to(each, 4).astype(float) for each in (charge_kwh, cover_share, spare_kwh)))
+
+
 def battery_w(
     flow,
     *,
@@ -91,28 +95,35 @@ def test_a_firm_trade_is_kept_whatever_neighbours_have_done():
 
 
 def test_a_battery_keeps_from_neighbours_what_it_would_cover_alone_at_the_peak():
-    lacking, covers = usual(9.0), Habit(np.zeros(4), np.array([0.0, 0.0, 1.0, 0.0]))
+    lacking, covers = usual(9.0), habit_of(cover_share=[0, 0, 1, 0])
     evening = {"need": (0, 0, 1, 0), "stored_wh": 1_500}
     free_w, ruled_w = (
         battery_w(usual([9, -9, 9, 9]), habit=covers, rule=each, **evening) for each in (False, True)
     )
     assert (free_w, ruled_w) == pytest.approx((-1_500, -500), abs=5)
     peak = {"buy": NIGHT, "need": (1, 1, 1, 1), "stored_wh": 3_000}
-    assert battery_w(lacking, habit=Habit(np.zeros(4), np.ones(4)), **peak) == -1_000
-    assert battery_w(lacking, habit=Habit(np.zeros(4), np.ones(4)), rule=False, **peak) >= 0
+    assert battery_w(lacking, habit=habit_of(cover_share=1), **peak) == -1_000
+    assert battery_w(lacking, habit=habit_of(cover_share=1), rule=False, **peak) >= 0
 
 
 def test_a_battery_that_stands_ready_feeds_in_what_the_sessions_envelope_asks():
     ready = Obligation(np.full(4, np.inf), np.zeros(4), np.zeros(4), np.ones(4, bool), 500.0, 3_600)
-    how = {"habit": Habit(np.zeros(4), np.ones(4)), "need": (0, 0, 0, 0), "stored_wh": 5_000}
+    how = {"habit": habit_of(cover_share=1), "need": (0, 0, 0, 0), "stored_wh": 5_000}
     found_w = [battery_w(usual(9.0), upper_wh=each, obligation=ready, **how) for each in (9_000.0, -600.0)]
     assert found_w == pytest.approx([0, -600])
 
 
 @pytest.mark.parametrize(("room_kwh", "charge_w"), [(0.0, 300), (0.5, 1_300), (5.0, 2_500)])
 def test_a_battery_charges_as_alone_and_with_its_share_of_the_room_below_the_peak(room_kwh, charge_w):
-    habit, empty = Habit(np.full(4, 0.3), np.zeros(4)), {"buy": NIGHT, "need": (0, 1, 1, 1), "stored_wh": 0}
+    habit, empty = habit_of(charge_kwh=0.3), {"buy": NIGHT, "need": (0, 1, 1, 1), "stored_wh": 0}
     assert battery_w(usual(9.0, room_kwh=room_kwh), habit=habit, **empty) == pytest.approx(charge_w)
+
+
+@pytest.mark.parametrize(("spare_kwh", "charge_w"), [(0.0, 1_300), (1.0, 800), (4.0, 300)])
+def test_a_battery_takes_less_of_the_room_where_its_usual_sun_is_missing(spare_kwh, charge_w):
+    habit = habit_of(charge_kwh=0.3, spare_kwh=spare_kwh)
+    empty = {"buy": NIGHT, "need": (0, 1, 1, 1), "stored_wh": 0}
+    assert battery_w(usual(9.0, room_kwh=0.5), habit=habit, **empty) == pytest.approx(charge_w)
 
 
 def sums_of(*days_wh):
