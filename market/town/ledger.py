@@ -102,6 +102,15 @@ def endpoint_of(town: Town) -> Endpoint:
     return Endpoint(settings.gateways or [settings.address], roots)
 
 
+def resting_clock(town: Town) -> Clock:
+    """Return the clock for work on a stopped market; a simulation stays at the time at which it stopped."""
+    if not town.is_simulated or town.settings.ledger.gateways:
+        return LiveClock()
+    with closing(town.records()) as records:
+        last = records.last_entry()
+    return ReplayClock(town.ledger().genesis().genesis_time.seconds if last is None else last.at_s)
+
+
 async def clock_of(town: Town, endpoint: Endpoint) -> Clock:
     """Return the clock of the ledger's contracts: real time, unless it is a test ledger."""
     async with endpoint.client(town.member("utility")) as client:

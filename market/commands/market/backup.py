@@ -249,14 +249,13 @@ def renew_keys(
     """
     from market.office.change_log import log_renewal
     from market.service import renewal
-    from market.town.clock import LiveClock
     from market.town.key_faults import key_fault
-    from market.town.ledger import running_ledger
+    from market.town.ledger import resting_clock, running_ledger
 
     town, issuer = Town(folder), None if authority is None else Authority.load(authority)
 
     async def main() -> "dict[str, RenewalResult]":
-        async with running_ledger(town, LiveClock()) as endpoint:
+        async with running_ledger(town, resting_clock(town)) as endpoint:
             return await renewal.renew_keys(town, endpoint, authority=issuer, take_back=take_back or ())
 
     with _while_stopped(town), show_progress() as shown:
@@ -312,13 +311,12 @@ def replace_key(
     damaged. If it is interrupted, run it again.
     """
     from market.service import key_replacement
-    from market.town.clock import LiveClock
-    from market.town.ledger import running_ledger
+    from market.town.ledger import resting_clock, running_ledger
 
     town = Town(folder)
 
     async def main() -> "ReplacedKey":
-        async with running_ledger(town, LiveClock()) as endpoint:
+        async with running_ledger(town, resting_clock(town)) as endpoint:
             return await key_replacement.replace_key(town, endpoint, name, take_back=take_back)
 
     with _while_stopped(town), show_progress() as shown:

@@ -59,6 +59,16 @@ async def test_a_finished_replay_that_is_extended_pays_the_same(tmp_path, ran_th
     assert extended.alone.tolist() == pytest.approx(whole.alone.tolist(), abs=0.005)
 
 
+async def test_a_replay_goes_on_after_its_keys_were_replaced_and_renewed(tmp_path, ran_through):
+    town = tmp_path / "town"
+    await lived(town, days=1)
+    for command in (("market replace-key", town, "bank"), ("market renew-keys", town)):
+        done = await asyncio.to_thread(attempt, *command)
+        assert done.exit_code == 0, done.output
+    extended, _ = await lived(town, days=2)
+    assert extended.paid.tolist() == pytest.approx(ran_through[0].paid.tolist(), abs=0.005)
+
+
 async def test_commands_with_town_reach_the_ledger_of_a_running_simulation(tmp_path):
     made = opened(tmp_path / "town", days=1)
     town, settings = made.town, made.town.path / "market.toml"
