@@ -22,10 +22,18 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain, islice, repeat
 from pathlib import Path
-from typing import IO, NamedTuple, cast
+from typing import IO, Final, NamedTuple, cast
 
 from market.data.findings import FileFindings
 from wattloom.errors import WattloomError
+
+MOST_SENTENCE_CHARACTERS: Final = 4_000
+
+
+def shortened(sentence: str) -> str:
+    """Leave out the middle of a long sentence about a file: a cell that it quotes may have any length."""
+    half = MOST_SENTENCE_CHARACTERS // 2
+    return sentence if len(sentence) <= 2 * half else f"{sentence[: half - 1]}…{sentence[-half:]}"
 
 
 class DataError(WattloomError):
@@ -55,7 +63,8 @@ class DataError(WattloomError):
             place.append(f"line {line}")
         if column is not None:
             place.append(f"column {column}")
-        super().__init__(f"{', '.join(place)}: {problem}; {remedy}")
+        problem, remedy = shortened(problem), shortened(remedy)
+        super().__init__(f"{shortened(', '.join(place))}: {problem}; {remedy}")
         self.file, self.line, self.column, self.problem, self.remedy = file, line, column, problem, remedy
         self.part = part
 

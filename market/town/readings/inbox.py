@@ -21,7 +21,7 @@ from typing import IO, Final, NamedTuple
 from identity import files
 from market.data.file_formats import stated_date_s
 from market.data.reader_process import ReaderAway, read_apart
-from market.data.tables.table import DataError
+from market.data.tables.table import DataError, shortened
 from market.town.folder import Town
 from market.town.readings.file_import import UNKNOWN, ImportedFile, homes_by_meter, take_file
 from market.town.records import Records
@@ -289,7 +289,8 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
 def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
     """Move a file into a folder, and write its note beside it."""
     to = file if file.parent == folder else _free_place(folder, file.name)
-    note, text = to.with_name(f"{to.name}{NOTE}"), "\n".join(sentences).replace(str(file), str(to))
+    note = to.with_name(f"{to.name}{NOTE}")
+    text = "\n".join(map(shortened, sentences)).replace(str(file), str(to))
     if text:
         note.write_text(f"{text}\n", encoding="utf-8", errors="replace")
     else:

@@ -55,6 +55,16 @@ def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_ot
         assert (list(found.known), [home.home for home in found.missing]) == (["ann"], ["bob"])
 
 
+def test_a_note_quotes_no_long_cell_in_full(town, records):
+    file = write_readings(town.inbox / "long.csv", meters=["AT1"])
+    file.write_text(file.read_text().replace("AT1,0.5", f"AT1,{'x' * 50_000}", 1))
+    take_inbox(town, records)
+    [note] = town.inbox.glob("*/long.csv.txt")
+    assert "x…x" in note.read_text()
+    assert "; write a plain decimal" in note.read_text()
+    assert note.stat().st_size < 10_000
+
+
 def test_what_a_home_says_itself_counts_for_it_alone_and_until_the_grid_operator_tells(town, records):
     inbox = town.path / "readings"
     own = inbox / "homes" / "ann" / "own.csv"
