@@ -76,6 +76,12 @@ def issue(folder, sample, number, home, due_cents, ledger_cents, *, organisation
         file.write_bytes(encode(replace(sample, number=number, **changes | more)))
 
 
+def empty(folder):
+    """Let a town that tests share be one that has never written an invoice."""
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.with_name("last-invoices.json").unlink(missing_ok=True)
+
+
 class Office:
     """Each home may owe 100 euros, and owes what the ledger has billed for its invoice."""
 
@@ -92,7 +98,7 @@ class Office:
             self.bill(home, billed_cents)
 
     async def open(self, sample):
-        shutil.rmtree(self.folder, ignore_errors=True)
+        empty(self.folder)
         self.records.put_households((), customers=CUSTOMERS)
         for number, (home, amounts) in enumerate(AMOUNTS.items(), start=1):
             issue(self.folder, sample, number, home, *amounts)

@@ -2,7 +2,6 @@
 
 import csv
 import dataclasses
-import shutil
 from datetime import date
 from decimal import Decimal
 
@@ -18,6 +17,7 @@ from market.billing.bank.items import Receivables
 from market.billing.invoicing.documents import read_issued
 from market.office.bank import BankDesk
 from market.office.bookkeeping import ask_ledger, tables_of
+from tests.market.billing.bank.office import empty
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.billing.hamlet import BANK, CUSTOMERS, HOMES, TODAY, Hamlet
 
@@ -53,7 +53,7 @@ async def months(tmp_path, town_and_records):
     hamlet.metered_wh[2] = -300
     await hamlet.settle()
     it = Months(hamlet, BankDesk(*town_and_records, hamlet.bank, TODAY))
-    shutil.rmtree(it.folder, ignore_errors=True)
+    empty(it.folder)
     await it.invoice(TODAY)
     return it
 

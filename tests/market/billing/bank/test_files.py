@@ -1,6 +1,5 @@
 """A faulty payment waits and holds up no other; every payment stands in exactly one file."""
 
-import shutil
 from datetime import date
 from itertools import count
 
@@ -16,7 +15,7 @@ from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
 from market.office import bank_files
 from market.office.customers import customers_of
-from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, issue, returned
+from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, empty, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
 from tests.market.billing.bank.test_checks import TURKISH, mandate
 from tests.market.billing.bank.test_follow_ups import NEW_IBAN
@@ -32,7 +31,7 @@ class Clerk(Office):
     """The office before its first bank files."""
 
     def begin(self, sample, **changes):
-        shutil.rmtree(self.folder, ignore_errors=True)
+        empty(self.folder)
         self.change(**changes)
         for number, (home, amounts) in enumerate(AMOUNTS.items(), start=1):
             issue(self.folder, sample, number, home, *amounts)
@@ -86,7 +85,7 @@ async def test_faulty_payments_wait_with_their_money_and_go_once_when_mended(cle
 
 
 async def test_a_preview_names_the_faults_of_invoices_that_are_not_written(clerk, sample):
-    shutil.rmtree(clerk.folder)
+    empty(clerk.folder)
     clerk.change(ann={"iban": TURKISH})
     plan = preview(clerk.folder, today=TODAY, customers=customers_of(clerk.town, clerk.records), new=[sample])
     assert list(map(str, plan.waiting)) == [

@@ -1,7 +1,6 @@
 """Invoices in francs: their QR-bill, payments by its reference, and payouts."""
 
 import dataclasses
-import shutil
 import subprocess
 import xml.etree.ElementTree as ET
 
@@ -21,7 +20,7 @@ from market.billing.letters.reminder_pdf import draw_reminder
 from market.billing.letters.reminders import Reminder, ReminderLine
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.billing.pdf.particulars import missing_particulars
-from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, issue
+from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, empty, issue
 from tests.market.billing.bank.statements import detail, document, entry
 from tests.market.billing.bank.test_pain import texts
 from tests.market.billing.papers import read_pdf
@@ -140,7 +139,7 @@ def swiss(town_and_records, sample):
 
     def opened(utility=VZEV, customer=ZOE):
         office = Office(*town_and_records)
-        shutil.rmtree(office.folder, ignore_errors=True)
+        empty(office.folder)
         for number, (home, amounts) in enumerate(AMOUNTS.items(), start=1):
             issue(
                 office.folder, in_francs(sample, utility=utility), number, home, *amounts, customer=customer
