@@ -12,6 +12,7 @@ from market.service.views import open_views
 from market.store.database import ViewDatabase
 from market.store.views import Views
 from market.town.folder import Town
+from market.town.records import Records
 from tests.identity.postgres import running_postgres
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.test_console import signed_in
@@ -40,7 +41,7 @@ def test_staff_learn_which_database_is_away_and_what_to_do(portal, tmp_path, mon
         town = Town(folder)
         records, views, accounts = (
             stack.enter_context(closing(each))
-            for each in (town.records(), open_views(town), Accounts(town.accounts_url))
+            for each in (Records(town.records_url), open_views(town), Accounts(town.accounts_url))
         )
         portal = replace(portal, town=town, records=records, views=Views(views), accounts=accounts)
         app = create_app(portal)
