@@ -63,7 +63,7 @@ bench: $(STAMP) $(if $(filter cometbft,$(ENGINE)),engine)  ## figures also in bu
 loadtest: $(STAMP)  ## how many homes a solo ledger carries on this machine; report in build/loadtest.html
 	$(BIN)/wattloom loadtest run orders --out build/loadtest.html
 
-generate: $(STAMP)  ## write the protobuf code and the generated reference pages
+generate: $(STAMP)  ## write the protobuf code, the reference pages and the hashes of an empty state
 	$(BIN)/python tools/generate.py
 
 lock: $(STAMP)  ## resolve requirements.lock again from pyproject.toml

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import grpc_tools  # type: ignore[import-untyped]
+import msgspec
 from grpc_tools import protoc
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -58,6 +59,17 @@ def write_reference(out: Path) -> None:
         (folder / f"{name}.md").write_text(text, encoding="utf-8")
 
 
+def write_empty_chunk_roots(out: Path) -> None:
+    """Write the hashes from which the state tree of a new ledger starts."""
+    from network.application.rules import RuleBook
+    from network.state.trees import EMPTY_CHUNK_ROOTS, empty_chunk_roots
+
+    path = out / "network" / "state" / EMPTY_CHUNK_ROOTS.name
+    path.parent.mkdir(parents=True, exist_ok=True)
+    roots = {contract: empty_chunk_roots(contract) for contract in RuleBook().stores}
+    path.write_bytes(msgspec.json.format(msgspec.json.encode(roots)) + b"\n")
+
+
 GENERATORS = (
     Generator(
         write_protobuf,
@@ -65,6 +77,7 @@ GENERATORS = (
             f"{room}/**/*_pb2{end}" for room in ROOMS for end in (".py", ".pyi", "_grpc.py", "_grpc.pyi")
         ),
     ),
+    Generator(write_empty_chunk_roots, owns=("network/state/empty_chunk_roots.json",)),
     Generator(
         write_reference,
         owns=tuple(f"docs/reference/{name}.md" for name in ("commands", "contracts", "gateway", "identity")),

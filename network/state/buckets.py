@@ -115,12 +115,12 @@ def packed_root(level: bytes) -> bytes:
     return level
 
 
-def empty_leaves(contract: str) -> list[bytes]:
-    """Return the leaves of a contract whose buckets are all empty, hashed as by `leaf_hash`."""
+def empty_leaves(contract: str, buckets: range = range(BUCKETS_PER_CONTRACT)) -> list[bytes]:
+    """Return the leaves of a contract's buckets while they are empty, hashed as by `leaf_hash`."""
     sha, stem = hashlib.sha256, store_name(contract, 0)[:-4]
     head = _LEAF_HEADS[len(stem) + 4] + stem
     tail = b"\x20" + sha(EMPTY_ROOT).digest()
-    return [sha(b"%b%04x%b" % (head, bucket, tail)).digest() for bucket in range(BUCKETS_PER_CONTRACT)]
+    return [sha(b"%b%04x%b" % (head, bucket, tail)).digest() for bucket in buckets]
 
 
 def state_path(contract: str, key: str) -> list[bytes]:

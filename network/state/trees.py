@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from pathlib import Path
 
 import msgspec
 
@@ -44,6 +45,9 @@ _PATHS = [
     for node in range(2 * _MOST_LEAVES)
 ]
 
+EMPTY_CHUNK_ROOTS = Path(__file__).with_name("empty_chunk_roots.json")
+"""What `empty_chunk_roots` gives for our own contracts, by `make generate`; it saves each start a second."""
+
 
 class PastHashes(msgspec.Struct, frozen=True, array_like=True):
     """The hashes of a contract's subtree that a height replaced.
@@ -65,16 +69,20 @@ class PastHashes(msgspec.Struct, frozen=True, array_like=True):
 
 @dataclass(frozen=True, slots=True)
 class ContractTree:
-    """The subtree of one contract's buckets."""
+    """The subtree of one contract's buckets; a chunk is None until one of its buckets has changed."""
 
     contract: str
     top: bytes
-    chunks: tuple[bytes, ...]
+    chunks: tuple[bytes | None, ...]
 
     @property
     def root(self) -> bytes:
         """Return the subtree's root."""
         return self.top[HASH_BYTES : 2 * HASH_BYTES]
+
+    def chunk(self, number: int) -> bytes:
+        """Return the heap of one chunk."""
+        return self.chunks[number] or _empty_chunk(self.contract, number)
 
     def with_roots(self, roots: Mapping[int, bytes]) -> "ContractTree":
         """Return the subtree with other roots of some buckets."""
@@ -84,18 +92,18 @@ class ContractTree:
         for bucket, root in roots.items():
             leaf = leaf_hash(store_name(self.contract, bucket), root)
             by_chunk.setdefault(bucket >> _CHUNK_BITS, {})[bucket & (_CHUNK - 1)] = leaf
-        chunks = list(self.chunks)
+        chunks, chunk_roots = list(self.chunks), {}
         for number, leaves in by_chunk.items():
-            chunks[number] = _heap_with(chunks[number], leaves)
-        top = _heap_with(self.top, {number: _heap_root(chunks[number]) for number in by_chunk})
-        return ContractTree(self.contract, top, tuple(chunks))
+            chunks[number] = changed = _heap_with(self.chunk(number), leaves)
+            chunk_roots[number] = _heap_root(changed)
+        return ContractTree(self.contract, _heap_with(self.top, chunk_roots), tuple(chunks))
 
     def hashes_of(self, buckets: Iterable[int]) -> PastHashes:
         """Return the hashes that the roots of these buckets decide, given in ascending order."""
         chunks: dict[int, bytes] = {}
         for bucket in buckets:
             number, place = bucket >> _CHUNK_BITS, bucket & (_CHUNK - 1)
-            chunk, at = self.chunks[number], HASH_BYTES * (_CHUNK + place)
+            chunk, at = self.chunk(number), HASH_BYTES * (_CHUNK + place)
             before = chunks.get(number) or _heap_root(chunk)
             chunks[number] = before + _PLACES[place] + chunk[at : at + HASH_BYTES]
         return PastHashes(self.root, chunks)
@@ -114,16 +122,27 @@ class ContractTree:
             own = replaced.chunks.get(number, b"")
             for at in range(HASH_BYTES, len(own), HASH_BYTES + 1):
                 leaves[own[at]] = own[at + 1 : at + 1 + HASH_BYTES]
-        chunk, top = _heap_with(self.chunks[number], leaves), _heap_with(self.top, roots)
+        chunk, top = _heap_with(self.chunk(number), leaves), _heap_with(self.top, roots)
         return [*_heap_aunts(chunk, place), *_heap_aunts(top, number)]
 
 
 @functools.lru_cache(maxsize=64)
 def empty_tree(contract: str) -> ContractTree:
     """Return the subtree of a contract that has no keys; kept for the life of the process."""
-    leaves = empty_leaves(contract)
-    chunks = tuple(_heap(leaves[start : start + _CHUNK]) for start in range(0, len(leaves), _CHUNK))
-    return ContractTree(contract, _heap([_heap_root(chunk) for chunk in chunks]), chunks)
+    stored = msgspec.json.decode(EMPTY_CHUNK_ROOTS.read_bytes(), type=dict[str, bytes])
+    roots = stored.get(contract) or empty_chunk_roots(contract)
+    top = _heap([roots[at : at + HASH_BYTES] for at in range(0, len(roots), HASH_BYTES)])
+    return ContractTree(contract, top, (None,) * _MOST_LEAVES)
+
+
+def empty_chunk_roots(contract: str) -> bytes:
+    """Compute the roots of all chunks of a contract that has no keys, end to end."""
+    return b"".join(_heap_root(_empty_chunk(contract, number)) for number in range(_MOST_LEAVES))
+
+
+@functools.lru_cache(maxsize=64 * _MOST_LEAVES)
+def _empty_chunk(contract: str, number: int) -> bytes:
+    return _heap(empty_leaves(contract, range(number * _CHUNK, (number + 1) * _CHUNK)))
 
 
 def state_root(trees: Iterable[ContractTree]) -> bytes:

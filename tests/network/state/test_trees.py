@@ -74,6 +74,11 @@ def test_a_changed_tree_has_the_root_of_one_built_anew(first, second):
     assert tree.root == merkle.root_of_hashes(leaves("accounts", first | second))
 
 
+@pytest.mark.parametrize("contract", ["metering", "of-a-consortium"])
+def test_an_empty_tree_is_the_same_from_generated_hashes_and_without(contract):
+    assert empty_tree(contract).root == merkle.root_of_hashes(empty_leaves(contract))
+
+
 def test_changing_a_tree_leaves_the_old_one_as_it_was():
     before = empty_tree("accounts")
     root = before.root
