@@ -180,7 +180,8 @@ def _first_view(port: int, cookie: str) -> dict[str, Any]:
 
     times_ms, received, address = [], list[int](), f"http://localhost:{port}"
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
+        browser = playwright.chromium.launch(executable_path=program)
         for _ in range(5):
             page = browser.new_page(viewport={"width": 390, "height": 844}, is_mobile=True)
             page.context.add_cookies([{"name": "session", "value": cookie, "url": address}])

@@ -1,6 +1,7 @@
 """What tests of several rooms share."""
 
 import gc
+import os
 
 import pytest
 import structlog
@@ -10,6 +11,9 @@ from tests.needs import missing
 from wattloom.processes import end_children_with_this_process
 
 end_children_with_this_process()  # a test run that is killed leaves no node running
+
+# A validator looks for votes to pass on every 2 ms. On two cores that takes time from the other tests.
+os.environ.setdefault("CMT_CONSENSUS_PEER_GOSSIP_SLEEP_DURATION", "10ms")
 
 LONG = (
     "tests/loadtest/test_locust.py",

@@ -16,7 +16,7 @@ DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
 
 @contextmanager
 def running_chromium(*flags):
-    program = shutil.which("chromium")
+    program = shutil.which("chromium-headless-shell") or shutil.which("chromium")  # the first is lighter
     if program is None:
         missing("no chromium; run `make services`")
     with sync_playwright() as playwright:
