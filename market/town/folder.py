@@ -262,10 +262,10 @@ class Town:
         secret = files.read_private(self.keys / SALT_KEY)
         return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
 
-    def session_of(self, day: date) -> str:
+    def session_of(self, day: date, attempt: int = 1) -> str:
         """Return the ID of a day's session; other organisations cannot guess it and take it first."""
         name = f"{self.settings.organisation}-{day}"
-        return f"{name}-{self.secret_of(name)[:8]}"
+        return f"{name}-{self.secret_of(name if attempt == 1 else f'{name}-{attempt}')[:8]}"
 
     def member(self, name: str) -> ClientIdentity:
         """Load the key and certificate of an officer or a home."""

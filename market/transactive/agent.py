@@ -141,7 +141,7 @@ class HomeAgent:
         start = to_nano_kwh(self._start_kwh, limit_wh=limit_wh)
         return Join(session_id=self._session.session_id, start_nano_kwh=start)
 
-    async def _decide(self, view: SessionView) -> None:
+    async def _decide(self, view: SessionView) -> SubmitDecision:
         own = view.own
         assert own is not None  # noqa: S101 - for the type checker: the caller has looked
         decision = SubmitDecision(
@@ -150,6 +150,7 @@ class HomeAgent:
             trades_nano_kwh=to_nano_kwh(self._best_trade(view), limit_wh=own.limit_wh),
         )
         await self._client.submit("transactive:submit_decision", decision)
+        return decision
 
     def _best_trade(self, view: SessionView) -> Array:
         """Return the trade that the home submits in this iteration, (T,) or (N-1, T), kWh.

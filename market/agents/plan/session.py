@@ -1,6 +1,7 @@
 """Many homes in a session of firm trades: each is a `HomeAgent` under its own key.
 
-The host wakes them at each step, and solves their answers to prices in one batch.
+The host wakes them at each step, and solves their answers to prices in one batch. A home's own key can
+decide too, and so keep the session from converging. The host then lets the session die, and names the home.
 """
 
 import asyncio
@@ -10,9 +11,9 @@ from typing import Final, Protocol, TypeVar
 
 import numpy as np
 
-from chaincode.api import Record
-from chaincode.transactive.messages import PageOfRecords, SessionView
-from chaincode.transactive.records import Bill, Phase
+from chaincode.api import Int64Array, Record
+from chaincode.transactive.messages import PageOfRecords, SessionView, SubmitDecision
+from chaincode.transactive.records import Bill, Phase, TradeStatus
 from chaincode.transactive.terms import Form
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
@@ -57,27 +58,57 @@ class _BatchedAgent(HomeAgent):
         super().__init__(
             solver, hosted.client, party_id=hosted.party_id, session_id=session_id, start_kwh=hosted.start_kwh
         )
+        self.hosted = hosted
         self.answer_kwh: FloatArray | None = None
+        self._is_overruled = self._is_stuck = False
+        self._last_decision: tuple[int, Int64Array] | None = None
+        self._has_seen_joining = False
+
+    @property
+    def is_displaced(self) -> bool:
+        """Tell whether another key has decided for the home, or the agent is unable to."""
+        return self._is_overruled or self._is_stuck
+
+    async def _decide(self, view: SessionView) -> SubmitDecision:
+        decision = await super()._decide(view)
+        self._last_decision = decision.iteration, decision.trades_nano_kwh
+        self._is_stuck = False
+        return decision
 
     def _answer_to_anchors(self, view: SessionView) -> FloatArray:
         return super()._answer_to_anchors(view) if self.answer_kwh is None else self.answer_kwh
 
-    async def try_read(self) -> SessionView | None:
+    async def try_read(self, shared: SessionView) -> SessionView | None:
         """Return the session, or None if the home has ended its agent's key."""
         try:
-            return await self.read()
+            view = await self.read()
         except Refused as refusal:
-            self._log_dropout(refusal)
+            self._drop_out(refusal, shared)
             return None
+        self._check_decision(view)
+        return view
+
+    def _check_decision(self, view: SessionView) -> None:
+        """Notice a decision that is not this agent's; after a restart it adopts the one on the ledger."""
+        own, progress = view.own, view.progress
+        if progress.phase is Phase.JOINING:
+            self._has_seen_joining = True
+        elif own is not None:
+            if self._last_decision is None:
+                self._last_decision = 0 if self._has_seen_joining else progress.iteration, own.trades_nano_kwh
+            iteration, trades = self._last_decision
+            is_early = progress.phase is Phase.ITERATING and own.decided and iteration < progress.iteration
+            self._is_overruled |= is_early or own.trades_nano_kwh != trades
 
     async def try_act(self, view: SessionView) -> None:
         """Take the home's step; one that lacks money or a plan, or declines the terms, stops no other."""
         try:
             await self.act(view)
         except DROPOUTS as error:
-            self._log_dropout(error)
+            self._drop_out(error, view)
 
-    def _log_dropout(self, error: Exception) -> None:
+    def _drop_out(self, error: Exception, view: SessionView) -> None:
+        self._is_stuck |= view.progress.phase is Phase.ITERATING and self._party_id in view.homes
         log.warning("home stays out of the session", party_id=self._party_id, reason=str(error))
 
 
@@ -96,6 +127,7 @@ class HostedSession:
         self._parties = {each.party_id for each in homes}
         solvers = [HomeSolver(each.home) for each in homes]
         self._batch = CommunitySolver(solvers)
+        self._iteration, self._has_given_up = 0, False
         self._agents = [
             _BatchedAgent(each, solver, session_id) for each, solver in zip(homes, solvers, strict=True)
         ]
@@ -115,8 +147,30 @@ class HostedSession:
         bills = list_all_async(self._client, "transactive:list_bills", asked, Bill)
         return [bill async for bill in bills if bill.party_id in self._parties]
 
+    async def homes_at_fault(self) -> list[str]:
+        """Return the homes that their agents could not decide for; if there is none, those that withdrew."""
+        shared = await SessionCoordinator(self._client).read(self._id)
+        if displaced := [each.hosted.home.home_id for each in self._agents if each.is_displaced]:
+            return displaced
+        views = await asyncio.gather(*(agent.try_read(shared) for agent in self._agents))
+        return [
+            agent.hosted.home.home_id
+            for agent, view in zip(self._agents, views, strict=True)
+            if (agent.hosted.party_id in shared.homes if view is None else _has_withdrawn(view))
+        ]
+
     async def _step(self, shared: SessionView) -> None:
-        views = await asyncio.gather(*(agent.try_read() for agent in self._agents))
+        """Take all homes' steps, unless an agent is displaced and the session goes into another iteration.
+
+        Nobody can end a session by hand, but silence makes it void within ten iterations. It also costs
+        nothing, while an answer to prices that another has moved could mean to withdraw and pay a deposit.
+        """
+        if shared.progress.phase is Phase.ITERATING and shared.progress.iteration > self._iteration:
+            self._iteration = shared.progress.iteration
+            self._has_given_up = any(agent.is_displaced for agent in self._agents)
+        if self._has_given_up:
+            return
+        views = await asyncio.gather(*(agent.try_read(shared) for agent in self._agents))
         answers = self._answers(shared, views)
         acts = []
         for row, (agent, view) in enumerate(zip(self._agents, views, strict=True)):
@@ -139,3 +193,7 @@ class HostedSession:
             return self._batch.solve_exchange(prices_per_kwh, anchors, rho)
         except HOME_FAULTS:  # each agent then solves its own, and only the one that fails drops out
             return None
+
+
+def _has_withdrawn(view: SessionView) -> bool:
+    return view.own is not None and view.own.trade_status is TradeStatus.WITHDRAWN

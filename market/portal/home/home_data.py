@@ -127,6 +127,9 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         },
         "plan": records.plans(name),
         "day_plans": _day_plans(portal, name),
+        "session_faults": [
+            portal.local(each.day_start_s).date() for each in records.session_faults() if each.home == name
+        ],
         "trades": {} if registered is None else _trades(portal, party, registered.registered.at_s),
         "private_trades": declared_by(portal, name),
         "private_offers": [

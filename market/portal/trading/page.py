@@ -93,7 +93,7 @@ def market() -> PageResponse[MarketDays]:
 
 def _day(portal: Portal, household: Household, day: date) -> TradingDay:
     slots = portal.slots_of(day)
-    sessions = portal.views.sessions(slots.start, slots.stop)
+    settled = [each for each in portal.views.sessions(slots.start, slots.stop) if each.phase == SETTLED]
     prices = portal.prices(slots)
     trades = portal.views.trades(portal.town.party(household.home), slots)
     period = portal.views.period(slots.start)
@@ -102,7 +102,7 @@ def _day(portal: Portal, household: Household, day: date) -> TradingDay:
         start_s=slots.start,
         slot_s=slots.step,
         slots=len(slots),
-        session=next((each for each in sessions if each.phase == SETTLED), None),
+        session=max(settled, key=lambda each: each.traded_wh, default=None),
         is_plan=period is not None and bool(period.session_id),
         utility_nano_per_wh=prices.utility.tolist(),
         feed_in_nano_per_wh=prices.feed_in.tolist(),

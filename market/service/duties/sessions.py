@@ -6,37 +6,27 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
-import numpy as np
-from msgspec.structs import replace
-
 from chaincode.api import Mandate, Page
 from chaincode.api.errors import UnknownFunction
-from chaincode.metering.billing import prices_of
-from chaincode.metering.records import Period
 from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
-from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form, Terms
+from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form
 from identity.errors import KeyFileError
 from market.agents.forecast.outlook import day_problems
-from market.agents.plan.day_ahead import open_by_admm, plan_together
-from market.agents.plan.session import HostedHome, HostedSession
 from market.homes.community_solver import CommunitySolver
 from market.homes.flows import FlowSolver
-from market.homes.home import Community, Home
+from market.homes.home import Home
 from market.homes.isolation import faults_of
 from market.homes.many_homes import BATCH, is_fixed
+from market.service.duties.firm_session import TOO_FEW, trade_firmly
 from market.service.duties.masked_session import plan_day
 from market.service.duties.settlement_mode import plans_only
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import Event
 from market.town.key_faults import UNREADABLE_KEY
-from market.transactive.sessions import SessionCoordinator
-from market.units import NANO, WH_PER_KWH
+from market.units import WH_PER_KWH
 from network.client import Refused
 from wattloom.logs import log
-
-LONGEST_STEP_S: Final = 3 * 3_600
-"""Upper limit of one step on an accelerated test ledger, s; a session has from noon to midnight."""
 
 ASKED_AT_ONCE: Final = 1_000
 
@@ -90,10 +80,10 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     left_out |= await _unsolvable(homes, metered=metered)
     homes = [each for each in homes if each.home_id not in left_out]
     if len(homes) + len(at_home) < 2:
-        return "no session: fewer than two homes trade"
+        return TOO_FEW
     if metered:
         return await plan_day(market, period, homes, at_home, left_out)
-    return await _trade_firmly(market, period, homes, left_out)
+    return await trade_firmly(market, period, homes, left_out)
 
 
 async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]:
@@ -108,39 +98,6 @@ async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]
         found |= {home.home_id: why for home, why in zip(some, faults_of(some, solve), strict=True) if why}
         await asyncio.sleep(0)  # devices are steered meanwhile
     return found
-
-
-async def _trade_firmly(market: Market, period: Period, homes: list[Home], left_out: dict[str, str]) -> str:
-    day = market.day(period.slot_start_s)
-    slots = market.slots_of(day)
-    community = _community(market, homes, slots)
-    if market.settings.trading.coordination == "admm":
-        opening = open_by_admm(community, slot_start_s=slots.start)
-    else:
-        inside = np.array([price.inside for price in prices_of(period)]) * WH_PER_KWH / NANO
-        found = plan_together(
-            homes, community, slot_start_s=slots.start, inside_per_kwh=inside, failed=left_out
-        )
-        if found is None:
-            return "no session: nobody would gain"
-        opening = found
-    terms = _at_pace(opening.terms, market.clock.pace)
-    session_id, coordinator = market.town.session_of(day), market.member("coordinator")
-    names = [homes[at].home_id for at in opening.homes]
-    hosted = [
-        HostedHome(
-            market.town.party(name),
-            homes[at],
-            market.agent(name),
-            None if opening.anchors_kwh is None else opening.anchors_kwh[row],
-        )
-        for row, (at, name) in enumerate(zip(opening.homes, names, strict=True))
-    ]
-    parties = [each.party_id for each in hosted]
-    await SessionCoordinator(coordinator).open(session_id, homes=parties, terms=terms)
-    bills = await HostedSession(session_id, hosted, coordinator, market.clock).run()
-    traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
-    return f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
 
 
 def _within(home: Home, limit_kwh: float) -> Home:
@@ -183,23 +140,3 @@ async def _own_mandate(market: Market, home: str, client_id: str) -> Mandate | N
     except Refused:
         return None
     return next((each.mandate for each in agents.items if each.client_id == client_id), None)
-
-
-def _at_pace(terms: Terms, pace: int) -> Terms:
-    """Stretch a session's timeouts on an accelerated test ledger, so that they last as long in real time."""
-    wait_s = min(terms.round_s * pace, max(terms.round_s, LONGEST_STEP_S))
-    return replace(terms, join_s=wait_s, round_s=wait_s, confirm_s=wait_s)
-
-
-def _community(market: Market, homes: list[Home], slots: range) -> Community:
-    ordered = tuple(sorted(homes, key=lambda home: home.home_id))
-    return Community(
-        name=market.settings.organisation,
-        slots=len(slots),
-        slot_s=slots.step,
-        slot_start_s=slots.start,
-        homes=ordered,
-        synthetic=False,
-        description="",
-        zone=market.settings.zone,
-    )

@@ -70,7 +70,7 @@ INVOICES: Final = Concern(
 SESSION: Final = Concern(
     Part.MARKET,
     "session",
-    "The homes named: they follow the price without a joint plan. They still get their rebate.",
+    "The homes named: they have no joint plan and no firm trades. They still get their rebate.",
     "Ask the families of silent or kept-out agents to check them. The console's overview lists all, by day.",
 )
 

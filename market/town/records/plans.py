@@ -1,7 +1,7 @@
 """The records of hosted agents: their plans, their state in the day's session, and the live balance."""
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from sqlalchemy import bindparam, delete, insert, select
@@ -9,7 +9,15 @@ from sqlalchemy import bindparam, delete, insert, select
 from market.agents.control.balance import BalanceReport, Signal
 from market.agents.store import Plan
 from market.town.records.part import RecordsPart
-from market.town.records.tables import day_plans, live_reports, live_signal, plans, put_rows, session_memory
+from market.town.records.tables import (
+    day_plans,
+    live_reports,
+    live_signal,
+    plans,
+    put_rows,
+    session_faults,
+    session_memory,
+)
 
 DAY_PLANS_KEPT_S: Final = 4 * 86_400
 """Retention of day plans, s. Missed slots are caught up within a day, so no older plan is needed."""
@@ -20,6 +28,14 @@ class _DayPlan(msgspec.Struct, frozen=True):
 
     plan_wh: list[int]
     flow_wh: list[int]
+
+
+class SessionFault(NamedTuple):
+    """A home has made a session of firm trades fail; `attempt` counts the day's sessions from 1."""
+
+    home: str
+    day_start_s: int
+    attempt: int
 
 
 _encode = msgspec.json.encode
@@ -46,6 +62,19 @@ class PlanRecords(RecordsPart):
     def put_plans(self, made: Mapping[str, Plan]) -> None:
         """Store homes' new plans."""
         self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()])
+
+    def session_faults(self) -> list[SessionFault]:
+        """Return who has made sessions of firm trades fail."""
+        return [SessionFault(*row) for row in self._database.rows(select(session_faults))]
+
+    def put_session_faults(self, faults: Sequence[SessionFault]) -> None:
+        """Store who has made a session fail."""
+        self._put(session_faults, [each._asdict() for each in faults])
+
+    def forget_session_faults(self, *, before_s: int) -> None:
+        """Delete the faults of days that begin before a time."""
+        with self._database.writing() as connection:
+            connection.execute(delete(session_faults).where(session_faults.c.day_start_s < before_s))
 
     def forget_plan(self, home: str) -> None:
         """Erase the plan of a home whose agent has moved away."""

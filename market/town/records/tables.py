@@ -193,6 +193,13 @@ meter_findings = Table(
     Column("at_s", BigInteger, nullable=False),
     Column("detail", String(200), nullable=False),
 )
+session_faults = Table(
+    "session_faults",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("attempt", Integer, nullable=False),
+)
 metering_points = Table(
     "metering_points",
     metadata,
