@@ -81,11 +81,12 @@ class Gap(Record, frozen=True, kw_only=True):
 
 
 class _LastWritten(Record, frozen=True, kw_only=True):
-    """The highest `last_number` and `last_banked` that a market's folder has had."""
+    """The highest `last_number`, `last_banked` and count of documents that a market's folder has had."""
 
     format: int = 1
     number: int = 0
     banked: int = 0
+    documents: int = 0
 
 
 @contextmanager
@@ -148,17 +149,21 @@ def require_resumed(folder: Path) -> Gap:
 
 
 def require_whole(folder: Path) -> None:
-    """Raise `InvoicesLost` if the folder ends before the numbers of `note_written`."""
+    """Raise `InvoicesLost` if the folder has less than `note_written` has seen."""
     noted = _last_written(folder)  # first: readers hold no lock
     if noted.number and (number := last_number(folder)) < noted.number:
         raise InvoicesLost(folder, number + 1, noted.number)
     if noted.banked and (banked := last_banked(folder)) < noted.banked:
         raise InvoicesLost(folder, banked + 1, noted.banked)
+    if len(issued := issued_numbers(folder)) < noted.documents:
+        missing = set(range(1, noted.number + 1)) - issued  # a restore may have skipped some of these
+        raise InvoicesLost(folder, min(missing, default=1), max(missing, default=noted.number))
 
 
 def note_written(folder: Path) -> None:
     """Note the last numbers of a market's folder beside it; under its lock, after `require_resumed`."""
-    now = _LastWritten(number=last_number(folder), banked=last_banked(folder))
+    documents = len(issued_numbers(folder))
+    now = _LastWritten(number=last_number(folder), banked=last_banked(folder), documents=documents)
     if now != _last_written(folder):
         files.replace(_note_of(folder), encode(now), mode=files.PRIVATE)
 

@@ -32,7 +32,7 @@ async def test_no_invoice_or_debit_is_written_twice_while_files_of_invoices_are_
         assert len((await run_on(market, JULY_5)).invoices) == 2
         assert (await command(market, "charge", "ann", "5", "--text", "Fee", "--write")).exit_code == 0
 
-        for lost in (town.invoices, town.invoices / "bank", town.invoices / "issued" / "3.json"):
+        for lost in (town.invoices / name for name in ("", "bank", "issued/3.json", "issued/1.json")):
             lost.rename(aside)
             with pytest.raises(BillingError, match="has lost"):
                 await write_run(office_of(market))
