@@ -75,6 +75,12 @@ def remove_user(
     for guest in removal.guests:
         typer.echo(f"{done} {guest} (guest, {account.home})")
     _show_links(town, removal.links, "links that end with it; invite these people again")
+    if removal.invited:
+        show_table(("name", "home"), [(each.name, each.home) for each in removal.invited])
+        warn(
+            f"these accounts stay, and were made from letters that {account.name} has seen; "
+            "if you distrust this person, ask each family whether the account is theirs"
+        )
     if has_keys:
         warn(
             f"{account.home} has a key on a computer or in a browser, which goes on working; "

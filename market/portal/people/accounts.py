@@ -109,11 +109,15 @@ class OpenLink(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Removal(msgspec.Struct, frozen=True, kw_only=True):
-    """An account that is removed, and the guests and open links that end with it."""
+    """An account that is removed, and the guests and open links that end with it.
+
+    `invited` are the accounts that stay, although they were made from links that this one has seen.
+    """
 
     account: Account
     guests: list[str]
     links: list[OpenLink]
+    invited: list[Account]
 
 
 class Accounts:
@@ -311,12 +315,14 @@ class Accounts:
             ending = _own_links(account) | (invitations.c.invited_by == name)
             ending |= _guests(invitations, account.home) if is_last else invitations.c.account.in_(guests)
             links = list(map(_link, connection.execute(_LINKS.where(ending, invitations.c.until_s > now_s))))
+            seen = select(accounts).where(accounts.c.invited_by == name, accounts.c.name.not_in(guests))
+            invited = list(map(_account, connection.execute(seen.order_by(accounts.c.home)).mappings()))
             if save:
                 connection.execute(delete(invitations).where(ending))
                 for each in (name, *guests):
                     connection.execute(delete(accounts).where(accounts.c.name == each))
                     self.passkeys.forget(connection, each)
-        return Removal(account=account, guests=guests, links=links)
+        return Removal(account=account, guests=guests, links=links, invited=invited)
 
     def export(self, home: str) -> dict[str, list[dict[str, object]]]:
         """Return the rows about a home's people, by table, without their secrets."""

@@ -147,6 +147,19 @@ def test_a_clerk_is_removed_after_a_preview_with_the_letters_they_printed_and_tw
     assert "Access ended" in boss.get("/office/changes").text
 
 
+def test_the_removal_of_a_clerk_names_the_accounts_that_were_made_from_their_letters(office):
+    (office.town.path / "customers.yaml").write_text(UTILITY)
+    office.records.put_households((), customers={"ann": CUSTOMERS["ann"]})
+    boss, leaver, _ = (office.person(name, Role.STAFF) for name in ("boss", "leaver", "third"))
+    letter = leaver.post("/office/invitations", data={"way": "letter"}).text.split("/welcome/")[1][:22]
+    office.accounts.accept(letter, "<i>not ann", PASSWORD, now_s=int(time.time()))
+    assert "ann: &lt;i&gt;not ann" in boss.post("/office/users/remove", data={"user": "leaver"}).text
+    assert "not ann" not in boss.post("/office/users/remove", data={"user": "third"}).text
+    removed = office.run("remove-user", "leaver")
+    assert "<i>not ann" in removed.stdout
+    assert "letters that leaver has seen" in removed.stderr
+
+
 def test_staff_find_and_withdraw_a_link_whose_id_opens_nothing(office):
     clerk, wrong, other = (
         office.person("boss", Role.STAFF),
