@@ -291,6 +291,9 @@ def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
     to = file if file.parent == folder else _free_place(folder, file.name)
     note = to.with_name(f"{to.name}{NOTE}")
     text = "\n".join(map(shortened, sentences)).replace(str(file), str(to))
+    text = re.sub(
+        r"[\x00-\x09\x0b-\x1f\x7f-\x9f]", "\N{REPLACEMENT CHARACTER}", text
+    )  # a terminal obeys them
     if text:
         note.write_text(f"{text}\n", encoding="utf-8", errors="replace")
     else:

@@ -65,6 +65,12 @@ def test_a_note_quotes_no_long_cell_in_full(town, records):
     assert note.stat().st_size < 10_000
 
 
+def test_a_meter_id_puts_no_control_character_into_a_note(town, records):
+    write_readings(town.inbox / "odd.csv", meters=["AT\x1b[2J"])
+    take_inbox(town, records)
+    assert "AT\N{REPLACEMENT CHARACTER}[2J" in (town.inbox / "refused" / "odd.csv.txt").read_text()
+
+
 def test_what_a_home_says_itself_counts_for_it_alone_and_until_the_grid_operator_tells(town, records):
     inbox = town.path / "readings"
     own = inbox / "homes" / "ann" / "own.csv"
