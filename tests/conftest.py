@@ -2,6 +2,7 @@
 
 import gc
 import os
+import signal
 
 import pytest
 import structlog
@@ -11,6 +12,9 @@ from tests.needs import missing
 from wattloom.processes import end_children_with_this_process
 
 end_children_with_this_process()  # a test run that is killed leaves no node running
+
+# A shell's background jobs ignore Ctrl-C, and so would the programs that tests stop by it.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # A validator looks for votes to pass on every 2 ms. On two cores that takes time from the other tests.
 os.environ.setdefault("CMT_CONSENSUS_PEER_GOSSIP_SLEEP_DURATION", "10ms")
