@@ -41,14 +41,16 @@ class SessionCoordinator:
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
 
-    async def open(self, session_id: str, *, homes: Sequence[str], terms: Terms) -> None:
-        """Open a session, unless another coordinator has."""
+    async def open(self, session_id: str, *, homes: Sequence[str], terms: Terms) -> bool:
+        """Open a session, unless another coordinator has; tell whether it is new."""
         invitation = OpenSession(session_id=session_id, homes=sorted(homes), terms=terms)
         try:
             await self._client.submit("transactive:open_session", invitation)
         except Refused as refusal:
             if refusal.code != "ALREADY_EXISTS":
                 raise
+            return False
+        return True
 
     async def read(self, session_id: str) -> SessionView:
         """Return the session's current state."""

@@ -54,7 +54,7 @@ class HostedHome:
 class _BatchedAgent(HomeAgent):
     """An agent whose host has solved its answer; it stays out of a step in which the ledger refuses it."""
 
-    def __init__(self, hosted: HostedHome, solver: HomeSolver, session_id: str) -> None:
+    def __init__(self, hosted: HostedHome, solver: HomeSolver, session_id: str, *, is_new: bool) -> None:
         super().__init__(
             solver, hosted.client, party_id=hosted.party_id, session_id=session_id, start_kwh=hosted.start_kwh
         )
@@ -62,7 +62,7 @@ class _BatchedAgent(HomeAgent):
         self.answer_kwh: FloatArray | None = None
         self._is_overruled = self._is_stuck = False
         self._last_decision: tuple[int, Int64Array] | None = None
-        self._has_seen_joining = False
+        self._is_new = is_new
 
     @property
     def is_displaced(self) -> bool:
@@ -80,25 +80,30 @@ class _BatchedAgent(HomeAgent):
 
     async def try_read(self, shared: SessionView) -> SessionView | None:
         """Return the session, or None if the home has ended its agent's key."""
+        # Without one of its homes, a plan that was agreed ahead takes a thousand iterations to balance.
+        if self._is_new and self.hosted.start_kwh is not None and self._party_id not in shared.homes:
+            self._is_stuck = True
         try:
             view = await self.read()
-        except Refused as refusal:
-            self._drop_out(refusal, shared)
+            self._check_decision(view)
+        except (Refused, TermsDeclined) as error:
+            self._drop_out(error, shared)
             return None
-        self._check_decision(view)
         return view
 
     def _check_decision(self, view: SessionView) -> None:
         """Notice a decision that is not this agent's; after a restart it adopts the one on the ledger."""
         own, progress = view.own, view.progress
-        if progress.phase is Phase.JOINING:
-            self._has_seen_joining = True
-        elif own is not None:
-            if self._last_decision is None:
-                self._last_decision = 0 if self._has_seen_joining else progress.iteration, own.trades_nano_kwh
-            iteration, trades = self._last_decision
-            is_early = progress.phase is Phase.ITERATING and own.decided and iteration < progress.iteration
-            self._is_overruled |= is_early or own.trades_nano_kwh != trades
+        if progress.phase is Phase.JOINING or own is None:
+            return
+        if self._last_decision is None:
+            self._last_decision = progress.iteration, own.trades_nano_kwh
+            if self._is_new:
+                start = self._joining(view.session.terms).start_nano_kwh
+                self._last_decision = 0, start if len(start) else Int64Array.zeros(len(own.trades_nano_kwh))
+        iteration, trades = self._last_decision
+        is_early = progress.phase is Phase.ITERATING and own.decided and iteration < progress.iteration
+        self._is_overruled |= is_early or own.trades_nano_kwh != trades
 
     async def try_act(self, view: SessionView) -> None:
         """Take the home's step; one that lacks money or a plan, or declines the terms, stops no other."""
@@ -118,10 +123,17 @@ class HostedSession:
     Parameters
     ----------
     coordinator : sees the bills of all homes
+    is_new : the caller has just opened the session, so no step in it is from before a restart
     """
 
     def __init__(
-        self, session_id: str, homes: Sequence[HostedHome], coordinator: AsyncClient, clock: SessionClock
+        self,
+        session_id: str,
+        homes: Sequence[HostedHome],
+        coordinator: AsyncClient,
+        clock: SessionClock,
+        *,
+        is_new: bool = False,
     ) -> None:
         self._id, self._clock, self._client = session_id, clock, coordinator
         self._parties = {each.party_id for each in homes}
@@ -129,7 +141,8 @@ class HostedSession:
         self._batch = CommunitySolver(solvers)
         self._iteration, self._has_given_up = 0, False
         self._agents = [
-            _BatchedAgent(each, solver, session_id) for each, solver in zip(homes, solvers, strict=True)
+            _BatchedAgent(each, solver, session_id, is_new=is_new)
+            for each, solver in zip(homes, solvers, strict=True)
         ]
 
     async def run(self) -> list[Bill]:

@@ -34,20 +34,19 @@ async def trade_firmly(market: Market, period: Period, homes: list[Home], left_o
     start_s = period.slot_start_s
     market.records.forget_session_faults(before_s=start_s - REMEMBERED_S - KEPT_OUT_S)
     barred = kept_out(market.records.session_faults(), start_s) & {each.home_id for each in homes}
-    note, is_over = "no trades: every session has failed", False
-    while True:
-        faults = [each for each in market.records.session_faults() if each.day_start_s == start_s]
-        attempt = max((each.attempt for each in faults), default=0) + 1
-        at_fault = {each.home for each in faults}
-        if is_over or attempt > MOST_ATTEMPTS:
-            break
-        others = [each for each in homes if each.home_id not in {*barred, *at_fault, *left_out}]
-        outcome, failed_by = await _meet(market, period, others, left_out, attempt=attempt)
+    earlier = [each for each in market.records.session_faults() if each.day_start_s == start_s]
+    at_fault, note = {each.home for each in earlier}, None
+    for attempt in range(max((each.attempt for each in earlier), default=0) + 1, MOST_ATTEMPTS + 1):
+        out = {*barred, *at_fault, *left_out}
+        others = [each for each in homes if each.home_id not in out]
+        note, failed_by = await _meet(market, period, others, left_out, attempt=attempt)
         market.records.put_session_faults([SessionFault(home, start_s, attempt) for home in failed_by])
-        if not failed_by:
-            note, is_over = outcome, True
+        at_fault.update(failed_by)
+        if note is not None:
+            break
+    note = note or "no trades: every session has failed"
     causes = {
-        f"{FELL_OUT} by withdrawing, or because the hosted agent could not decide for them": at_fault,
+        f"{FELL_OUT} by withdrawing, or because the hosted agent could not act for them": at_fault,
         f"{KEPT_OUT} after repeated faults": barred,
     }
     return "; ".join([note, *(f"{why}: {some_of(sorted(named))}" for why, named in causes.items() if named)])
@@ -70,8 +69,8 @@ def kept_out(faults: Sequence[SessionFault], day_start_s: int) -> set[str]:
 
 async def _meet(
     market: Market, period: Period, homes: list[Home], left_out: dict[str, str], *, attempt: int
-) -> tuple[str, list[str]]:
-    """Hold one session; return its outcome, and the homes through which it has ended without trades."""
+) -> tuple[str | None, list[str]]:
+    """Hold one session; return its note, and the homes at fault. The note is None if another is worth it."""
     if len(homes) < 2:
         return TOO_FEW, []
     opening = _opening(market, period, homes, left_out)
@@ -89,15 +88,17 @@ async def _meet(
         for row, at in enumerate(opening.homes)
     ]
     terms = _at_pace(opening.terms, market.clock.pace)
-    await coordinator.open(session_id, homes=[each.party_id for each in hosted], terms=terms)
-    session = HostedSession(session_id, hosted, market.member("coordinator"), market.clock)
+    is_new = await coordinator.open(session_id, homes=[each.party_id for each in hosted], terms=terms)
+    session = HostedSession(session_id, hosted, market.member("coordinator"), market.clock, is_new=is_new)
     bills = await session.run()
     traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
     note = f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
     if traded_wh:
         return note, []
     reason = (await coordinator.read(session_id)).progress.reason
-    return f"{note}: the session is void ({reason})" if reason else note, await session.homes_at_fault()
+    if (at_fault := await session.homes_at_fault()) or (reason and not is_new):  # or void by an outage
+        return None, at_fault
+    return f"{note}: the session is void ({reason})" if reason else note, []
 
 
 def _opening(market: Market, period: Period, homes: list[Home], left_out: dict[str, str]) -> Opening | None:

@@ -26,7 +26,7 @@ from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.service.health.moment import some_of
-from market.service.health.work import FELL_OUT, KEPT_OUT
+from market.service.health.work import ABSENT, FELL_OUT, KEPT_OUT
 from market.service.market import Market
 from market.town.records import Records
 from market.transactive.hosted_plan import Beginning, begin
@@ -51,7 +51,7 @@ _FATES: Final = {
     Fate.IMPOSSIBLE_SUM: f"{FELL_OUT} with an impossible sum of their circle, by whose fault is not known",
     Fate.KEPT_OUT: f"{KEPT_OUT} after repeated faults",
     Fate.WAITING: "wait for the rest of their circle, or for three newcomers",
-    Fate.ABSENT: "did not join",
+    Fate.ABSENT: ABSENT,
 }
 
 

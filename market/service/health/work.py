@@ -74,7 +74,7 @@ SESSION: Final = Concern(
     "Ask the families of silent or kept-out agents to check them. The console's overview lists all, by day.",
 )
 
-FELL_OUT, KEPT_OUT = "fell out", "kept out"
+FELL_OUT, KEPT_OUT, ABSENT = "fell out", "kept out", "did not join"
 """How the parts of a session's note begin that name agents which the session has gone on without."""
 
 
@@ -114,7 +114,7 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
         return
     yield _duties(moment, moment.last, failing_duties(moment.town, records))
     if (entry := records.last_of(Duty.SESSION)) is not None:
-        faults = [each for each in entry.note.split("; ") if each.startswith((FELL_OUT, KEPT_OUT))]
+        faults = [each for each in entry.note.split("; ") if each.startswith((FELL_OUT, KEPT_OUT, ABSENT))]
         if faults:
             yield SESSION.warning(
                 f"for {moment.day(entry.subject_s)}: {'; '.join(faults)}", since_s=entry.at_s

@@ -7,7 +7,7 @@ import pytest
 
 from chaincode.api import Int64Array
 from chaincode.registry.records import ClientId
-from chaincode.transactive.messages import Confirm, SubmitDecision
+from chaincode.transactive.messages import Confirm, Join, SubmitDecision
 from chaincode.transactive.records import Phase
 from market.agents.household import Household
 from market.agents.plan.session import HostedSession
@@ -26,7 +26,7 @@ from tests.market.service.duties.test_masked_session import NAMES, NOON_S, energ
 from tests.market.service.town import FIRST, OPENS, make_town, start_s
 from wattloom import DAY_S
 
-FELL_OUT = "fell out by withdrawing, or because the hosted agent could not decide for them"
+FELL_OUT = "fell out by withdrawing, or because the hosted agent could not act for them"
 
 
 @asynccontextmanager
@@ -72,9 +72,18 @@ async def withdraw(market, name, view):
 
 async def send_noise_unseen(market, name, view):
     if view.progress.iteration == 1 and view.progress.present == 0:
-        agent = ClientId(client_id=market.town.agent(name).client_id)
-        await market.member(name).submit("registry:revoke_agent", agent)
+        await stay_away(market, name, view)
     await send_noise(market, name, view)
+
+
+async def stay_away(market, name, view):
+    agent = ClientId(client_id=market.town.agent(name).client_id)
+    await market.member(name).submit("registry:revoke_agent", agent)
+
+
+async def start_falsely(market, name, view):
+    joining = Join(session_id=view.session.session_id, start_nano_kwh=Int64Array([5 * 10**9] * 24))
+    await market.member(name).submit("transactive:join", joining)
 
 
 def interfere(monkeypatch, market, move, *names):
@@ -96,7 +105,7 @@ async def traders(market):
     return {name for name, row in zip(NAMES, trades_wh, strict=True) if np.abs(row).sum() > 1_000}
 
 
-@pytest.mark.parametrize("move", [send_noise, withdraw, send_noise_unseen])
+@pytest.mark.parametrize("move", [send_noise, withdraw, send_noise_unseen, stay_away, start_falsely])
 async def test_the_others_trade_without_a_home_that_makes_the_session_fail(tmp_path, monkeypatch, move):
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, move, "ann")
@@ -106,8 +115,25 @@ async def test_the_others_trade_without_a_home_that_makes_the_session_fail(tmp_p
         assert await traders(market) == set(NAMES) - {"ann"}
         assert market.records.session_faults() == [SessionFault("ann", start_s(FIRST), 1)]
         assert market.clock.seconds() < NOON_S + 3_600
+        assert (await market.utility.describe()).height < 150
         [check] = [each for each in town_checks(market.town) if each.key == "market.session"]
         assert (check.state, check.sentence) == ("warning", f"for {FIRST}: {FELL_OUT}: ann")
+
+
+async def test_a_session_that_an_outage_has_made_void_is_held_again_and_nobody_is_blamed(
+    tmp_path, monkeypatch
+):
+    async with before_noon(tmp_path) as market:
+
+        async def fail_once(session, view):
+            monkeypatch.undo()
+            await market.clock.wait_until(view.progress.deadline_s + 1)
+            raise OSError("the disk is away")
+
+        monkeypatch.setattr(HostedSession, "_step", fail_once)
+        await noon(market, {})
+        assert await traders(market) == set(NAMES)
+        assert market.records.session_faults() == []
 
 
 async def test_a_day_has_three_sessions_at_most(tmp_path, monkeypatch):
