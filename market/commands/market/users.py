@@ -78,7 +78,7 @@ def remove_user(
     if removal.invited:
         show_table(("name", "home"), [(each.name, each.home) for each in removal.invited])
         warn(
-            f"these accounts stay, and were made from letters that {account.name} has seen; "
+            f"these accounts stay, and were made from invitations by {account.name}; "
             "if you distrust this person, ask each family whether the account is theirs"
         )
     if has_keys:

@@ -47,7 +47,7 @@ def invite() -> ResponseReturnValue:
                 gettext("These homes have been invited already. To repeat it, invite them again."), 409
             )
         return download(letters, "letters.csv", "text/csv")
-    mailed = _inviting().send_mails(most=MOST_MAILS)
+    mailed = _inviting().send_mails(most=MOST_MAILS, by=the_account().name)
     page = render_template(
         "invitations.html", figures=_figures(), mailed=mailed, now_s=int(time.time()), most=MOST_MAILS
     )

@@ -114,8 +114,12 @@ def add_passkey() -> ResponseReturnValue:
 @bp.post("/account/passkeys/remove")
 @guests_too
 def remove_passkey() -> ResponseReturnValue:
-    """Forget a passkey."""
-    the_portal().accounts.passkeys.remove(the_account().name, request.form.get("credential_id", ""))
+    """Forget a passkey, and sign all other devices out: the one that has it may be lost."""
+    accounts, name = the_portal().accounts, the_account().name
+    if accounts.passkeys.remove(name, request.form.get("credential_id", "")):
+        accounts.end_sessions(name)
+        if (account := accounts.account(name)) is not None:
+            start_session(account)
     return redirect(url_for("account.show"), code=303)
 
 

@@ -97,7 +97,7 @@ class OpenLink(msgspec.Struct, frozen=True, kw_only=True):
     ------
     link_id : names the link, and opens nothing
     account : whose password it resets; empty if it makes a new account
-    invited_by : the account that has seen the link; empty if a command made it, or it went by e-mail
+    invited_by : the account that has seen the link, or had it sent; empty if a command made it
     """
 
     link_id: str
@@ -167,6 +167,12 @@ class Accounts:
         """Delete the invitation with this code, as when its e-mail could not be sent."""
         with self._database.writing() as connection:
             connection.execute(delete(invitations).where(invitations.c.digest == _digest(code)))
+
+    def withdraw_invitations(self, home: str, *, made_until_s: int) -> None:
+        """Delete a home's invitations for a resident that were made by a time."""
+        old = invitations.c.home == home, invitations.c.until_s <= made_until_s + INVITED_S
+        with self._database.writing() as connection:
+            connection.execute(delete(invitations).where(_FOR_A_HOME, *old))
 
     def open_links(self, *, now_s: int) -> list[OpenLink]:
         """Return the invitations that can still be used, by home."""

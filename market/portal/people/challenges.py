@@ -5,10 +5,9 @@ from typing import Final
 
 from flask import Response, request, session
 
-from market.portal.people.passkeys import Site, new_challenge
+from market.portal.people.passkeys import VALID_S, Site, new_challenge
 
 KEY: Final = "challenge"
-VALID_S: Final = 300
 
 
 def site() -> Site:

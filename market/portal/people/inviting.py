@@ -21,7 +21,7 @@ from market.portal.people.accounts import INVITED_S, Accounts
 from market.town.folder import Town
 from market.town.mail import MailError, NoMailServer, NotSent, connected, send
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor
+from market.town.records.change_log import ChangeAuthor, ChangeSubject
 from market.translation import translate
 
 LETTER_COLUMNS = (
@@ -105,9 +105,12 @@ class Inviting:
             self.ways[way].append(each.home)
 
     def send_mails(
-        self, *, most: int | None = None, progress: Callable[[int], None] = lambda _: None
+        self, *, most: int | None = None, progress: Callable[[int], None] = lambda _: None, by: str = ""
     ) -> Mailed:
-        """Send the e-mails, at most `most`; `progress` is called with the number sent so far."""
+        """Send the e-mails, at most `most`; `progress` is called with the number sent so far.
+
+        The links end with the account `by`, which may have chosen the addresses.
+        """
         settings, sent, failed = self._town.settings.mail, list[str](), dict[str, str]()
         if settings is None or not self.ways[InvitationMethod.MAIL]:
             return Mailed(sent, failed)
@@ -117,7 +120,7 @@ class Inviting:
             for home in self.ways[InvitationMethod.MAIL][:most]:
                 # One connection per message: after a failure it is unknown which messages were sent.
                 with connected(settings, self._town.path) as server:
-                    if (link := self._link(home)) is None:
+                    if (link := self._link(home, by)) is None:
                         continue
                     log_invitations(self._records, self._by, [home], InvitationMethod.MAIL.value)
                     subject, text = self._words(customer := self._customers[home], utility, link)
@@ -149,7 +152,7 @@ class Inviting:
         log_invitations(self._records, self._by, homes, InvitationMethod.LETTER.value)
         return homes, write_table(LETTER_COLUMNS, rows, separator=separator)
 
-    def _link(self, home: str, by: str = "") -> str | None:
+    def _link(self, home: str, by: str) -> str | None:
         code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s, by=by)
         return code and f"{self._url}/welcome/{code}"
 
@@ -172,3 +175,17 @@ class Inviting:
         )
         subject = _("Your invitation from %(utility)s", utility=" ".join(utility.split()))
         return subject, "\n\n".join(paragraphs) + "\n"
+
+
+def end_misaddressed(records: Records, accounts: Accounts, home: str) -> None:
+    """End the link that went to a home by e-mail, if the customer's address has changed since."""
+    with records.change_log() as log:
+        entries = log.entries(home=home)
+    has_changed = False
+    for entry in entries:
+        values = {each.column: each.after for each in entry.fields}
+        if entry.subject is ChangeSubject.INVITATION and values.get("way") == InvitationMethod.MAIL.value:
+            if has_changed:
+                accounts.withdraw_invitations(home, made_until_s=entry.at_s)
+            return
+        has_changed |= entry.subject is ChangeSubject.CUSTOMER and "email" in values

@@ -1,6 +1,8 @@
 """Passkeys: a device signs people in by finger, face or PIN. Source: Web Authentication, level 3."""
 
 import secrets
+import threading
+import time
 from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, delete, insert, select, update
@@ -26,6 +28,11 @@ from market.portal.database import passkeys
 from wattloom.databases import Database
 
 CHALLENGE_BYTES: Final = 32
+VALID_S: Final = 300
+"""How long a challenge may be answered."""
+
+_INVALID: Final = (WebAuthnException, ValueError, RecursionError)
+"""What the library raises for an answer that is wrong, or is none."""
 
 
 class Site(NamedTuple):
@@ -68,6 +75,8 @@ class Passkeys:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        self._answered_s: dict[str, float] = {}
+        self._lock = threading.Lock()
 
     def of(self, account: str) -> list[Passkey]:
         """Return an account's passkeys, the oldest first."""
@@ -106,7 +115,7 @@ class Passkeys:
                 expected_origin=site.origin,
                 require_user_verification=True,
             )
-        except WebAuthnException:
+        except _INVALID:
             return False
         row = {
             "credential_id": bytes_to_base64url(made.credential_id),
@@ -117,6 +126,10 @@ class Passkeys:
             "made_s": now_s,
         }
         with self._database.writing() as connection:
+            if connection.execute(
+                select(passkeys).where(passkeys.c.credential_id == row["credential_id"])
+            ).first():
+                return False
             connection.execute(insert(passkeys), row)
         return True
 
@@ -137,16 +150,29 @@ class Passkeys:
                     credential_current_sign_count=row["uses"],
                     require_user_verification=True,
                 )
-            except WebAuthnException:
+            except _INVALID:
+                return None
+            if not self._use_up(challenge):
                 return None
             connection.execute(update(passkeys).where(same).values(uses=used.new_sign_count))
         return str(row["account"])
 
-    def remove(self, account: str, credential_id: str) -> None:
-        """Forget one of an account's passkeys."""
+    def _use_up(self, challenge: str) -> bool:
+        """Tell whether a challenge is answered for the first time; a copied cookie brings it back."""
+        now_s = time.monotonic()
+        with self._lock:
+            self._answered_s = {
+                each: at_s for each, at_s in self._answered_s.items() if at_s > now_s - VALID_S
+            }
+            is_first = challenge not in self._answered_s
+            self._answered_s[challenge] = now_s
+        return is_first
+
+    def remove(self, account: str, credential_id: str) -> bool:
+        """Forget one of an account's passkeys; tell whether it had that."""
         own = passkeys.c.account == account, passkeys.c.credential_id == credential_id
         with self._database.writing() as connection:
-            connection.execute(delete(passkeys).where(*own))
+            return bool(connection.execute(delete(passkeys).where(*own)).rowcount)
 
     def forget(self, connection: Connection, account: str) -> None:
         """Forget all of an account's passkeys."""

@@ -10,8 +10,9 @@ from market.office.change_log import log_first_sign_in
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
-from market.portal.people.accounts import AccountError, Role
+from market.portal.people.accounts import AccountError, AccountInvitation, Role
 from market.portal.people.challenges import begin, challenge, json_text, site
+from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passkeys import ask
 from market.portal.people.passwords import may_try, network_may_try
 from market.portal.people.unsent import clear_session
@@ -115,7 +116,7 @@ def sign_out() -> ResponseReturnValue:
 @public
 def welcome(code: str) -> ResponseReturnValue:
     """Ask an invited person for a name and a password."""
-    invitation = the_portal().accounts.invitation(code, now_s=int(time.time()))
+    invitation = _invitation(code, now_s=int(time.time()))
     if invitation is None:
         return render_template("welcome.html", invitation=None, problem=None), 404
     return render_template("welcome.html", invitation=invitation, problem=None)
@@ -130,7 +131,7 @@ def accept(code: str) -> ResponseReturnValue:
         abort(429)
     now_s = int(time.time())
     name, password = (request.form.get(field, "") for field in ("name", "password"))
-    used = accounts.invitation(code, now_s=now_s)
+    used = _invitation(code, now_s=now_s)
     try:
         account = accounts.accept(code, name, password, now_s=now_s)
     except AccountError as error:
@@ -141,6 +142,15 @@ def accept(code: str) -> ResponseReturnValue:
         log_first_sign_in(the_portal().town, the_portal().records, account.home)
     start_session(account)
     return redirect(first_page(account), code=303)
+
+
+def _invitation(code: str, *, now_s: int) -> AccountInvitation | None:
+    """Return a code's invitation, unless it went to an address that is no longer the customer's."""
+    portal = the_portal()
+    if (found := portal.accounts.invitation(code, now_s=now_s)) is None or found.role is not Role.HOME:
+        return found
+    end_misaddressed(portal.records, portal.accounts, found.home)
+    return portal.accounts.invitation(code, now_s=now_s)
 
 
 def _waiting() -> str | None:

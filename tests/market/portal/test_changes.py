@@ -395,6 +395,24 @@ def test_an_email_that_cannot_leave_becomes_a_letter(staff, portal, town, tmp_pa
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("end", ["the address changes", "the clerk is removed"])
+def test_a_link_that_a_clerk_has_mailed_to_a_wrong_address_ends(staff, app, town, tmp_path, end):
+    carl = staff("carl")
+    with mail_server(town, tmp_path) as inbox:
+        change(carl, "ann", email="carl@example.org")
+        carl.post("/office/invitations?home=ann", data={"way": "mail"})
+        link = re.search(r"/welcome/[\w-]+", inbox[-1].get_content())[0]
+    change(carl, "ann", address="Weg 7")
+    assert app.test_client().get(link).status_code == 200
+    if end == "the address changes":
+        change(carl, "ann", email="ann@example.org")
+    else:
+        assert attempt("market remove-user", town.path, "carl").exit_code == 0
+    assert app.test_client().post(link, data={"name": "zed", "password": PASSWORD}).status_code == 400
+    assert "ann" in staff("dora").get("/office/invitations.json").json["ways"]["letter"]  # no mail server now
+
+
+@pytest.mark.long
 def test_a_clerk_who_uses_an_invitation_letter_is_in_the_log_and_the_customer_gets_a_letter(staff, app, town):
     carl, dora = staff("carl"), staff("dora")
     [invitation] = rows(carl.post("/office/invitations?home=bob", data={"way": "letter"}))

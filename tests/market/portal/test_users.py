@@ -157,7 +157,7 @@ def test_the_removal_of_a_clerk_names_the_accounts_that_were_made_from_their_let
     assert "not ann" not in boss.post("/office/users/remove", data={"user": "third"}).text
     removed = office.run("remove-user", "leaver")
     assert "<i>not ann" in removed.stdout
-    assert "letters that leaver has seen" in removed.stderr
+    assert "invitations by leaver" in removed.stderr
 
 
 def test_staff_find_and_withdraw_a_link_whose_id_opens_nothing(office):
