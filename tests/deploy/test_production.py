@@ -11,7 +11,7 @@ from tests.docs.test_tutorials import run_as_written
 from tests.docs.walkthrough import LIMIT_S
 
 
-@pytest.mark.long
+@pytest.mark.soak  # its parts are in `test_units.py`, and in the guides to founding and backup
 @pytest.mark.timeout(LIMIT_S + 60)
 def test_the_guide_founds_a_network_runs_a_town_loses_its_machine_and_restores_it(
     tmp_path, namespaces, engine_program

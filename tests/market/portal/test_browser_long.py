@@ -32,8 +32,15 @@ PAGES = [
 ]
 
 
-@pytest.mark.parametrize("screen", [PHONE, DESKTOP], ids=["phone", "desktop"])
-@pytest.mark.parametrize("scheme", ["light", "dark"])
+@pytest.mark.parametrize(
+    ("scheme", "screen"),
+    [
+        pytest.param("light", PHONE, id="light-phone"),
+        pytest.param("dark", DESKTOP, id="dark-desktop"),
+        pytest.param("dark", PHONE, id="dark-phone", marks=pytest.mark.soak),
+        pytest.param("light", DESKTOP, id="light-desktop", marks=pytest.mark.soak),
+    ],
+)
 def test_no_page_has_a_barrier_or_is_too_wide(chromium, address, screen, scheme):  # noqa: F811
     page = open_page(chromium, address, **screen, color_scheme=scheme)
     for path in PAGES:

@@ -68,7 +68,7 @@ def test_nobody_is_invited_to_a_home_that_does_not_exist(town):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGTERM, pytest.param(signal.SIGINT, marks=pytest.mark.soak)])
 def test_the_demo_prints_where_to_sign_in_and_leaves_nothing_when_stopped(tmp_path, number):
     [port] = free_ports(1)
     program = [

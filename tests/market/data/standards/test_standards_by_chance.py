@@ -21,7 +21,11 @@ from tests.market.data.standards.samples import (
     usage_point,
 )
 
-SEEDS = [range(30), pytest.param(range(30, 400), marks=pytest.mark.long)]
+SEEDS = [
+    range(30),
+    pytest.param(range(30, 80), marks=pytest.mark.long),
+    pytest.param(range(80, 400), marks=pytest.mark.soak),
+]
 
 
 def watt_hours(chance, count):
