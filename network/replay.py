@@ -144,6 +144,8 @@ class Replay(ABC):
             if stored.has(DROPPED) and stored.count(DROPPED):
                 self._not_compared.append("dropped records, which the node is still recovering")
             return
+        if not stored.has(DROPPED):
+            raise LedgerRejected(height=self.height, what=f"table {DROPPED}: it is missing")
         if read_kept(expected) not in (None, kept):
             raise LedgerRejected(height=self.height, what="table dropped_kept: its row was altered")
         found, wanted = (plain_rows(view, after=before) for view in (stored, expected))
