@@ -139,7 +139,7 @@ class HostedSession:
         self._parties = {each.party_id for each in homes}
         solvers = [HomeSolver(each.home) for each in homes]
         self._batch = CommunitySolver(solvers)
-        self._iteration, self._has_given_up = 0, False
+        self._is_new, self.has_given_up = is_new, False
         self._agents = [
             _BatchedAgent(each, solver, session_id, is_new=is_new)
             for each, solver in zip(homes, solvers, strict=True)
@@ -173,21 +173,23 @@ class HostedSession:
         ]
 
     async def _step(self, shared: SessionView) -> None:
-        """Take all homes' steps, unless an agent is displaced and the session goes into another iteration.
+        """Take all homes' steps; fall silent for good once an agent is displaced.
 
-        Nobody can end a session by hand, but silence makes it void within ten iterations. It also costs
-        nothing, while an answer to prices that another has moved could mean to withdraw and pay a deposit.
+        Nobody can end a session by hand, but silence makes it void. Silent homes may be held to their last
+        decisions, so none answers prices or anchors that another key has moved.
         """
-        if shared.progress.phase is Phase.ITERATING and shared.progress.iteration > self._iteration:
-            self._iteration = shared.progress.iteration
-            self._has_given_up = any(agent.is_displaced for agent in self._agents)
-        if self._has_given_up:
+        if self.has_given_up:
             return
         views = await asyncio.gather(*(agent.try_read(shared) for agent in self._agents))
+        is_first = shared.progress.iteration <= 1 and not self._is_new  # homes may have joined by themselves
+        iterates = any(view is not None and view.progress.phase is Phase.ITERATING for view in views)
+        if iterates and not is_first and any(agent.is_displaced for agent in self._agents):
+            self.has_given_up = True
+            return
         answers = self._answers(shared, views)
         acts = []
         for row, (agent, view) in enumerate(zip(self._agents, views, strict=True)):
-            if view is not None:
+            if view is not None and view.progress.phase is shared.progress.phase:
                 has_moved_on = view.progress.iteration != shared.progress.iteration
                 agent.answer_kwh = None if answers is None or has_moved_on else answers[row]
                 acts.append(agent.try_act(view))

@@ -40,7 +40,8 @@ async def trade_firmly(market: Market, period: Period, homes: list[Home], left_o
         out = {*barred, *at_fault, *left_out}
         others = [each for each in homes if each.home_id not in out]
         note, failed_by = await _meet(market, period, others, left_out, attempt=attempt)
-        market.records.put_session_faults([SessionFault(home, start_s, attempt) for home in failed_by])
+        failed = attempt if note is None else attempt - 1  # a restart must not repeat a session with trades
+        market.records.put_session_faults([SessionFault(home, start_s, failed) for home in failed_by])
         at_fault.update(failed_by)
         if note is not None:
             break
@@ -93,10 +94,12 @@ async def _meet(
     bills = await session.run()
     traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
     note = f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
-    if traded_wh:
-        return note, []
+    at_fault = await session.homes_at_fault() if session.has_given_up or not traded_wh else []
+    parties = set(map(market.town.party, at_fault))
+    if any(any(bill.trades_wh) for bill in bills if bill.party_id not in parties):
+        return note, at_fault
     reason = (await coordinator.read(session_id)).progress.reason
-    if (at_fault := await session.homes_at_fault()) or (reason and not is_new):  # or void by an outage
+    if at_fault or (reason and not is_new):  # or void by an outage
         return None, at_fault
     return f"{note}: the session is void ({reason})" if reason else note, []
 

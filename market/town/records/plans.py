@@ -31,7 +31,7 @@ class _DayPlan(msgspec.Struct, frozen=True):
 
 
 class SessionFault(NamedTuple):
-    """A home has made a session of firm trades fail; `attempt` counts the day's sessions from 1."""
+    """A home has made a session of firm trades fail; `attempt` is the day's last one that failed."""
 
     home: str
     day_start_s: int
@@ -65,7 +65,7 @@ class PlanRecords(RecordsPart):
 
     def session_faults(self) -> list[SessionFault]:
         """Return who has made sessions of firm trades fail."""
-        return [SessionFault(*row) for row in self._database.rows(select(session_faults))]
+        return list(map(SessionFault._make, self._database.rows(select(session_faults))))
 
     def put_session_faults(self, faults: Sequence[SessionFault]) -> None:
         """Store who has made a session fail."""

@@ -20,6 +20,7 @@ from market.service.market import Market
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from market.town.records.plans import SessionFault
+from market.transactive.sessions import SessionCoordinator
 from network.client import Refused
 from tests.market.replay.days import settled_by
 from tests.market.service.duties.test_masked_session import NAMES, NOON_S, energy_wh, noon
@@ -118,6 +119,14 @@ async def test_the_others_trade_without_a_home_that_makes_the_session_fail(tmp_p
         assert (await market.utility.describe()).height < 150
         [check] = [each for each in town_checks(market.town) if each.key == "market.session"]
         assert (check.state, check.sentence) == ("warning", f"for {FIRST}: {FELL_OUT}: ann")
+
+
+async def test_no_hosted_agent_answers_an_anchor_that_a_false_start_has_moved(tmp_path, monkeypatch):
+    async with before_noon(tmp_path) as market:
+        interfere(monkeypatch, market, start_falsely, "ann")
+        await noon(market, {})
+        first = await SessionCoordinator(market.member("coordinator")).read(market.town.session_of(FIRST))
+        assert (first.progress.reason, first.progress.iteration) == ("nobody-decided", 1)
 
 
 async def test_a_session_that_an_outage_has_made_void_is_held_again_and_nobody_is_blamed(
