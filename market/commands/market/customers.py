@@ -270,9 +270,9 @@ def invite_homes(
             f"{len(inviting.ways[InvitationMethod.LETTER])} homes get no e-mail; --letters FILE invites them"
         )
     for home, reason in mailed.failed.items():
-        warn(f"{home}: {reason}")
+        warn(f"{home}: {'counts as invited' if home in mailed.unsure else 'not sent'}: {reason}")
     if mailed.problem or mailed.failed:
-        fail(mailed.problem or "some e-mails may not have left; check these homes' addresses", exit_code=1)
+        fail(mailed.problem or "some e-mails have failed; check these homes' addresses", exit_code=1)
 
 
 def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: str) -> None:

@@ -33,9 +33,11 @@ def users(
     as_json: AsJson = False,
 ) -> None:
     """List who can sign in to the portal, and the invitation links that are still open."""
+    from market.portal.people.inviting import end_misaddressed
     from market.portal.people.users import users_of
 
-    with _accounts(town := Town(folder)) as accounts:
+    with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+        end_misaddressed(town, records, accounts)
         found = users_of(accounts, search, now_s=int(time.time()))
     if as_json:
         show_json(found)

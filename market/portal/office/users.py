@@ -12,6 +12,7 @@ from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
 from market.portal.people.accounts import AccountError, Role
+from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passwords import require_password
 from market.portal.people.users import Users, keeps_keys, log_removal, log_withdrawal, users_of
 
@@ -29,7 +30,9 @@ FEWEST_STAFF: Final = 2
 @bp.get("/office/users.json", endpoint="as_json")
 def users() -> PageResponse[Users]:
     """Show all users and open links, or those with `q` in their name, home or role."""
-    found = users_of(the_portal().accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
+    portal = the_portal()
+    end_misaddressed(portal.town, portal.records, portal.accounts)
+    found = users_of(portal.accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
     return show("users.html", found, shown=SHOWN)
 
 

@@ -1,27 +1,32 @@
 """Inviting many homes at once: by e-mail where that is possible, else by a file for letters.
 
-An invitation is recorded before it is sent, and withdrawn only if sending certainly failed. So nobody gets
-two, unless a clerk asks for that; the earlier link then ends.
+An invitation is stored before it is sent, and withdrawn only if sending certainly failed; else it is logged.
+So nobody gets two, unless a clerk asks for that; the earlier link then ends.
 """
 
+import random
+import re
 from collections.abc import Callable, Collection
 from datetime import date
 from enum import StrEnum
 
 import msgspec
+from msgspec.structs import replace
 
 from market.billing.customers import Customer
 from market.local_time import local_time
-from market.office.change_log import command_user, log_invitations
+from market.office.change_log import command_user, follow_files, log_invitations
+from market.office.customer_cells import cells_of
 from market.office.customers import customers_in_file, homes_customers
 from market.office.home_table import write_table
 from market.office.homes import HomeState, state_of
 from market.portal.language import PORTAL
 from market.portal.people.accounts import INVITED_S, Accounts
 from market.town.folder import Town
-from market.town.mail import MailError, NoMailServer, NotSent, connected, send
+from market.town.mail import MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.town.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
+from market.town.settings import MAIL_ADDRESS, MailSettings
 from market.translation import translate
 
 LETTER_COLUMNS = (
@@ -32,6 +37,9 @@ LETTER_COLUMNS = (
     "link",
     "valid_until",
 )
+
+NOT_TAKEN = (NotSent, MailRefused)
+"""The errors after which an e-mail has certainly not left."""
 
 
 class InvitationMethod(StrEnum):
@@ -45,11 +53,15 @@ class InvitationMethod(StrEnum):
 
 
 class Mailed(msgspec.Struct, frozen=True):
-    """The homes whose e-mail was sent, and the reason for each failure; `problem` stopped the rest."""
+    """The homes whose e-mail was sent, and the reason for each failure; `problem` stopped the rest.
+
+    `unsure` are the failed homes whose e-mail may have left: they count as invited.
+    """
 
     sent: list[str]
     failed: dict[str, str]
     problem: str = ""
+    unsure: list[str] = []
 
 
 class Inviting:
@@ -82,6 +94,7 @@ class Inviting:
         self._now_s, self._again_before_s = now_s, again_before_s
         self._customers = homes_customers(town, records)
         self.ways: dict[InvitationMethod, list[str]] = {way: [] for way in InvitationMethod}
+        end_misaddressed(town, records, accounts, only)
         signed_up, invited_s = accounts.homes_with_accounts(), accounts.invited_homes()
         for each in records.households():
             if (
@@ -99,7 +112,7 @@ class Inviting:
             else:
                 way = (
                     InvitationMethod.MAIL
-                    if customer.email and town.settings.mail
+                    if town.settings.mail and re.match(MAIL_ADDRESS, customer.email)
                     else InvitationMethod.LETTER
                 )
             self.ways[way].append(each.home)
@@ -111,33 +124,25 @@ class Inviting:
 
         The links end with the account `by`, which may have chosen the addresses.
         """
-        settings, sent, failed = self._town.settings.mail, list[str](), dict[str, str]()
-        if settings is None or not self.ways[InvitationMethod.MAIL]:
-            return Mailed(sent, failed)
+        settings, homes, mailed = self._town.settings.mail, self.ways[InvitationMethod.MAIL], Mailed([], {})
+        if settings is None or not homes:
+            return mailed
+        if most is not None and len(homes) > most:  # refused homes stay listed, and must not always be first
+            homes = sorted(random.sample(homes, most))
         written = customers_in_file(self._town)
         utility = written.utility.name if written else self._town.settings.organisation
-        try:
-            for home in self.ways[InvitationMethod.MAIL][:most]:
-                # One connection per message: after a failure it is unknown which messages were sent.
-                with connected(settings, self._town.path) as server:
-                    if (link := self._link(home, by)) is None:
-                        continue
-                    log_invitations(self._records, self._by, [home], InvitationMethod.MAIL.value)
-                    subject, text = self._words(customer := self._customers[home], utility, link)
-                    try:
-                        send(server, sender=settings.sender, to=customer.email, subject=subject, text=text)
-                    except MailError as error:
-                        if isinstance(error, NotSent):
-                            self._accounts.withdraw_invitation(link.rpartition("/")[2])
-                        if isinstance(error, NoMailServer):
-                            raise
-                        failed[home] = str(error)
-                    else:
-                        sent.append(home)
-                        progress(len(sent))
-        except NoMailServer as error:
-            return Mailed(sent, failed, str(error))
-        return Mailed(sent, failed)
+        for home in homes:
+            try:
+                if self._send(settings, home, utility, by):
+                    mailed.sent.append(home)
+                    progress(len(mailed.sent))
+            except NoMailServer as error:
+                return replace(mailed, problem=str(error))
+            except MailError as error:
+                mailed.failed[home] = str(error)
+                if not isinstance(error, NOT_TAKEN):
+                    mailed.unsure.append(home)
+        return mailed
 
     def letters(self, *, separator: str = ",", by: str = "") -> tuple[list[str], bytes]:
         """Invite the homes that get letters; return them, and a CSV file for the account `by` to print."""
@@ -151,6 +156,27 @@ class Inviting:
         homes = [row["home"] for row in rows]
         log_invitations(self._records, self._by, homes, InvitationMethod.LETTER.value)
         return homes, write_table(LETTER_COLUMNS, rows, separator=separator)
+
+    def _send(self, settings: MailSettings, home: str, utility: str, by: str) -> bool:
+        """Send one invitation; return False if somebody else has just invited the home. Raise `MailError`."""
+        customer = self._customers[home]
+        # One connection per message: after a failure it is unknown which messages were sent.
+        with connected(settings, self._town.path) as server:
+            if (link := self._link(home, by)) is None:
+                return False
+            subject, text = self._words(customer, utility, link)
+            may_have_left = True
+            try:
+                send(server, sender=settings.sender, to=customer.email, subject=subject, text=text)
+            except NOT_TAKEN:
+                may_have_left = False
+                self._accounts.withdraw_invitation(link.rpartition("/")[2])
+                raise
+            finally:
+                if may_have_left:
+                    way = InvitationMethod.MAIL.value
+                    log_invitations(self._records, self._by, [home], way, email=customer.email)
+        return True
 
     def _link(self, home: str, by: str) -> str | None:
         code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s, by=by)
@@ -177,15 +203,25 @@ class Inviting:
         return subject, "\n\n".join(paragraphs) + "\n"
 
 
-def end_misaddressed(records: Records, accounts: Accounts, home: str) -> None:
-    """End the link that went to a home by e-mail, if the customer's address has changed since."""
+def end_misaddressed(town: Town, records: Records, accounts: Accounts, only: Collection[str] = ()) -> None:
+    """End the links that went to an e-mail address that is no longer the customer's; `only` names homes."""
+    follow_files(town, records)  # the service may be away
+    if not (homes := [home for home in accounts.invited_homes() if not only or home in only]):
+        return
     with records.change_log() as log:
-        entries = log.entries(home=home)
-    has_changed = False
+        in_file = log.seen(ChangeSubject.CUSTOMER)  # also serves while the file has a mistake
+        mailed = {home: found for home in homes if (found := _last_mail(log.entries(home=home)))}
+    stored = records.customers(homes[0]) if len(homes) == 1 else records.customers()
+    for home, (address, at_s) in mailed.items():
+        customer = cells_of(stored[home]) if home in stored else in_file.get(home, {})
+        if address != customer.get("email"):
+            accounts.withdraw_invitations(home, made_until_s=at_s)
+
+
+def _last_mail(entries: list[LoggedChange]) -> tuple[str, int] | None:
+    """Return address and time of a home's newest invitation by e-mail, unless a letter has replaced it."""
     for entry in entries:
         values = {each.column: each.after for each in entry.fields}
-        if entry.subject is ChangeSubject.INVITATION and values.get("way") == InvitationMethod.MAIL.value:
-            if has_changed:
-                accounts.withdraw_invitations(home, made_until_s=entry.at_s)
-            return
-        has_changed |= entry.subject is ChangeSubject.CUSTOMER and "email" in values
+        if entry.subject is ChangeSubject.INVITATION and values.get("way") in set(InvitationMethod):
+            return (values.get("email", ""), entry.at_s) if values["way"] == InvitationMethod.MAIL else None
+    return None

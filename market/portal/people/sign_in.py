@@ -149,7 +149,7 @@ def _invitation(code: str, *, now_s: int) -> AccountInvitation | None:
     portal = the_portal()
     if (found := portal.accounts.invitation(code, now_s=now_s)) is None or found.role is not Role.HOME:
         return found
-    end_misaddressed(portal.records, portal.accounts, found.home)
+    end_misaddressed(portal.town, portal.records, portal.accounts, [found.home])
     return portal.accounts.invitation(code, now_s=now_s)
 
 

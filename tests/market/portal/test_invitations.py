@@ -1,0 +1,98 @@
+# ruff: noqa: F811 - fixtures of other files
+"""Invitations by e-mail: what is logged has left, and a link holds only for the customer's address."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from market.portal.office import invitations
+from market.portal.people import inviting
+from tests.market.portal.test_changes import change, edit, logged, portal, staff, town  # noqa: F401 - fixtures
+from tests.market.portal.test_notices import mail_server
+
+PAGE = "/office/invitations"
+MAIL = {"way": "mail"}
+
+
+@pytest.fixture
+def inbox(town, tmp_path):
+    with mail_server(town, tmp_path) as inbox:
+        yield inbox
+
+
+@pytest.fixture
+def carl(staff):
+    return staff("carl")
+
+
+def to_mail(clerk):
+    return clerk.get(f"{PAGE}.json").json["ways"]["mail"]
+
+
+def invited(clerk):
+    return [each[3:] for each in logged(clerk.get("/office/changes.json").json) if each[2] == "invitation"]
+
+
+def test_a_refused_invitation_leaves_no_link_and_no_entry_but_one_that_may_have_left_does(carl, inbox):
+    for inbox.recipient_answer, inbox.answer, code in (
+        ("550 5.1.1 no such mailbox", "250 OK", 550),
+        ("450 later", "250 OK", 450),
+        ("250 OK", "554 spam", 554),
+    ):
+        page = carl.post(PAGE, data=MAIL).text
+        assert (to_mail(carl), invited(carl), carl.get("/office/users.json").json["links"]) == (
+            ["ann"],
+            [],
+            [],
+        )
+        assert f"ann</a>: the mail server answers {code}" in page.partition("were not sent")[2]
+    inbox.answer = None
+    page = carl.post(PAGE, data=MAIL).text
+    assert ("were not sent" in page, "may have left" in page, to_mail(carl)) == (False, True, [])
+    assert invited(carl) == [("ann", [("way", "", "mail"), ("email", "", "ann@example.org")])]
+
+
+def test_refused_addresses_do_not_keep_the_others_from_their_turn(carl, inbox, monkeypatch):
+    monkeypatch.setattr(invitations, "MOST_MAILS", 1)
+    change(carl, "bob", email="bob@example.org")
+    inbox.recipient_answer = "550 5.1.1 no such mailbox"
+    assert any("bob</a>: " in carl.post(PAGE, data=MAIL).text for _ in range(40))
+
+
+@pytest.mark.parametrize("first_look", ["link", "invitations", "users"])
+def test_a_link_ends_when_its_address_is_corrected_in_the_file(carl, inbox, town, browser, first_look):
+    carl.post(PAGE, data=MAIL)
+    edit(town, "customers.yaml", "ann@example.org", "huber@example.org")
+    if first_look == "link":
+        assert browser.get(inbox.link()).status_code == 404
+    elif first_look == "users":
+        assert carl.get("/office/users.json").json["links"] == []
+    assert to_mail(carl) == ["ann"]
+
+
+def test_a_link_holds_if_the_file_was_corrected_before_it_was_sent(carl, inbox, town, browser):
+    edit(town, "customers.yaml", "ann@example.org", "huber@example.org")
+    carl.post(PAGE, data=MAIL)
+    assert len(invited(carl)) == 1
+    assert browser.get(inbox.link()).status_code == 200
+
+
+def test_a_link_ends_if_its_address_is_corrected_while_mail_goes_out(
+    carl, staff, inbox, browser, monkeypatch
+):
+    dora, connected = staff("dora"), inviting.connected
+
+    def correct_and_connect(*arguments):
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(change, dora, "ann", email="huber@example.org").result()
+        return connected(*arguments)
+
+    monkeypatch.setattr(inviting, "connected", correct_and_connect)
+    carl.post(PAGE, data=MAIL)
+    assert inbox[0]["To"] == "ann@example.org"
+    assert browser.get(inbox.link()).status_code == 404
+
+
+def test_what_is_no_address_in_the_file_gets_a_letter(carl, inbox, town):
+    edit(town, "customers.yaml", "ann@example.org", "ask her son")
+    assert to_mail(carl) == []
