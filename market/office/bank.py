@@ -25,7 +25,15 @@ from market.billing.bank.items import OpenItem, Receivables
 from market.billing.bank.journal import JournalStep, Summary, append
 from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.numbering import BANK, read_gap, require_resumed, state_format, writing
+from market.billing.invoicing.numbering import (
+    BANK,
+    note_written,
+    read_gap,
+    require_resumed,
+    require_whole,
+    state_format,
+    writing,
+)
 from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError
 from market.endpoint import LedgerClient
@@ -197,7 +205,10 @@ class BankDesk:
         with writing(self.folder, patience_s=PATIENCE_S):
             books = Receivables(self.folder)
             await posting.learn(books, self.client, self.today)
-            yield books
+            try:
+                yield books
+            finally:
+                note_written(self.folder)
 
     async def _finish(self, books: Receivables, step: JournalStep, *, book: bool) -> BookingResult:
         waiting = []
@@ -235,10 +246,12 @@ async def catch_up(
     if not (folder / BANK).is_dir() or read_gap(folder).held_since_s is not None:
         return None
     with writing(folder):
+        require_whole(folder)  # else the ledger would be made to follow a journal with a hole
         books = await asyncio.to_thread(Receivables, folder)  # it reads all invoices, while agents must tick
         await posting.learn(books, client, today)
         for sentence in await posting.count(books, client) if count else ():
             log.warning("the ledger lacks a payment", reason=sentence)
+        note_written(folder)
     return books
 
 

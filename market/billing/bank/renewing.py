@@ -24,7 +24,7 @@ from market.billing.bank.waiting import read_waiting, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import BANK
+from market.billing.invoicing.numbering import BANK, remove_bank_file
 from market.units import money
 
 
@@ -154,7 +154,7 @@ def renew(folder: Path, renewal: RedatedFile) -> None:
     if renewal.ready:
         files.replace(file, renewal.content, mode=files.PRIVATE)
     else:
-        file.unlink()
+        remove_bank_file(folder, renewal.name)
     files.sync_folder(file.parent)
 
 

@@ -3,15 +3,18 @@
 The lost machine may have used numbers, and written bank files, of which the backup knows nothing. No ledger
 has them all. So a restored folder of invoices is held until its operator names the last number that was sent.
 
-A market also notes its last numbers beside the folder. Else a folder that is deleted, or whose disk is not
-mounted, would look new, and its months would be invoiced and collected again.
+A market also notes its last numbers and its bank's files beside the folder. Else a folder that is deleted, or
+whose disk is not mounted, would look new, and its months would be invoiced, collected and paid out again.
 """
 
+import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
+
+from msgspec.structs import replace
 
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
@@ -30,6 +33,9 @@ It would ask for what format 4 has set off or written off.
 LOCK: Final = "writing.lock"
 LOOK_AGAIN_S: Final = 0.05
 
+BANK_RECORD: Final = re.compile(r"(booked|owed)[-\d]+\.json|(debits|payouts|again|refund)[-\d]+\.xml")
+"""Matches the files in `BANK` from which open amounts follow."""
+
 LOST: Final = "invoices that were sent are lost, so the market writes no more for it; correct it by hand"
 
 
@@ -46,10 +52,13 @@ class InvoicesHeld(BillingError):
 class InvoicesLost(BillingError):
     """A market's folder of invoices lacks documents or bank files that it has had."""
 
-    def __init__(self, folder: Path, first: int, last: int) -> None:
-        super().__init__(
-            f"{folder}: has lost files of the invoices {first} to {last}; put them back, or restore a backup"
-        )
+    def __init__(self, folder: Path, what: str) -> None:
+        super().__init__(f"{folder}: has lost {what}; put them back, or restore a backup")
+
+    @classmethod
+    def between(cls, folder: Path, first: int, last: int) -> "InvoicesLost":
+        """Return the error for a range of invoice numbers."""
+        return cls(folder, f"files of the invoices {first} to {last}")
 
 
 class InvoicesBusy(BillingError):
@@ -81,12 +90,13 @@ class Gap(Record, frozen=True, kw_only=True):
 
 
 class _LastWritten(Record, frozen=True, kw_only=True):
-    """The highest `last_number`, `last_banked` and count of documents that a market's folder has had."""
+    """The highest `last_number`, `last_banked` and count of documents of a market, and its bank's files."""
 
     format: int = 1
     number: int = 0
     banked: int = 0
     documents: int = 0
+    bank_records: frozenset[str] = frozenset()
 
 
 @contextmanager
@@ -152,20 +162,38 @@ def require_whole(folder: Path) -> None:
     """Raise `InvoicesLost` if the folder has less than `note_written` has seen."""
     noted = _last_written(folder)  # first: readers hold no lock
     if noted.number and (number := last_number(folder)) < noted.number:
-        raise InvoicesLost(folder, number + 1, noted.number)
+        raise InvoicesLost.between(folder, number + 1, noted.number)
     if noted.banked and (banked := last_banked(folder)) < noted.banked:
-        raise InvoicesLost(folder, banked + 1, noted.banked)
+        raise InvoicesLost.between(folder, banked + 1, noted.banked)
     if len(issued := issued_numbers(folder)) < noted.documents:
         missing = set(range(1, noted.number + 1)) - issued  # a restore may have skipped some of these
-        raise InvoicesLost(folder, min(missing, default=1), max(missing, default=noted.number))
+        raise InvoicesLost.between(folder, min(missing, default=1), max(missing, default=noted.number))
+    if lost := sorted(noted.bank_records - _bank_records(folder)):
+        raise InvoicesLost(folder / BANK, f"files ({', '.join(lost[:5])}{', ...' if lost[5:] else ''})")
 
 
 def note_written(folder: Path) -> None:
     """Note the last numbers of a market's folder beside it; under its lock, after `require_resumed`."""
-    documents = len(issued_numbers(folder))
-    now = _LastWritten(number=last_number(folder), banked=last_banked(folder), documents=documents)
+    now = _LastWritten(
+        number=last_number(folder),
+        banked=last_banked(folder),
+        documents=len(issued_numbers(folder)),
+        bank_records=_bank_records(folder),
+    )
     if now != _last_written(folder):
         files.replace(_note_of(folder), encode(now), mode=files.PRIVATE)
+
+
+def remove_bank_file(folder: Path, name: str) -> None:
+    """Delete a bank file on purpose, so that it does not count as lost; under the folder's lock."""
+    if name in (noted := _last_written(folder)).bank_records:
+        kept = replace(noted, bank_records=noted.bank_records - {name})
+        files.replace(_note_of(folder), encode(kept), mode=files.PRIVATE)
+    (folder / BANK / name).unlink()
+
+
+def _bank_records(folder: Path) -> frozenset[str]:
+    return frozenset(file.name for file in (folder / BANK).glob("*") if BANK_RECORD.fullmatch(file.name))
 
 
 def _last_written(folder: Path) -> _LastWritten:

@@ -181,4 +181,4 @@ async def test_a_journal_that_lacks_a_file_is_refused(office):
     await office.book(returned())
     (office.folder / "bank" / "booked-1.json").unlink()
     with pytest.raises(BillingError, match=r"booked-1\.json: is damaged or missing"):
-        await office.book(collected())
+        read_journal(office.folder)

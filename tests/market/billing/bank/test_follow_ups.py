@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from market.billing.bills.key import BillingError
 from market.billing.customers import Mandate
+from market.office.bank import catch_up
 from market.service.health.bank import check_bank
 from market.service.health.moment import CheckMoment
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, returned
@@ -99,6 +100,21 @@ async def test_a_payout_whose_file_has_left_the_folder_is_not_paid_again_blindly
     (office.folder / "bank" / "payouts-1-5.xml").unlink()
     with pytest.raises(BillingError, match="first bank file is not in the folder"):
         await order(office, 3, is_debit=False)
+
+
+@pytest.mark.parametrize("name", ["booked-1.json", "refund-1.xml", "payouts-1-5.xml"])
+async def test_nothing_is_booked_or_ordered_while_a_file_of_the_bank_is_lost(office, tmp_path, name):
+    await office.book(transfer(6_000, "Invoice 4", iban=ACCOUNTS["tom"]))
+    await order(office, 4, is_debit=False)
+    lost = (office.folder / "bank" / name).rename(tmp_path / "aside")
+    for _ in range(2):  # the morning's look at the ledger does not forget it
+        with pytest.raises(BillingError, match=rf"has lost files \({name}\); put them back"):
+            await order(office, 4, is_debit=False, anyway=True)
+        with pytest.raises(BillingError, match="has lost"):
+            await catch_up(office.folder, office.client, TODAY)
+    lost.rename(office.folder / "bank" / name)
+    await office.book(collected())
+    assert office.standing(4) == ("paying-out", 0, 0)
 
 
 async def test_an_overpayment_is_refunded_once(office):

@@ -12,7 +12,7 @@ from market.billing.bank.posting import COUNTED
 from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
 from market.office.bank import catch_up
 from network.client import ClientError
-from tests.market.billing.bank.office import ACCOUNTS, TODAY, collected, issue, returned
+from tests.market.billing.bank.office import ACCOUNTS, TODAY, collected, empty, issue, returned
 from tests.market.billing.bank.statements import transfer
 
 
@@ -120,7 +120,7 @@ async def test_statements_handed_in_again_after_a_restore_count_nothing_twice(of
         if number == kept:
             shutil.copytree(office.folder, tmp_path / "backup")
         await office.book(*entries)
-    shutil.rmtree(office.folder)
+    empty(office.folder)
     shutil.copytree(tmp_path / "backup", office.folder)
     height = office.market.ledger.height
     await catch_up(office.folder, office.client, TODAY)
