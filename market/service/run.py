@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from market.office.bank import catch_up
+from market.service.duties.firm_session import SessionAwaited
 from market.service.duties.grid_limits import check_limits
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
 from market.service.duties.morning import run_morning
@@ -104,7 +105,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             await keep_up(market)
             await gather(market, market.day(event.subject_s))
             result = result_of(await DUTIES[event.duty](market, event))
-        except PricesAwaited as awaited:
+        except (PricesAwaited, SessionAwaited) as awaited:
             market.records.note(event, WAITS, str(awaited))
             return str(awaited)
         except Exception as error:  # a flaw in one duty must not end the market

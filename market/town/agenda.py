@@ -50,7 +50,7 @@ INCOMPLETE: Final = "incomplete"
 """The duty has run, but has left homes without their order, bill or invoice."""
 
 WAITS: Final = "waits"
-"""The duty has failed or lacks prices. It is tried again after each other duty."""
+"""The duty has failed, or waits for prices or the ledger. It is tried again after each other duty."""
 
 UNDER_WAY: Final = "are being written"
 """The note of invoices that a live service has begun. Their status is `WAITS`, so a restart resumes them."""
@@ -59,7 +59,9 @@ TOO_LATE: Final = "it was too late"
 """The note of a duty that is skipped because its deadline has passed; its last failure may follow."""
 
 SESSION_WAITS: Final = "the session waits until"
-"""Part of the note of a session that waits for spot prices, which is no failure."""
+"""Part of the note of a session that waits, such as for spot prices, which is no failure."""
+
+NEXT_SESSION_WAITS: Final = f"{SESSION_WAITS} the failed one has ended"
 
 
 @dataclass(frozen=True, slots=True)

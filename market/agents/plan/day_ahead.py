@@ -5,16 +5,16 @@ is left. So buyers and sellers both gain, even if forecasts turn out a little wr
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 import numpy as np
 from msgspec.structs import replace
 
-from chaincode.api import Int64Array
+from chaincode.api import Int64Array, Mandate
 from chaincode.transactive.terms import Billing, Terms
 from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import NotConverged
+from market.coordination.questions import BoolArray, NotConverged
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Community, Home
@@ -27,6 +27,9 @@ ROUND_S = 300
 
 LOSES = 1e-3
 """Tolerance for a home's loss through rounding, $ a day. A home that would lose more stays out."""
+
+NO_TRADE_KWH = 0.0004
+"""A trade below this is rounded to no watt-hour, so that its price does not matter."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -51,6 +54,45 @@ def open_by_admm(community: Community, *, slot_start_s: int) -> Opening:
     return Opening(list(range(len(community.homes))), None, terms)
 
 
+def beyond_mandate(
+    mandate: Mandate | None, trade_kwh: FloatArray, prices_nano_per_wh: Sequence[int]
+) -> BoolArray:
+    """Return the slots (T,) in which an agent may not make its trade at the price."""
+    if mandate is None:
+        return np.zeros(trade_kwh.shape, dtype=np.bool_)
+    prices = np.array(prices_nano_per_wh)
+    buys_dear = (trade_kwh > NO_TRADE_KWH) & (prices > mandate.highest_nano_per_wh)
+    return buys_dear | (trade_kwh < -NO_TRADE_KWH) & (prices < mandate.lowest_nano_per_wh)
+
+
+def limited_at_clearing(homes: Sequence[Home], mandates: Mapping[str, Mandate]) -> set[str]:
+    """Return the homes whose mandates forbid their trades at the clearing prices, which ADMM will find."""
+    limited = set[str]()
+    while len(others := [each for each in homes if each.home_id not in limited]) > 1:
+        try:
+            cleared = run_in_process(others)
+        except NotConverged:  # the session's agents still keep to their mandates
+            break
+        prices = np.rint(cleared.outcome.price_per_kwh * NANO / WH_PER_KWH).tolist()
+        if not (barred := _barred(others, mandates, cleared.trade_kwh, prices)):
+            break
+        limited |= barred
+    return limited
+
+
+def _barred(
+    homes: Sequence[Home],
+    mandates: Mapping[str, Mandate],
+    trades_kwh: FloatArray,
+    prices_nano_per_wh: Sequence[int],
+) -> set[str]:
+    return {
+        home.home_id
+        for home, trade_kwh in zip(homes, trades_kwh, strict=True)
+        if beyond_mandate(mandates.get(home.home_id), trade_kwh, prices_nano_per_wh).any()
+    }
+
+
 def plan_together(
     homes: Sequence[Home],
     community: Community,
@@ -58,6 +100,8 @@ def plan_together(
     slot_start_s: int,
     inside_per_kwh: FloatArray,
     failed: dict[str, str] | None = None,
+    mandates: Mapping[str, Mandate] | None = None,
+    limited: set[str] | None = None,
 ) -> Opening | None:
     """Plan the homes' trades, leaving out homes that would lose; None if fewer than two are left.
 
@@ -65,10 +109,12 @@ def plan_together(
     ----------
     inside_per_kwh : (T,), $; the price at which neighbours share
     failed : gets each home that is left out because its solve fails, with the reason
+    mandates : by home, the price limits of its agent
+    limited : gets each home that is left out because its trades would pass those limits
     """
     taking_part = list(range(len(homes)))
     while len(taking_part) > 1:
-        sides = Homes([homes[at] for at in taking_part])
+        sides = Homes(planning := [homes[at] for at in taking_part])
         try:
             outcome = run_in_process(sides).outcome
         except NotConverged:
@@ -79,7 +125,12 @@ def plan_together(
             taking_part = [at for at in taking_part if at not in broken]
             continue
         money = _money_prices(outcome.price_per_kwh, inside_per_kwh)
-        gains = _gains([homes[at] for at in taking_part], sides.trade_kwh, money)
+        if barred := _barred(planning, mandates or {}, sides.anchor_kwh, money.values):
+            if limited is not None:
+                limited |= barred
+            taking_part = [at for at in taking_part if homes[at].home_id not in barred]
+            continue
+        gains = _gains(planning, sides.trade_kwh, money)
         losing = {at for at, gain in zip(taking_part, gains, strict=True) if gain < -LOSES}
         if not losing:
             terms = _terms(community, slot_start_s, outcome.price_per_kwh, outcome.rho, money)

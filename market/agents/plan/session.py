@@ -11,10 +11,12 @@ from typing import Final, Protocol, TypeVar
 
 import numpy as np
 
-from chaincode.api import Int64Array, Record
+from chaincode.api import Int64Array, Mandate, Record
 from chaincode.transactive.messages import PageOfRecords, SessionView, SubmitDecision
-from chaincode.transactive.records import Bill, Phase, TradeStatus
+from chaincode.transactive.money import money_prices
+from chaincode.transactive.records import Bill, Phase, Prices, TradeStatus
 from chaincode.transactive.terms import Form
+from market.agents.plan.day_ahead import beyond_mandate
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home
@@ -49,6 +51,7 @@ class HostedHome:
     home: Home
     client: AsyncClient
     start_kwh: FloatArray | None
+    mandate: Mandate | None = None
 
 
 class _BatchedAgent(HomeAgent):
@@ -74,6 +77,13 @@ class _BatchedAgent(HomeAgent):
         self._last_decision = decision.iteration, decision.trades_nano_kwh
         self._is_stuck = False
         return decision
+
+    def _best_trade(self, view: SessionView) -> FloatArray:
+        """Trade nothing in slots whose price the mandate forbids; prices overshoot while ADMM iterates."""
+        trade_kwh = super()._best_trade(view)
+        duals = Prices(mu_pico_per_kwh=view.mu_pico_per_kwh, pooled_nano_kwh=Int64Array(()))
+        prices = money_prices(view.session.terms, duals)
+        return np.where(beyond_mandate(self.hosted.mandate, trade_kwh, prices), 0.0, trade_kwh)
 
     def _answer_to_anchors(self, view: SessionView) -> FloatArray:
         return super()._answer_to_anchors(view) if self.answer_kwh is None else self.answer_kwh
@@ -146,19 +156,19 @@ class HostedSession:
         ]
 
     async def run(self) -> list[Bill]:
-        """Take part to the end; return the homes' bills, or none if the session was void or metered."""
+        """Take part until the session ends or the host gives up; return the bills that the homes have."""
         session = SessionCoordinator(self._client)
         view = await session.read(self._id)
         while view.progress.phase not in ENDED and self._agents:
             await self._step(view)
+            if self.has_given_up:
+                return []
             after = await session.read(self._id)
             if after.progress == view.progress:  # others are awaited, until the deadline at most
                 await self._clock.wait_until(after.progress.deadline_s + 1)
                 after = await session.read(self._id)
             view = after
-        asked = PageOfRecords(session_id=self._id, limit=PAGE)
-        bills = list_all_async(self._client, "transactive:list_bills", asked, Bill)
-        return [bill async for bill in bills if bill.party_id in self._parties]
+        return [bill for bill in await read_bills(self._client, self._id) if bill.party_id in self._parties]
 
     async def homes_at_fault(self) -> list[str]:
         """Return the homes that their agents could not decide for; if there is none, those that withdrew."""
@@ -178,8 +188,6 @@ class HostedSession:
         Nobody can end a session by hand, but silence makes it void. Silent homes may be held to their last
         decisions, so none answers prices or anchors that another key has moved.
         """
-        if self.has_given_up:
-            return
         views = await asyncio.gather(*(agent.try_read(shared) for agent in self._agents))
         is_first = shared.progress.iteration <= 1 and not self._is_new  # homes may have joined by themselves
         iterates = any(view is not None and view.progress.phase is Phase.ITERATING for view in views)
@@ -208,6 +216,12 @@ class HostedSession:
             return self._batch.solve_exchange(prices_per_kwh, anchors, rho)
         except HOME_FAULTS:  # each agent then solves its own, and only the one that fails drops out
             return None
+
+
+async def read_bills(coordinator: AsyncClient, session_id: str) -> list[Bill]:
+    """Return the bills of a session; none unless it has settled firm trades."""
+    asked = PageOfRecords(session_id=session_id, limit=PAGE)
+    return [bill async for bill in list_all_async(coordinator, "transactive:list_bills", asked, Bill)]
 
 
 def _has_withdrawn(view: SessionView) -> bool:

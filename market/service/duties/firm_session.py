@@ -1,56 +1,104 @@
 """The day's firm trades. If a home makes the session fail, the others meet again without it."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 import numpy as np
 from msgspec.structs import replace
 
+from chaincode.api import Mandate
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
 from chaincode.transactive.conduct import KEPT_OUT_S, MOST_FAULTS, REMEMBERED_S
+from chaincode.transactive.records import Bill
 from chaincode.transactive.terms import Terms
-from market.agents.plan.day_ahead import Opening, open_by_admm, plan_together
-from market.agents.plan.session import HostedHome, HostedSession
+from market.agents.plan.day_ahead import Opening, limited_at_clearing, open_by_admm, plan_together
+from market.agents.plan.session import HostedHome, HostedSession, read_bills
 from market.homes.home import Community, Home
 from market.service.health.moment import some_of
 from market.service.health.work import FELL_OUT, KEPT_OUT
 from market.service.market import Market
+from market.town.agenda import NEXT_SESSION_WAITS
 from market.town.records.plans import SessionFault
 from market.transactive.sessions import SessionCoordinator
+from market.transactive.waiting import ENDED
 from market.units import NANO, WH_PER_KWH
+from wattloom.errors import WattloomError
 
 LONGEST_STEP_S: Final = 3 * 3_600
 """Upper limit of one step on an accelerated test ledger, s; a session has from noon to midnight."""
 
 MOST_ATTEMPTS: Final = 3
-"""Sessions for one day. One that fails can hold up the service's other duties for an hour."""
+"""Sessions for one day."""
 
 TOO_FEW: Final = "no session: fewer than two homes trade"
+AT_FAULT: Final = f"{FELL_OUT} by withdrawing, or because the hosted agent could not act for them"
 
 
-async def trade_firmly(market: Market, period: Period, homes: list[Home], left_out: dict[str, str]) -> str:
-    """Let hosted homes agree on a day's trades; return a note for the journal, which names those at fault."""
-    start_s = period.slot_start_s
+class SessionAwaited(WattloomError):
+    """A failed session still holds its homes' collateral and connections, so no other can begin."""
+
+
+@dataclass(slots=True)
+class _TradingDay:
+    """What a day's sessions share; `left_out` and `limited` are filled as by `plan_together`."""
+
+    market: Market
+    period: Period
+    mandates: Mapping[str, Mandate]
+    left_out: dict[str, str]
+    limited: set[str] = field(default_factory=set)
+
+
+async def trade_firmly(
+    market: Market,
+    period: Period,
+    homes: list[Home],
+    left_out: dict[str, str],
+    mandates: Mapping[str, Mandate],
+) -> str:
+    """Let hosted homes agree on a day's trades; return a note for the journal, which names those at fault.
+
+    Raises
+    ------
+    SessionAwaited : call again later; the ledger and the stored faults say where to go on
+    """
+    day, start_s = _TradingDay(market, period, mandates, left_out), period.slot_start_s
     market.records.forget_session_faults(before_s=start_s - REMEMBERED_S - KEPT_OUT_S)
     barred = kept_out(market.records.session_faults(), start_s) & {each.home_id for each in homes}
-    earlier = [each for each in market.records.session_faults() if each.day_start_s == start_s]
-    at_fault, note = {each.home for each in earlier}, None
-    for attempt in range(max((each.attempt for each in earlier), default=0) + 1, MOST_ATTEMPTS + 1):
-        out = {*barred, *at_fault, *left_out}
-        others = [each for each in homes if each.home_id not in out]
-        note, failed_by = await _meet(market, period, others, left_out, attempt=attempt)
-        failed = attempt if note is None else attempt - 1  # a restart must not repeat a session with trades
-        market.records.put_session_faults([SessionFault(home, start_s, failed) for home in failed_by])
-        at_fault.update(failed_by)
+    for attempt in range(max(_faults(market, start_s).values(), default=1), MOST_ATTEMPTS + 1):
+        at_fault = _faults(market, start_s)
+        if attempt in at_fault.values():
+            note = await _trades_in(market, start_s, attempt)
+        else:
+            out = {*barred, *at_fault, *left_out}
+            note = await _meet(day, [each for each in homes if each.home_id not in out], attempt)
         if note is not None:
             break
-    note = note or "no trades: every session has failed"
-    causes = {
-        f"{FELL_OUT} by withdrawing, or because the hosted agent could not act for them": at_fault,
+    causes: dict[str, Collection[str]] = {
+        AT_FAULT: _faults(market, start_s),
         f"{KEPT_OUT} after repeated faults": barred,
+        "left out by their own price limits": day.limited,
     }
-    return "; ".join([note, *(f"{why}: {some_of(sorted(named))}" for why, named in causes.items() if named)])
+    named = (f"{why}: {some_of(sorted(names))}" for why, names in causes.items() if names)
+    return "; ".join([note or "no trades: every session has failed", *named])
+
+
+async def require_ended(market: Market, day_start_s: int) -> None:
+    """Raise `SessionAwaited` while the day's last failed session is open; homes can keep it so for hours."""
+    if not (at_fault := _faults(market, day_start_s)):
+        return
+    session_id = market.town.session_of(market.day(day_start_s), max(at_fault.values()))
+    view = await SessionCoordinator(market.member("coordinator")).read(session_id)
+    if view.progress.phase not in ENDED:
+        raise SessionAwaited(f"{NEXT_SESSION_WAITS}; {AT_FAULT}: {some_of(sorted(at_fault))}")
+
+
+def _faults(market: Market, day_start_s: int) -> dict[str, int]:
+    """Return the attempt in which each home was at fault on a day."""
+    faults = market.records.session_faults()
+    return {each.home: each.attempt for each in faults if each.day_start_s == day_start_s}
 
 
 def kept_out(faults: Sequence[SessionFault], day_start_s: int) -> set[str]:
@@ -68,16 +116,18 @@ def kept_out(faults: Sequence[SessionFault], day_start_s: int) -> set[str]:
     }
 
 
-async def _meet(
-    market: Market, period: Period, homes: list[Home], left_out: dict[str, str], *, attempt: int
-) -> tuple[str | None, list[str]]:
-    """Hold one session; return its note, and the homes at fault. The note is None if another is worth it."""
+async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None:
+    """Hold one session, and store who is at fault; return its note, or None if another is worth it."""
+    market, start_s = day.market, day.period.slot_start_s
+    if by_admm := market.settings.trading.coordination == "admm":
+        day.limited |= limited_at_clearing(homes, day.mandates)
+    homes = [each for each in homes if each.home_id not in day.limited]
     if len(homes) < 2:
-        return TOO_FEW, []
-    opening = _opening(market, period, homes, left_out)
+        return TOO_FEW
+    opening = _opening(day, homes, by_admm=by_admm)
     if opening is None:
-        return "no session: nobody would gain", []
-    session_id = market.town.session_of(market.day(period.slot_start_s), attempt)
+        return "no session: nobody would gain"
+    session_id = market.town.session_of(market.day(start_s), attempt)
     coordinator = SessionCoordinator(market.member("coordinator"))
     hosted = [
         HostedHome(
@@ -85,6 +135,7 @@ async def _meet(
             homes[at],
             market.agent(homes[at].home_id),
             None if opening.anchors_kwh is None else opening.anchors_kwh[row],
+            day.mandates[homes[at].home_id],
         )
         for row, at in enumerate(opening.homes)
     ]
@@ -92,20 +143,33 @@ async def _meet(
     is_new = await coordinator.open(session_id, homes=[each.party_id for each in hosted], terms=terms)
     session = HostedSession(session_id, hosted, market.member("coordinator"), market.clock, is_new=is_new)
     bills = await session.run()
+    at_fault = [] if any(any(bill.trades_wh) for bill in bills) else await session.homes_at_fault()
+    if at_fault:
+        market.records.put_session_faults([SessionFault(home, start_s, attempt) for home in at_fault])
+        await require_ended(market, start_s)
+        return await _trades_in(market, start_s, attempt)
+    if not (reason := (await coordinator.read(session_id)).progress.reason):
+        return _summary(bills)
+    return f"{_summary(bills)}: the session is void ({reason})" if is_new else None  # else by an outage
+
+
+async def _trades_in(market: Market, day_start_s: int, attempt: int) -> str | None:
+    """Return the note of a failed session that has ended, if it binds a home that is not at fault."""
+    session_id = market.town.session_of(market.day(day_start_s), attempt)
+    bills = await read_bills(market.member("coordinator"), session_id)
+    at_fault = set(map(market.town.party, _faults(market, day_start_s)))
+    binds_others = any(any(bill.trades_wh) for bill in bills if bill.party_id not in at_fault)
+    return _summary(bills) if binds_others else None
+
+
+def _summary(bills: Sequence[Bill]) -> str:
     traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
-    note = f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
-    at_fault = await session.homes_at_fault() if session.has_given_up or not traded_wh else []
-    parties = set(map(market.town.party, at_fault))
-    if any(any(bill.trades_wh) for bill in bills if bill.party_id not in parties):
-        return note, at_fault
-    reason = (await coordinator.read(session_id)).progress.reason
-    if at_fault or (reason and not is_new):  # or void by an outage
-        return None, at_fault
-    return f"{note}: the session is void ({reason})" if reason else note, []
+    return f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
 
 
-def _opening(market: Market, period: Period, homes: list[Home], left_out: dict[str, str]) -> Opening | None:
-    slots = market.slots_of(market.day(period.slot_start_s))
+def _opening(day: _TradingDay, homes: list[Home], *, by_admm: bool) -> Opening | None:
+    market = day.market
+    slots = market.slots_of(market.day(day.period.slot_start_s))
     community = Community(
         name=market.settings.organisation,
         slots=len(slots),
@@ -116,10 +180,17 @@ def _opening(market: Market, period: Period, homes: list[Home], left_out: dict[s
         description="",
         zone=market.settings.zone,
     )
-    if market.settings.trading.coordination == "admm":
+    if by_admm:
         return open_by_admm(community, slot_start_s=slots.start)
-    inside = np.array([price.inside for price in prices_of(period)]) * WH_PER_KWH / NANO
-    return plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=inside, failed=left_out)
+    return plan_together(
+        homes,
+        community,
+        slot_start_s=slots.start,
+        inside_per_kwh=np.array([price.inside for price in prices_of(day.period)]) * WH_PER_KWH / NANO,
+        failed=day.left_out,
+        mandates=day.mandates,
+        limited=day.limited,
+    )
 
 
 def _at_pace(terms: Terms, pace: int) -> Terms:

@@ -17,7 +17,7 @@ from market.homes.flows import FlowSolver
 from market.homes.home import Home
 from market.homes.isolation import faults_of
 from market.homes.many_homes import BATCH, is_fixed
-from market.service.duties.firm_session import TOO_FEW, trade_firmly
+from market.service.duties.firm_session import TOO_FEW, require_ended, trade_firmly
 from market.service.duties.masked_session import plan_day
 from market.service.duties.settlement_mode import plans_only
 from market.service.health.moment import some_of
@@ -53,6 +53,8 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     if period is None:
         return NOTHING_KNOWN
     metered = plans_only(market.settings.trading, period)
+    if not metered:
+        await require_ended(market, slots.start)  # before all homes are forecast and solved
     willing = [each for each in market.homes if each.is_hosted and each.trades_on(day)]
     if not metered and len(willing) > (most := min(MAX_HOMES, MAX_NUMBERS[Form.EXCHANGE] // len(slots))):
         return (
@@ -60,7 +62,8 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
             "neighbours share after delivery. Metered settlement under rules 2 takes more"
         )
     client_ids, faults = _client_ids(market, [each.home for each in willing])
-    limits_wh = await _limits_wh(market, client_ids)
+    mandates = await _mandates(market, client_ids)
+    limits_wh = {home: each.limit_wh * slots.step // 3_600 for home, each in mandates.items()}
     without_key |= faults
     trading = [each for each in willing if limits_wh.get(each.home)]
     at_home = [
@@ -83,7 +86,7 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
         return TOO_FEW
     if metered:
         return await plan_day(market, period, homes, at_home, left_out)
-    return await trade_firmly(market, period, homes, left_out)
+    return await trade_firmly(market, period, homes, left_out, mandates)
 
 
 async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]:
@@ -115,8 +118,8 @@ def _client_ids(market: Market, homes: Sequence[str]) -> tuple[dict[str, str], d
     return client_ids, faults
 
 
-async def _limits_wh(market: Market, client_ids: Mapping[str, str]) -> dict[str, int]:
-    """Return the energy that each home's mandate lets its agent trade in a slot, Wh; 0 without a mandate."""
+async def _mandates(market: Market, client_ids: Mapping[str, str]) -> dict[str, Mandate]:
+    """Return the mandate of each home's hosted agent that has one."""
     homes, mandates = list(client_ids), list[Mandate | None]()
     for first in range(0, len(homes), ASKED_AT_ONCE):
         some = homes[first : first + ASKED_AT_ONCE]
@@ -127,10 +130,7 @@ async def _limits_wh(market: Market, client_ids: Mapping[str, str]) -> dict[str,
             if refusal.code != UnknownFunction.code:
                 raise
             mandates += await in_turns(map(partial(_own_mandate, market), some, asked.client_ids))
-    return {
-        home: 0 if mandate is None else mandate.limit_wh * market.settings.slot_s // 3_600
-        for home, mandate in zip(homes, mandates, strict=True)
-    }
+    return {home: mandate for home, mandate in zip(homes, mandates, strict=True) if mandate is not None}
 
 
 async def _own_mandate(market: Market, home: str, client_id: str) -> Mandate | None:

@@ -31,7 +31,7 @@ class _DayPlan(msgspec.Struct, frozen=True):
 
 
 class SessionFault(NamedTuple):
-    """A home has made a session of firm trades fail; `attempt` is the day's last one that failed."""
+    """A home has made a session of firm trades fail; `attempt` is that session's number in the day."""
 
     home: str
     day_start_s: int

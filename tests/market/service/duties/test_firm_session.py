@@ -5,8 +5,8 @@ from contextlib import asynccontextmanager, suppress
 import numpy as np
 import pytest
 
-from chaincode.api import Int64Array
-from chaincode.registry.records import ClientId
+from chaincode.api import Int64Array, Mandate
+from chaincode.registry.records import AgentKey, ClientId
 from chaincode.transactive.messages import Confirm, Join, SubmitDecision
 from chaincode.transactive.records import Phase
 from market.agents.household import Household
@@ -15,15 +15,19 @@ from market.agents.store import Reading, Source
 from market.service.duties.firm_session import kept_out
 from market.service.duties.opening import prepare
 from market.service.health.checks import town_checks
+from market.service.health.work import failing_duties
 from market.service.hosting import SilentHouses
 from market.service.market import Market
+from market.service.run import run
+from market.town.agenda import Duty
 from market.town.clock import ReplayClock
+from market.town.folder import Town
 from market.town.ledger import running_ledger
 from market.town.records.plans import SessionFault
 from market.transactive.sessions import SessionCoordinator
 from network.client import Refused
 from tests.market.replay.days import settled_by
-from tests.market.service.duties.test_masked_session import NAMES, NOON_S, energy_wh, noon
+from tests.market.service.duties.test_masked_session import NAMES, NOON_S, energy_wh
 from tests.market.service.town import FIRST, OPENS, make_town, start_s
 from wattloom import DAY_S
 
@@ -31,10 +35,13 @@ FELL_OUT = "fell out by withdrawing, or because the hosted agent could not act f
 
 
 @asynccontextmanager
-async def before_noon(tmp_path):
+async def before_noon(tmp_path, coordination="second-order"):
     town = settled_by(
         make_town(tmp_path / "town", [Household(home=name, meter=name) for name in NAMES]), "firm"
     )
+    file = town.path / "market.toml"
+    file.write_text(file.read_text().replace('= "second-order"', f'= "{coordination}"'))
+    town = Town(town.path)
     clock, records = ReplayClock(NOON_S - 600), town.records()
     readings = {
         name: Reading(net_wh=[0] * 24, load_wh=load.tolist(), sun_wh=sun.tolist())
@@ -50,6 +57,12 @@ async def before_noon(tmp_path):
         finally:
             await market.close()
             records.close()
+
+
+async def hold_sessions(market, hours=3):
+    """Run the market into the afternoon, and return the session's note."""
+    await run(market, until_s=NOON_S + hours * 3_600)
+    return market.records.last_of(Duty.SESSION).note
 
 
 async def send_noise(market, name, view):
@@ -110,21 +123,70 @@ async def traders(market):
 async def test_the_others_trade_without_a_home_that_makes_the_session_fail(tmp_path, monkeypatch, move):
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, move, "ann")
-        _, note = await noon(market, {})
+        note = await hold_sessions(market)
         assert note.startswith("5 homes trade ")
         assert f"; {FELL_OUT}: ann" in note
         assert await traders(market) == set(NAMES) - {"ann"}
         assert market.records.session_faults() == [SessionFault("ann", start_s(FIRST), 1)]
-        assert market.clock.seconds() < NOON_S + 3_600
         assert (await market.utility.describe()).height < 150
         [check] = [each for each in town_checks(market.town) if each.key == "market.session"]
         assert (check.state, check.sentence) == ("warning", f"for {FIRST}: {FELL_OUT}: ann")
 
 
+@pytest.mark.long
+async def test_homes_that_keep_a_failed_session_going_hold_up_no_other_duty(tmp_path, monkeypatch):
+    async with before_noon(tmp_path) as market:
+        interfere(monkeypatch, market, send_noise, "ann")
+        note = await hold_sessions(market, hours=0)
+        assert market.clock.seconds() == NOON_S
+        assert note == f"the session waits until the failed one has ended; {FELL_OUT}: ann"
+
+        first, wait_until = market.town.session_of(FIRST), market.clock.wait_until
+
+        async def keep_going(time_s):
+            while market.clock.seconds() < time_s:
+                view = await SessionCoordinator(market.member("coordinator")).read(first)
+                for name in NAMES[:3]:
+                    with suppress(Refused):
+                        await send_noise(market, name, view)
+                await wait_until(min(time_s, view.progress.deadline_s + 1))
+
+        with monkeypatch.context() as patched:
+            patched.setattr(market.clock, "wait_until", keep_going)
+            assert await hold_sessions(market, hours=2) == note
+        assert market.records.last_of(Duty.SLOT).at_s > NOON_S + 3_600
+        assert failing_duties(market.town, market.records) == []
+        assert (await hold_sessions(market, hours=4)).startswith("5 homes trade ")
+
+
+async def limit_prices(market, name, *, highest, lowest):
+    """Let a family set the prices at which its agent may buy and sell, per kWh."""
+    mandate = Mandate(
+        limit_wh=10_000, highest_nano_per_wh=round(highest * 1e6), lowest_nano_per_wh=round(lowest * 1e6)
+    )
+    key = market.agent_key(name).key.public_key.spki
+    await market.member(name).submit(
+        "registry:authorise_agent", AgentKey(public_key=key, mandate=mandate, until_s=NOON_S + 9 * DAY_S)
+    )
+
+
+@pytest.mark.parametrize("coordination", ["second-order", pytest.param("admm", marks=pytest.mark.long)])
+async def test_a_price_limit_that_keeps_a_home_from_trading_is_no_fault(tmp_path, coordination):
+    async with before_noon(tmp_path, coordination) as market:
+        await limit_prices(market, "ann", highest=0.01, lowest=0)
+        await limit_prices(market, "bob", highest=1, lowest=0.5)
+        await limit_prices(market, "dan", highest=1, lowest=0.05)  # ADMM overshoots it for a while
+        note = await hold_sessions(market, hours=0)
+        assert note.startswith("4 homes trade ")
+        assert "; left out by their own price limits: ann, bob" in note
+        assert await traders(market) == set(NAMES) - {"ann", "bob"}
+        assert market.records.session_faults() == []
+
+
 async def test_no_hosted_agent_answers_an_anchor_that_a_false_start_has_moved(tmp_path, monkeypatch):
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, start_falsely, "ann")
-        await noon(market, {})
+        await hold_sessions(market)
         first = await SessionCoordinator(market.member("coordinator")).read(market.town.session_of(FIRST))
         assert (first.progress.reason, first.progress.iteration) == ("nobody-decided", 1)
 
@@ -140,7 +202,7 @@ async def test_a_session_that_an_outage_has_made_void_is_held_again_and_nobody_i
             raise OSError("the disk is away")
 
         monkeypatch.setattr(HostedSession, "_step", fail_once)
-        await noon(market, {})
+        await hold_sessions(market)
         assert await traders(market) == set(NAMES)
         assert market.records.session_faults() == []
 
@@ -148,18 +210,18 @@ async def test_a_session_that_an_outage_has_made_void_is_held_again_and_nobody_i
 async def test_a_day_has_three_sessions_at_most(tmp_path, monkeypatch):
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, send_noise, "ann", "cleo", "bob", "eve")
-        _, note = await noon(market, {})
+        note = await hold_sessions(market, hours=6)
         assert note.startswith(f"no trades: every session has failed; {FELL_OUT}: ann, bob, cleo")
         assert await traders(market) == set()
 
 
-async def test_after_a_restart_those_at_fault_and_repeated_offenders_stay_out(tmp_path):
+async def test_a_repeated_offender_stays_out(tmp_path):
     async with before_noon(tmp_path) as market:
         earlier = [SessionFault("ann", start_s(FIRST) - days * DAY_S, 1) for days in (1, 2, 3, 40)]
-        market.records.put_session_faults([*earlier, SessionFault("bob", start_s(FIRST), 1)])
-        _, note = await noon(market, {})
-        assert f"; {FELL_OUT}: bob; kept out after repeated faults: ann" in note
-        assert await traders(market) == set(NAMES) - {"ann", "bob"}
+        market.records.put_session_faults(earlier)
+        note = await hold_sessions(market)
+        assert "; kept out after repeated faults: ann" in note
+        assert await traders(market) == set(NAMES) - {"ann"}
         assert earlier[-1] not in market.records.session_faults()
 
 
