@@ -39,6 +39,7 @@ from market.portal.today import wording
 from market.portal.trading import desk_pages, orders, private_trades
 from market.portal.trading import page as trading
 from market.town.folder import Town
+from wattloom.errors import WattloomError
 
 PAGES: Final = (
     today.bp,
@@ -83,6 +84,7 @@ NAVIGATION: Final = (
 
 LONGEST_FORM: Final = 64 * 1024
 SESSION_DAYS: Final = 30
+SECRET_BYTES: Final = 32
 
 
 def create_app(portal: Portal, *, url: str = "") -> Flask:
@@ -129,8 +131,10 @@ def _secret(town: Town) -> bytes:
     """Return the key that signs sessions; make it first if there is none."""
     path = town.keys / "portal.key"
     if not path.exists():
-        files.write_new(path, secrets.token_bytes(32), mode=files.PRIVATE)
-    return files.read_private(path)
+        files.write_new(path, secrets.token_bytes(SECRET_BYTES), mode=files.PRIVATE)
+    if len(key := files.read_private(path)) < SECRET_BYTES:  # anybody could guess it, and forge a session
+        raise WattloomError(f"{path}: is damaged; delete it and start again, which signs everybody out")
+    return key
 
 
 def _explain(error: HTTPException) -> ResponseReturnValue:

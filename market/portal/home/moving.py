@@ -8,9 +8,10 @@ import hmac
 import time
 from hashlib import sha256
 from pathlib import Path
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
+from msgspec import Meta
 from msgspec.structs import asdict, replace
 
 from chaincode.registry.records import ClientId
@@ -43,9 +44,9 @@ class Pairing(msgspec.Struct, frozen=True, kw_only=True):
     account, sessions : who has asked for the code; it ends with that account's sessions
     """
 
-    code_sha256: str
+    code_sha256: Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
     until_s: int
-    public_key: str = ""
+    public_key: Annotated[str, Meta(pattern=r"\A([0-9a-f]{2})*\Z")] = ""
     is_ready: bool = False
     account: str = ""
     sessions: int = 0
@@ -78,10 +79,10 @@ def claim(portal: Portal, code: str, public_key: str) -> str | None:
 
 
 def pairing_of(portal: Portal, home: str) -> Pairing | None:
-    """Return a home's pairing, unless it has ended."""
+    """Return a home's pairing, unless it has ended or its file is damaged."""
     try:
         found = msgspec.json.decode(_file(portal, home).read_bytes(), type=Pairing)
-    except (FileNotFoundError, msgspec.DecodeError):
+    except (OSError, msgspec.DecodeError):
         return None
     if time.time() >= found.until_s:
         return None
