@@ -67,15 +67,15 @@ def offer_codes() -> ResponseReturnValue:
 @bp.post("/account/codes")
 @guests_too
 def ask_for_codes() -> ResponseReturnValue:
-    """Turn one-time codes on, once the app shows the right one."""
+    """Turn one-time codes on, once the app shows the right one; this signs all other devices out."""
     require_password()
     key = session.get(CODE_KEY, b"")
-    if codes.step_of(key, request.form.get("code", ""), now_s=int(time.time())) is None:
+    if (step := codes.step_of(key, request.form.get("code", ""), now_s=int(time.time()))) is None:
         return _codes_page(
             key, problem=gettext("This is not the code that the app shows now. Try the next one.")
         ), 400
-    del session[CODE_KEY]
-    the_portal().accounts.ask_for_codes(the_account().name, key)
+    the_portal().accounts.ask_for_codes(the_account().name, key, used_step=step)
+    _stay_signed_in()
     return redirect(url_for("account.show"), code=303)
 
 
@@ -85,6 +85,7 @@ def stop_codes() -> ResponseReturnValue:
     """Turn one-time codes off."""
     require_password()
     the_portal().accounts.ask_for_codes(the_account().name, None)
+    _stay_signed_in()
     return redirect(url_for("account.show"), code=303)
 
 
@@ -114,12 +115,14 @@ def add_passkey() -> ResponseReturnValue:
 @bp.post("/account/passkeys/remove")
 @guests_too
 def remove_passkey() -> ResponseReturnValue:
-    """Forget a passkey, and sign all other devices out: the one that has it may be lost."""
+    """Forget a passkey; with `password`, also sign all other devices out: the one that has it may be lost."""
     accounts, name = the_portal().accounts, the_account().name
-    if accounts.passkeys.remove(name, request.form.get("credential_id", "")):
+    # Programs for 0.2.0 send no password. They end no session, or a copied cookie could oust the owner.
+    if has_password := "password" in request.form:
+        require_password()
+    if accounts.passkeys.remove(name, request.form.get("credential_id", "")) and has_password:
         accounts.end_sessions(name)
-        if (account := accounts.account(name)) is not None:
-            start_session(account)
+        _stay_signed_in()
     return redirect(url_for("account.show"), code=303)
 
 
@@ -139,6 +142,12 @@ def remove_guest() -> ResponseReturnValue:
     """Remove a guest's access to the home."""
     the_portal().accounts.remove_guest(the_account().home, request.form.get("name", ""))
     return redirect(url_for("account.show"), code=303)
+
+
+def _stay_signed_in() -> None:
+    """Renew this browser's session and device cookie, after a change that the password has confirmed."""
+    if (account := the_portal().accounts.account(the_account().name)) is not None:
+        start_session(account)
 
 
 def _page(*, link: str = "", problem: str = "", done: str = "") -> PageResponse[AccountPage]:

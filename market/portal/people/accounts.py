@@ -356,9 +356,22 @@ class Accounts:
             connection.execute(update(accounts).where(accounts.c.name == name).values(code_step=step))
         return True
 
-    def ask_for_codes(self, name: str, key: bytes | None) -> None:
-        """Require a one-time code from this key at each password sign-in; None turns that off."""
-        self._change(name, code_key=key)
+    def ask_for_codes(self, name: str, key: bytes | None, *, used_step: int = 0) -> None:
+        """Require a one-time code from this key at each password sign-in; None turns that off.
+
+        A key ends all sessions and open links. Its codes up to `used_step` are used up.
+        """
+        if key is None:
+            self._change(name, code_key=None)
+        else:
+            self._end_sessions(name, code_key=key, code_step=used_step)
+
+    def credentials_digest(self, name: str) -> bytes:
+        """Return a hash that changes with an account's password and codes; empty for an unknown name."""
+        row = self._row(name)
+        if row is None:
+            return b""
+        return hashlib.sha256(row["password"].encode() + (row["code_key"] or b"")).digest()
 
     def end_sessions(self, name: str) -> None:
         """Sign an account out on all devices, and end its recovery link and its open links for guests."""

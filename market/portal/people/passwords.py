@@ -30,15 +30,20 @@ def network_may_try() -> bool:
 def may_try(name: str) -> bool:
     """Count an attempt to sign in under a name, and tell whether it is allowed."""
     portal = the_portal()
-    is_known = hmac.compare_digest(request.cookies.get(DEVICE_COOKIE, "").encode(), _mark(name).encode())
-    if is_known and portal.guesses.allows(f"device {name}"):
+    if _is_known(name) and portal.guesses.allows(f"device {name}"):
         return True
     return network_may_try() and portal.guesses.allows(f"{_network()} {name}") and portal.by_name.allows(name)
 
 
+def may_try_code(name: str) -> bool:
+    """Count an attempt at an account's one-time code, and tell whether it is allowed."""
+    guesses = the_portal().guesses
+    return (_is_known(name) and guesses.allows(f"device-code {name}")) or guesses.allows(f"code {name}")
+
+
 def remember_device(name: str) -> None:
     """Mark the browser as one that has signed in under a name, and forgive its wrong attempts."""
-    for source in ("device", "code", _network()):
+    for source in ("device", "device-code", "code", _network()):
         the_portal().guesses.forget(f"{source} {name}")
     the_portal().by_name.forget(name)
 
@@ -72,5 +77,11 @@ def _network() -> str:
     return network_of(request.remote_addr or "")
 
 
+def _is_known(name: str) -> bool:
+    return hmac.compare_digest(request.cookies.get(DEVICE_COOKIE, "").encode(), _mark(name).encode())
+
+
 def _mark(name: str) -> str:
-    return hmac.new(current_app.config["SECRET_KEY"], f"device {name}".encode(), "sha256").hexdigest()
+    """Return the device cookie of a name; it ends with the account's password and one-time codes."""
+    marked = f"device {name}".encode() + the_portal().accounts.credentials_digest(name)
+    return hmac.new(current_app.config["SECRET_KEY"], marked, "sha256").hexdigest()

@@ -14,7 +14,7 @@ from market.portal.people.accounts import AccountError, AccountInvitation, Role
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passkeys import ask
-from market.portal.people.passwords import may_try, network_may_try
+from market.portal.people.passwords import may_try, may_try_code, network_may_try
 from market.portal.people.unsent import clear_session
 
 bp = Blueprint("sign_in", __name__)
@@ -67,7 +67,7 @@ def check_code() -> ResponseReturnValue:
     portal, name = the_portal(), _waiting()
     if name is None:
         return redirect(url_for("sign_in.form"), code=303)
-    if not portal.guesses.allows(f"code {name}"):
+    if not may_try_code(name):
         abort(429)
     account = portal.accounts.account(name)
     right = portal.accounts.check_code(name, request.form.get("code", ""), now_s=int(time.time()))

@@ -32,12 +32,50 @@ def test_with_codes_a_password_alone_does_not_do(app, sign_in, phone):
     assert answer.location.startswith("/sign-in/code")
     assert other.get("/today").status_code == 303
     assert other.post("/sign-in/code", data={"code": "123"}).status_code == 401
-    code = phone()
+    code = phone(1)
     assert other.post("/sign-in/code", data={"code": code}).location == "/today"
     assert other.get("/today").status_code == 200
     third = app.test_client()
     third.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
     assert third.post("/sign-in/code", data={"code": code}).status_code == 401
+
+
+def give_password(browser):
+    return browser.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+
+
+def turn_codes_on(browser, code):
+    browser.get("/account/codes")
+    assert browser.post("/account/codes", data={"password": PASSWORD, "code": code}).status_code == 303
+
+
+def test_the_code_that_turns_codes_on_is_used_up(browser, sign_in, phone):
+    turn_codes_on(sign_in("home0001"), code := phone())
+    give_password(browser)
+    assert browser.post("/sign-in/code", data={"code": code}).status_code == 401
+
+
+def test_turning_codes_on_signs_other_devices_out(browser, sign_in, phone):
+    owner = sign_in("home0001")
+    give_password(browser)
+    turn_codes_on(owner, phone())
+    assert [each.get("/account.json").status_code for each in (browser, owner)] == [401, 200]
+
+
+def test_who_knows_the_password_has_few_guesses_at_codes_and_locks_no_known_browser_out(app, sign_in, phone):
+    def guesses(browser, count):
+        give_password(browser)
+        return [browser.post("/sign-in/code", data={"code": "1"}).status_code for _ in range(count)]
+
+    owner, thief = sign_in("home0001"), app.test_client()
+    give_password(thief)  # so this browser was known before there were codes
+    turn_codes_on(owner, phone())
+    owner.post("/sign-out")
+    assert guesses(thief, 11) + guesses(app.test_client(), 1) == [401] * 10 + [429] * 2
+    give_password(owner)
+    assert owner.post("/sign-in/code", data={"code": phone(1)}).location == "/today"
+    owner.post("/sign-out")
+    assert guesses(owner, 21)[-1] == 429
 
 
 def test_a_new_password_signs_other_devices_out(app, sign_in):

@@ -68,10 +68,19 @@ def device(owner):
 
 def test_removing_a_passkey_signs_its_device_out_and_not_the_owner(device, owner, browser):
     assert device.send(browser, device.sign(browser)) == 200
-    owner.post("/account/passkeys/remove", data={"credential_id": "another"})
+    owner.post("/account/passkeys/remove", data={"credential_id": "another", "password": PASSWORD})
     assert browser.get("/account.json").status_code == 200
-    owner.post("/account/passkeys/remove", data={"credential_id": device.id})
+    owner.post("/account/passkeys/remove", data={"credential_id": device.id, "password": PASSWORD})
     assert [each.get("/account.json").status_code for each in (browser, owner)] == [401, 200]
+
+
+def test_a_copied_cookie_cannot_sign_the_owner_out_and_stay(device, owner, browser):
+    browser.set_cookie("session", owner.get_cookie("session").value)
+    form = {"credential_id": device.id}
+    assert browser.post("/account/passkeys/remove", data=form | {"password": "wrong"}).status_code == 403
+    assert len(owner.get("/account.json").json["passkeys"]) == 1
+    assert browser.post("/account/passkeys/remove", data=form).status_code == 303  # as in 0.2.0
+    assert (owner.get("/account.json").json["passkeys"], browser.get_cookie("device")) == ([], None)
 
 
 def test_an_answer_signs_in_once_and_what_is_no_answer_is_refused(device, owner, browser, app):

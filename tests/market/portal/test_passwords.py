@@ -45,3 +45,11 @@ def test_many_networks_have_few_guesses_together_and_cannot_lock_a_known_browser
     owner.post("/sign-out")
     assert [attempt(neighbour, "wrong", f"192.0.2.{each}") for each in range(5)] == [401] * 4 + [429]
     assert attempt(owner, PASSWORD, "192.0.2.1") == 303
+
+
+def test_a_browser_that_knew_the_old_password_uses_up_no_attempts_of_known_ones(browser, sign_in):
+    owner = sign_in("home0001")
+    assert attempt(browser, PASSWORD, "192.0.2.1") == 303
+    owner.post("/account/password", data={"old": PASSWORD, "new": "other words"})
+    assert [attempt(browser, "wrong", "192.0.2.1") for _ in range(5)][-1] == 429
+    assert attempt(owner, "other words", "192.0.2.1") == 303

@@ -208,7 +208,7 @@ def test_a_passkey_signs_in_through_nginx(site):
             page.get_by_role("button", name="Sign in", exact=True).click()
         page.get_by_label("Your password").first.fill(PASSWORD)
         page.get_by_role("button", name="Add this device").click()
-        page.get_by_role("button", name="Remove").wait_for()
+        page.locator("summary").wait_for()
         page.wait_for_load_state()
         with page.expect_navigation():
             page.get_by_role("button", name="On this device").click()

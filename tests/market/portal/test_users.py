@@ -3,6 +3,7 @@
 import json
 import re
 import time
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -22,6 +23,7 @@ from market.service.views import open_views
 from market.store.views import Views
 from network.client import NotAnswered
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
+from tests.market.portal.browsers import PHONE, running_chromium
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
 from tests.market.service.town import make_town
 
@@ -112,11 +114,12 @@ def test_the_next_owner_of_a_name_inherits_no_passkey_and_no_notices(office):
 
 
 def test_a_sign_in_that_waits_for_its_code_ends_with_the_sessions(office):
-    owner, thief = office.person("eva", Role.HOME, "ann"), office.app.test_client()
+    office.person("eva", Role.HOME, "ann")
+    thief = office.app.test_client()
     office.accounts.ask_for_codes("eva", codes.new_key())
     thief.post("/sign-in", data={"name": "eva", "password": PASSWORD})
     assert thief.get("/sign-in/code").status_code == 200
-    owner.post("/sign-out", data={"everywhere": 1})
+    office.accounts.end_sessions("eva")
     assert thief.post("/sign-in/code", data={"code": "123456"}).location == "/sign-in"
 
 
@@ -153,7 +156,8 @@ def test_the_removal_of_a_clerk_names_the_accounts_that_were_made_from_their_let
     boss, leaver, _ = (office.person(name, Role.STAFF) for name in ("boss", "leaver", "third"))
     letter = leaver.post("/office/invitations", data={"way": "letter"}).text.split("/welcome/")[1][:22]
     office.accounts.accept(letter, "<i>not ann", PASSWORD, now_s=int(time.time()))
-    assert "ann: &lt;i&gt;not ann" in boss.post("/office/users/remove", data={"user": "leaver"}).text
+    page = boss.post("/office/users/remove", data={"user": "leaver"}).text
+    assert "ann</dt><dd>&lt;i&gt;not ann" in page
     assert "not ann" not in boss.post("/office/users/remove", data={"user": "third"}).text
     removed = office.run("remove-user", "leaver")
     assert "<i>not ann" in removed.stdout
@@ -226,3 +230,18 @@ def test_the_ledger_is_asked_for_all_keys_at_once_and_not_again_while_it_is_away
     clock.s, clock.is_away = 2 * FRESH_S, True
     assert [holds("0"), holds("1"), holds("1", in_read_model=False)] == [False, True, False]
     assert [holds("new"), holds("newer", in_read_model=False), len(asked)] == [True, False, 3]
+
+
+@pytest.mark.long
+def test_long_names_fit_a_phone(office):
+    name = "a" * 60 + "@example.org"
+    _, dora, _ = (office.person(each, Role.STAFF) for each in ("carl", "dora", "emil"))
+    resident = office.person(name, Role.HOME, "ann", by="carl")
+    with running_chromium() as chromium:
+        page = chromium.new_context(**PHONE).new_page()
+        for answer in (dora.post("/office/users/remove", data={"user": "carl"}), resident.get("/account")):
+            assert name in answer.text
+            page.set_content(answer.text.replace("<details>", "<details open>"))
+            for sheet in re.findall(r"/static/(\w+\.css)", answer.text):
+                page.add_style_tag(path=Path(office.app.static_folder, sheet))
+            assert page.evaluate("document.documentElement.scrollWidth") == PHONE["viewport"]["width"]
