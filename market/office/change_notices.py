@@ -50,10 +50,10 @@ def plan_notices(
 ) -> None:
     """Store the notices of a logged change; `customer` has the cells after it, an erasure a `last_day`."""
     iban = next((each.after for each in entry.fields if each.column == "iban"), "")
-    notices: dict[str, ChangeNotice] = {}
+    notices: dict[tuple[str, str], ChangeNotice] = {}
     for each in _recent_forms(log, entry, customer):
         email = each["email"] if town.settings.mail and re.match(MAIL_ADDRESS, each["email"]) else ""
-        notices[email.casefold() or each["address"]] = ChangeNotice(
+        notices[email.casefold(), each["address"]] = ChangeNotice(
             home=entry.home,
             state=NoticeState.TO_MAIL if email else NoticeState.TO_POST,
             change=entry.number,
@@ -80,14 +80,31 @@ def _recent_forms(log: ChangeLog, entry: LoggedChange, now: Mapping[str, str]) -
 
 
 def send_notices(town: Town, records: Records, *, now_s: int) -> None:
-    """E-mail the notices that wait; one that fails for good becomes a letter. Raise `NoMailServer`."""
+    """E-mail the notices that wait; one that fails for good becomes a letter to each of its addresses.
+
+    Raises
+    ------
+    NotSent : some still wait
+    """
+    by_email: dict[tuple[int, str], list[ChangeNotice]] = {}
     with records.change_log() as log:
-        waiting = log.notices([NoticeState.TO_MAIL])
-    for each in waiting:
+        for each in log.notices([NoticeState.TO_MAIL]):
+            by_email.setdefault((each.change, each.email.casefold()), []).append(each)
+    deferred = None
+    for notices in by_email.values():
         check_stop()
-        if (state := _send(town, each, now_s)) is not each.state:
-            with records.transaction() as transaction:
+        try:
+            state = _send(town, notices[0], now_s)
+        except NoMailServer:
+            raise
+        except NotSent as error:
+            deferred = error
+            continue
+        with records.transaction() as transaction:
+            for each in notices:
                 transaction.log.set_state(each, state)
+    if deferred is not None:
+        raise deferred
 
 
 def _send(town: Town, notice: ChangeNotice, now_s: int) -> NoticeState:
@@ -97,12 +114,10 @@ def _send(town: Town, notice: ChangeNotice, now_s: int) -> NoticeState:
     try:
         with connected(settings, town.path) as server:
             send(server, sender=settings.sender, to=notice.email, subject=subject, text=text)
-    except NotSent as error:
+    except NotSent:
         if now_s - notice.at_s > GIVE_UP_S:
             return NoticeState.TO_POST
-        if isinstance(error, NoMailServer):
-            raise
-        return NoticeState.TO_MAIL
+        raise
     except MailError:
         return NoticeState.TO_POST
     return NoticeState.MAILED

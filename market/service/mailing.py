@@ -3,18 +3,20 @@
 import asyncio
 import threading
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
 from sqlalchemy.exc import DBAPIError
 
 from market.billing.invoicing.numbering import InvoicesHeld
-from market.billing.letters.outbox import MailBusy, MailState
+from market.billing.letters.outbox import MailBusy, Mailing, MailState
 from market.office.change_log import follow_files
 from market.office.change_notices import send_notices
-from market.office.mailing import RETRY_AFTER_S, PostRoom
+from market.office.mailing import GIVE_UP_AFTER_S, RETRY_AFTER_S, PostRoom, mailings_of
+from market.service.health.moment import some_of
 from market.service.market import Market
-from wattloom.health import Part, State
+from wattloom.health import Check, Concern, Part, State
 from wattloom.logs import log
 from wattloom.supervision import Supervisor, Task
 
@@ -27,6 +29,13 @@ MAILING: Final = Task(
     "See that the server under [mail] in market.toml runs and takes the password. They then leave.",
     does="e-mails new invoices and reminders",
     fails_as=State.WARNING,
+)
+
+UNSENT: Final = Concern(
+    Part.MARKET,
+    "unsent_mail",
+    "The customers of the documents named: they may lack an invoice, a reminder or the notice of a debit.",
+    "`wattloom market mail` says what to do with each. If it names all, look at the mail server.",
 )
 
 CHANGES_S: Final = 60
@@ -53,13 +62,26 @@ async def keep_logging(market: Market, tasks: Supervisor) -> None:
     await tasks.repeat(CHANGES, lambda: asyncio.to_thread(look), every_s=CHANGES_S)
 
 
+def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
+    """Return the check of the e-mails that have failed within the last week."""
+    failed = [
+        each
+        for each in mailings
+        if (each.reason or each.state is MailState.UNSURE) and now_s - each.last_s < GIVE_UP_AFTER_S
+    ]
+    if not failed:
+        return UNSENT.ok("none has failed within a week")
+    reason = failed[-1].reason or failed[-1].state.sentence
+    return UNSENT.warning(f"{some_of([each.document for each in failed])}: {reason}")
+
+
 async def keep_mailing(market: Market, tasks: Supervisor) -> None:
     """Send what waits every `LOOK_S` until cancelled, if the market has chosen that."""
     mail, stop = market.settings.mail, threading.Event()
     if mail is None or mail.invoices_from is None:
         return
 
-    def send() -> None:
+    def send() -> Check:
         room = PostRoom(market.town, market.records, int(market.clock.seconds()))
         with suppress(MailBusy, InvoicesHeld):  # a clerk is sending; a restore has its own check
             for each in room.send(pause_s=RETRY_AFTER_S):
@@ -67,10 +89,14 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
                     log.warning(
                         "an e-mail is not sent", document=each.document, reason=each.reason or each.state
                     )
-                if stop.is_set():
-                    return
+                if stop.is_set() or each.state is MailState.UNSURE:  # a broken server would cost all others
+                    break
+        return judge_mailings(mailings_of(market.town), now_s=room.now_s)
+
+    async def look() -> None:
+        tasks.report(await asyncio.to_thread(send))
 
     try:
-        await tasks.repeat(MAILING, lambda: asyncio.to_thread(send), every_s=LOOK_S)
+        await tasks.repeat(MAILING, look, every_s=LOOK_S)
     finally:
         stop.set()  # the process waits for the thread, which ends after the message in hand

@@ -12,6 +12,7 @@ import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from email.message import EmailMessage
+from email.policy import SMTP
 from email.utils import formatdate, make_msgid
 from pathlib import Path
 from typing import Final
@@ -21,11 +22,15 @@ from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
 
 PATIENCE_S: Final = 20.0
+OK, WILL_FORWARD = 250, 251
 PERMANENT: Final = 500
 """SMTP reply codes from this one on are permanent failures. Source: RFC 5321, 4.2.1."""
 
 NO_MAILBOX: Final = re.compile(rb"5\.1\.(1|2|3|6|10)\b")
 """Enhanced status codes of a recipient's address that does not exist. Source: RFC 3463, 3.2; RFC 7505."""
+
+OVER_QUOTA: Final = re.compile(rb"5\.(3\.1|4\.5)\b")
+"""Those of a full or congested server; providers use them for daily limits. Source: RFC 3463, 3.4-3.5."""
 
 
 class MailError(WattloomError):
@@ -80,7 +85,12 @@ def send(
     text: str,
     pdfs: Mapping[str, bytes] | None = None,
 ) -> None:
-    """Send a message with `pdfs` by file name; raise `NotSent`, or `MailError` if it must not be retried."""
+    """Send a message with `pdfs` by file name; after an error the connection takes no other.
+
+    Raises
+    ------
+    NotSent, MailError : it may be retried, or must not be
+    """
     message = EmailMessage()
     message["From"], message["To"], message["Subject"] = sender, to, subject
     message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=sender.partition("@")[2])
@@ -88,17 +98,31 @@ def send(
     message.set_content(text, cte="quoted-printable")
     for name, content in (pdfs or {}).items():
         message.add_attachment(content, maintype="application", subtype="pdf", filename=name)
+    _name_parties(server, sender, to)
     try:
-        server.send_message(message)
-    except smtplib.SMTPSenderRefused as error:
-        raise NoMailServer(f"the mail server refuses {sender} with {error.smtp_code}") from error
-    except smtplib.SMTPRecipientsRefused as error:
-        # A server also refuses here what its operator can mend, such as relaying or the sender.
-        [(code, reason)] = error.recipients.values()
-        is_final = code >= PERMANENT and NO_MAILBOX.match(reason)
-        raise (MailRefused if is_final else NotSent)(f"the mail server answers {code}") from error
+        code, reason = server.data(message.as_bytes(policy=SMTP))
     except smtplib.SMTPDataError as error:
-        code = error.smtp_code
-        raise (NotSent if code < PERMANENT else MailRefused)(f"the mail server answers {code}") from error
+        code, reason = error.smtp_code, b""
     except OSError as error:
         raise MailError("the mail server did not say whether it took the message") from error
+    if code != OK:
+        is_final = code >= PERMANENT and not OVER_QUOTA.match(reason)
+        raise (MailRefused if is_final else NotSent)(f"the mail server answers {code}")
+
+
+def _name_parties(server: smtplib.SMTP, sender: str, to: str) -> None:
+    """Begin a message. Nothing has left yet, so even a lost connection allows a retry."""
+    try:
+        code, _ = server.mail(sender)
+    except OSError as error:
+        raise NoMailServer("the mail server has ended the connection") from error
+    if code != OK:
+        raise NoMailServer(f"the mail server refuses {sender} with {code}")
+    try:
+        code, reason = server.rcpt(to)
+    except OSError as error:
+        raise NotSent("the mail server has ended the connection") from error
+    if code not in (OK, WILL_FORWARD):
+        # A server also refuses here what its operator can mend, such as relaying or the sender.
+        is_final = code >= PERMANENT and NO_MAILBOX.match(reason)
+        raise (MailRefused if is_final else NotSent)(f"the mail server answers {code}")

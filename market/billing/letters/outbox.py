@@ -89,11 +89,15 @@ def sending(folder: Path) -> Iterator[None]:
 def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
     """Return the recorded e-mails, and a waiting one for each other document written from `since` on."""
     found = {}
-    for file in (folder / MAIL).glob("*.json"):
+    for file in (each for each in (folder / MAIL).glob("*.json") if DOCUMENT.fullmatch(each.stem)):
         try:
             read_stated(data := file.read_bytes(), file, known=1)
             found[file.stem] = decode(data, Mailing)
-        except (OSError, MalformedRecord) as error:
+        except MalformedRecord:  # it shows only that sending had begun
+            found[file.stem] = Mailing(
+                document=file.stem, state=MailState.UNSURE, reason="its record is damaged"
+            )
+        except OSError as error:
             raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
     for kind, numbers in (("invoice", issued_numbers(folder)), ("reminder", reminder_numbers(folder))):
         for number in sorted(numbers, reverse=True) if since else ():

@@ -32,7 +32,7 @@ from market.replay.meters import example_manufacturer
 from market.service.mailing import keep_logging
 from market.town.agenda import events_of
 from market.town.folder import Town
-from market.town.mail import NoMailServer
+from market.town.mail import NoMailServer, NotSent
 from market.town.meters import trust_manufacturer
 from market.town.records.change_log import ChangeAuthor, ChangeWay, NoticeState
 from tests.market.backup.towns import june_town, live
@@ -370,7 +370,8 @@ def test_a_new_iban_is_told_also_to_the_address_that_the_clerk_has_just_replaced
         change(carl, "ann", email="carl@example.org")
         change(carl, "ann", iban=NEW)
         inbox.answer = "451 later"
-        send_notices(town, portal.records, now_s=now_s)
+        with pytest.raises(NotSent, match="answers 451"):
+            send_notices(town, portal.records, now_s=now_s)
         inbox.answer = "250 OK"
         for _ in range(2):
             send_notices(town, portal.records, now_s=now_s)
@@ -379,6 +380,23 @@ def test_a_new_iban_is_told_also_to_the_address_that_the_clerk_has_just_replaced
     text = inbox[0].get_content()
     assert ("endet auf 3201" in text, NEW in text, "call 555" in text) == (True, False, True)
     assert carl.get(f"{PAGE}.json").json["notices"] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("answer", "mails", "letters"), [("250 OK", 1, []), ("550 5.1.1", 0, ["Weg 1", "Weg 9"])]
+)
+def test_a_customer_who_has_moved_gets_one_email_or_a_letter_at_each_address(
+    staff, portal, town, tmp_path, answer, mails, letters
+):
+    carl = staff("carl")
+    with mail_server(town, tmp_path) as inbox:
+        change(carl, "ann", address="Weg 9")
+        change(carl, "ann", iban=NEW)
+        inbox.recipient_answer = answer
+        send_notices(town, portal.records, now_s=int(time.time()))
+    assert len(inbox) == mails
+    assert sorted(each["address"] for each in carl.get(f"{PAGE}.json").json["notices"]) == letters
 
 
 @pytest.mark.long

@@ -41,7 +41,9 @@ class Inbox(list):
     async def handle_RCPT(self, server, session, envelope, address, options):  # noqa: N802 - aiosmtpd's
         if self.recipient_answer == "250 OK":
             envelope.rcpt_tos.append(address)
-        return self.recipient_answer
+        if self.recipient_answer is None:
+            server.transport.abort()
+        return self.recipient_answer or "250 OK"
 
     async def handle_DATA(self, server, session, envelope):  # noqa: N802 - aiosmtpd's
         if self.answer in {"250 OK", None}:

@@ -5,7 +5,7 @@ import os
 import signal
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import asynccontextmanager, closing
 from datetime import UTC, date, datetime
 from types import SimpleNamespace
 
@@ -97,7 +97,9 @@ async def test_earlier_invoices_leave_only_if_a_clerk_names_them(office, inbox, 
     [
         ("recipient_answer", "450 4.2.0 Greylisted", "waiting", 2),
         ("recipient_answer", "554 5.7.1 Relay access denied", "waiting", 2),
+        ("recipient_answer", None, "waiting", 2),
         ("answer", "451 4.3.0 Try again", "waiting", 2),
+        ("answer", "550 5.4.5 Daily user sending limit exceeded", "waiting", 2),
         ("recipient_answer", "550 5.1.1 No such user", "refused", 0),
         ("answer", "552 5.3.4 Too big", "refused", 0),
         ("answer", None, "unsure", 2),
@@ -134,6 +136,13 @@ async def test_a_wrong_password_and_a_lost_pdf_lose_nothing(office, inbox, sampl
     (office.folder / sample.month / "ann-1.pdf").unlink()
     send(office)
     assert states(office) == ["waiting", "sent"]
+
+
+async def test_a_damaged_record_of_one_email_holds_up_no_other(office, inbox):
+    send(office, "invoice-1")
+    (office.folder / "mail" / "invoice-1.json").write_text("{")
+    send(office)
+    assert (states(office), len(inbox)) == (["unsure", "sent"], 2)
 
 
 async def test_two_senders_do_not_send_at_once(office, inbox):
@@ -196,20 +205,59 @@ async def test_a_reminder_is_sent_while_it_is_true(office, inbox, paid_cents, af
     assert pdfs == [pdf_of(office.folder, 1).read_bytes()] * (state == "sent")
 
 
-async def test_the_service_warns_of_a_refusing_server_and_sends_once_it_is_mended(office, inbox):
-    town, user, reports = office.town, office.town.settings.mail.user, asyncio.Queue()
+@asynccontextmanager
+async def mailing_service(office, key, after_s=0):
+    """Run the service's task, and yield the reports of one of its checks."""
+    town, reports = office.town, asyncio.Queue()
 
     class Watched(Supervisor):
         def report(self, check):
-            reports.put_nowait(check.state)
+            if check.key == key:
+                reports.put_nowait(check)
             return super().report(check)
 
-    set_mail(office, user="")
-    clock = SimpleNamespace(seconds=lambda: NOW_S)
+    clock = SimpleNamespace(seconds=lambda: NOW_S + after_s)
     market = SimpleNamespace(town=town, records=office.records, settings=town.settings, clock=clock)
     async with running(keep_mailing(market, Watched())):
-        assert await reports.get() == "warning"
+        yield reports
+
+
+async def test_the_service_warns_of_a_refusing_server_and_sends_once_it_is_mended(office, inbox):
+    user = office.town.settings.mail.user
+    set_mail(office, user="")
+    async with mailing_service(office, "market.mailing") as reports:
+        assert (await reports.get()).state == "warning"
         set_mail(office, user=user)
-        while await reports.get() != "ok":
+        while (await reports.get()).state != "ok":
             pass
     assert (states(office), len(inbox)) == (["sent"] * 2, 2)
+
+
+@pytest.mark.parametrize(
+    ("stage", "answer", "then", "sentence"),
+    [
+        (
+            "recipient_answer",
+            "554 5.7.1 No relay",
+            ["waiting"] * 2,
+            "invoice-1, invoice-4: the mail server answers 554",
+        ),
+        ("answer", "552 5.3.4 Too big", ["refused"] * 2, "invoice-1, invoice-4: the mail server answers 552"),
+        (
+            "answer",
+            None,
+            ["unsure", "waiting"],
+            "invoice-1: the mail server did not say whether it took the message",
+        ),
+    ],
+)
+async def test_a_check_names_documents_that_the_server_has_not_taken(
+    office, inbox, stage, answer, then, sentence
+):
+    setattr(inbox, stage, answer)
+    async with mailing_service(office, "market.unsent_mail") as reports:
+        check = await reports.get()
+    assert (check.state, check.sentence, states(office)) == ("warning", sentence, then)
+    setattr(inbox, stage, "250 OK")
+    async with mailing_service(office, "market.unsent_mail", after_s=8 * DAY_S) as reports:
+        assert (await reports.get()).state == "ok"
