@@ -13,9 +13,10 @@ from typing import Final
 import numpy as np
 
 from chaincode.accounts.records import Amount
+from chaincode.api import Page
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from chaincode.registry import keys
-from chaincode.registry.records import FormerHome, Home, PageOfHomes
+from chaincode.registry.records import Client, FormerHome, Home, PageOfAgents, PageOfHomes
 from identity.certificates import Authority
 from identity.errors import IdentityError
 from market.backup.archive import BackupError, Facts
@@ -46,6 +47,8 @@ class Missed:
     now_s : the ledger's time
     seen_number : the highest invoice number that payments name
     new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
+    replaced_officers : their keys may have been replaced as stolen, and the old ones act again
+    other_agents : hosted homes whose agent has no mandate, while a key that the backup lacks has one
     damaged_keys : homes that could not be compared or renewed, because a key file cannot be read
     billed_days : they were billed by readings that the backup lacks
     dropped_days : the ledger has dropped them, and the backup lacks their copies
@@ -61,6 +64,8 @@ class Missed:
     other_tariff: date | None = None
     dropped_days: list[date] = field(default_factory=list)
     damaged_keys: list[str] = field(default_factory=list)
+    replaced_officers: list[str] = field(default_factory=list)
+    other_agents: list[str] = field(default_factory=list)
 
 
 async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
@@ -88,8 +93,12 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             require_at_least(last_invoice, missed.seen_number, "the ledger has a payment of")
         await renewal.follow_authority()
         with closing(town.records()) as records:
-            await renewal.renew_members(officers_of(town, records.households()), ())
+            officers = officers_of(town, records.households())
+            missed.replaced_officers = [name for name in officers if await _has_new_key(town, renewal, name)]
+            await renewal.renew_members(officers, ())
             await _match_homes(town, records, renewal, missed)
+            hosted = [each.home for each in homes_with_keys(town, records) if each.is_hosted]
+            missed.other_agents = [name for name in hosted if await _has_other_agent(town, renewal, name)]
             utility = renewal.registrar.acting_as(town.member("utility"))
             asked = PageOfPeriods(organisation=town.settings.organisation, limit=20)
             async for period in list_all_async(utility, "metering:list_periods", asked, whole(Period)):
@@ -132,6 +141,27 @@ async def _match_homes(town: Town, records: Records, renewal: KeyRenewal, missed
             if last < (homes[name].until or date.max):
                 records.change_household(name, until=last)
                 missed.left.append(name)
+
+
+async def _has_new_key(town: Town, renewal: KeyRenewal, officer: str) -> bool:
+    """Tell whether the ledger may bind an officer to another key than the backup's."""
+    own = town.member(officer)
+    bound = await renewal.bound_to(officer, renewal.certify(own, own.key))
+    if bound is None or bound == own.client_id:
+        return False
+    found = await renewal.read(keys.client(bound), Client)  # the ledger knows no key before it has acted
+    return found is None or found.public_key != own.public_key.spki
+
+
+async def _has_other_agent(town: Town, renewal: KeyRenewal, home: str) -> bool:
+    """Tell whether a home has agents, and its hosted one is not among them."""
+    try:
+        client, hosted = renewal.registrar.acting_as(own := town.member(home)), town.agent(home)
+        agents = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+    except (IdentityError, Refused):  # such homes are named for their own keys
+        return False
+    live = {each.client_id for each in agents.items if each.authorised_by == own.client_id}
+    return bool(live) and hosted.client_id not in live
 
 
 async def _may_act(renewal: KeyRenewal, home: str) -> bool:

@@ -360,6 +360,12 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
             yield f"add these homes again, then name each to renew-keys --take-back: {_all(missed.new_homes)}"
         if missed.other_keys:
             yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
+        if missed.replaced_officers:
+            names = _all(missed.replaced_officers)
+            yield f"officers with a newer key, whose old one acts again; name each to replace-key: {names}"
+        if missed.other_agents:
+            homes = _all(missed.other_agents)
+            yield f"homes with a newer agent; name each to renew-keys --take-back, then replace-key: {homes}"
         if missed.damaged_keys:
             homes = _all(missed.damaged_keys)
             yield f"homes with a damaged key file; name each to replace-key: {homes}"

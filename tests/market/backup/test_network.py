@@ -7,7 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaincode.api import Page
 from chaincode.api.versions import NEWEST_RULES
+from chaincode.registry.records import Client, PageOfAgents
 from market.agents.household import Household
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
@@ -16,6 +18,7 @@ from market.backup.taking import back_up
 from market.service.duties.opening import open_days
 from market.service.duties.spot_prices import set_prices
 from market.service.health.checks import town_checks
+from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalResult, renew_keys
 from market.service.views import keeping_views
 from market.town.clock import LiveClock, ReplayClock
@@ -40,6 +43,27 @@ from tests.releases.shell import run
 pytestmark = pytest.mark.long
 
 JULY = date(2024, 7, 5)
+
+
+async def test_a_restore_names_the_keys_that_were_replaced_after_the_backup(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, HOMES) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock):
+            file = back_up(old, tmp_path).file
+        for name in ("ann", "utility"):
+            await replace_key(old, endpoint_at(old, clock), name)
+        options = RestoreOptions(last_invoice=0)
+        restored = await asyncio.to_thread(restore, file, tmp_path / "new", options, clock=clock.seconds)
+        assert (restored.missed.replaced_officers, restored.missed.other_agents) == (["utility"], ["ann"])
+
+        new = Town(tmp_path / "new")
+        await renew_keys(new, endpoint_at(new, clock), take_back=["ann"])
+        replaced = await replace_key(new, endpoint_at(new, clock), "ann")
+        async with connected(new, clock) as market:
+            agents = await market.member("ann").evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+        live = [each.client_id for each in agents.items if each.authorised_by == new.member("ann").client_id]
+        assert (replaced.may_act, live) == (True, [replaced.new_id])
 
 
 async def take_over(file, folder, clock, **wishes):
