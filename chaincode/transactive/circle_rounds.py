@@ -139,8 +139,10 @@ def close(ctx: Context, session_id: str) -> Progress:
     left = [each for each in circles if each.number not in gone]
     # While answers keep coming in, the ledger may be what is slow.
     is_busy = 2 * circling.answered_s > 2 * progress.deadline_s - round_s
+    # A block is made for each due timer, so a late one shows that the ledger took no answer for a while.
+    has_stalled = ctx.block_time_s > progress.deadline_s + 1 + round_s // FREE_PARTS
     may_wait = circling.extensions < MOST_EXTENSIONS and (
-        HOST_CIRCLE in late or 2 * len(late) >= len(circles)
+        has_stalled or HOST_CIRCLE in late or 2 * len(late) >= len(circles)
     )
     # WRITE
     _wake(ctx, session_id)
@@ -154,7 +156,7 @@ def close(ctx: Context, session_id: str) -> Progress:
         ctx.state.put(keys.progress(session_id), progress)
         return progress
     if out:
-        is_outage = is_busy or HOST_CIRCLE in late or 2 * progress.present <= progress.awaited
+        is_outage = is_busy or has_stalled or HOST_CIRCLE in late or 2 * progress.present <= progress.awaited
         seats = [
             seat for each in out for seat in _fall_out(ctx, session, each, tallies[each.number], is_outage)
         ]

@@ -197,6 +197,17 @@ def test_an_outage_is_waited_for_three_times_and_counts_against_nobody():
     assert village.open().start().answer(silent=[HOST.party_id]).view().progress.phase is Phase.VOID
 
 
+@pytest.mark.parametrize(("stop_s", "counted"), [(70, 16), (3_600, 12)])
+def test_a_stop_of_the_ledger_counts_against_no_agent_whose_answer_was_due(stop_s, counted):
+    village = Village(16).open().start()
+    *quick, _ = village.having(Fate.COUNTED)
+    for each in quick:
+        village.send(each, [KWH // 10, 0], 1)
+    village.advance_to(village.time_s + stop_s)
+    assert len(village.having(Fate.COUNTED)) == counted
+    assert b'"faults_s":[1' not in b"".join(village.state().values())
+
+
 def test_a_round_stays_open_while_answers_come_in_but_not_for_ever():
     village = Village(24).open().start()
     waiting = village.having(Fate.COUNTED)
