@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final
 
 from market.office.bank import catch_up
@@ -17,6 +18,8 @@ from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
 from market.town.agenda import TOO_LATE, UNDER_WAY, WAITS, Duty, DutyResult, Event, agenda, events_of
 from market.town.ledger import extend_certificate
+from market.transactive.sessions import SessionCoordinator
+from network.client import Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
@@ -67,7 +70,9 @@ async def run(
     await _count_payments(market)
     await market.meters.keep_up()
     market.tasks.works(AGENDA)
-    after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
+    after = (
+        (last.at_s, last.duty) if last else await _first_start(market, from_s or int(market.clock.seconds()))
+    )
     log.info("duties begin", after_s=after[0])
     gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
     for event in filter(only, agenda(market.settings, after=after)):
@@ -82,6 +87,17 @@ async def run(
             note = await _perform(market, each, until_s=event.at_s + patience_s)
             market.tasks.works(AGENDA)  # a failure is in the journal by now
             told(each, note)
+
+
+async def _first_start(market: Market, now_s: int) -> tuple[int, Duty]:
+    """Return the event after which an empty journal begins: now, or before a session that a stop has cut."""
+    for event in events_of(market.settings, market.day(now_s)):
+        if event.duty is Duty.SESSION and event.at_s <= now_s:
+            with suppress(Refused):
+                session_id = market.town.session_of(market.day(event.subject_s))
+                await SessionCoordinator(market.member("coordinator")).read(session_id)
+                return event.at_s, Duty(Duty.SESSION - 1)
+    return now_s, max(Duty)
 
 
 def _waiting(market: Market) -> list[Event]:

@@ -1,5 +1,6 @@
 """A session of firm trades in a running market, while one family works against it with its own key."""
 
+import asyncio
 from contextlib import asynccontextmanager, suppress
 
 import numpy as np
@@ -205,6 +206,22 @@ async def test_a_session_that_an_outage_has_made_void_is_held_again_and_nobody_i
         await hold_sessions(market)
         assert await traders(market) == set(NAMES)
         assert market.records.session_faults() == []
+
+
+async def test_a_stop_during_a_markets_first_duty_does_not_lose_the_session(tmp_path, monkeypatch):
+    async with before_noon(tmp_path) as market:
+
+        async def stop(session, view):
+            raise asyncio.CancelledError
+
+        with monkeypatch.context() as patched:
+            patched.setattr(HostedSession, "_step", stop)
+            with pytest.raises(asyncio.CancelledError):
+                await run(market, from_s=NOON_S - 1, until_s=NOON_S, only=lambda it: it.duty is Duty.SESSION)
+        assert market.records.last_entry() is None
+        await market.clock.wait_until(NOON_S + 60)
+        await run(market, until_s=NOON_S + 60)
+        assert await traders(market) == set(NAMES)
 
 
 async def test_a_day_has_three_sessions_at_most(tmp_path, monkeypatch):
