@@ -67,17 +67,15 @@ async def trade_firmly(
     day, start_s = _TradingDay(market, period, mandates, left_out), period.slot_start_s
     market.records.forget_session_faults(before_s=start_s - REMEMBERED_S - KEPT_OUT_S)
     barred = kept_out(market.records.session_faults(), start_s) & {each.home_id for each in homes}
-    for attempt in range(max(_faults(market, start_s).values(), default=1), MOST_ATTEMPTS + 1):
-        at_fault = _faults(market, start_s)
-        if attempt in at_fault.values():
-            note = await _trades_in(market, start_s, attempt)
-        else:
-            out = {*barred, *at_fault, *left_out}
-            note = await _meet(day, [each for each in homes if each.home_id not in out], attempt)
+    note = None
+    for attempt in range(max(_faults(market, start_s).values(), default=0) + 1, MOST_ATTEMPTS + 1):
+        out = {*barred, *_faults(market, start_s), *left_out, *await _bound(day, homes)}
+        note = await _meet(day, [each for each in homes if each.home_id not in out], attempt)
         if note is not None:
             break
     causes: dict[str, Collection[str]] = {
         AT_FAULT: _faults(market, start_s),
+        "bound by their trades in a failed session": await _bound(day, homes),
         f"{KEPT_OUT} after repeated faults": barred,
         "left out by their own price limits": day.limited,
     }
@@ -147,19 +145,20 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
     if at_fault:
         market.records.put_session_faults([SessionFault(home, start_s, attempt) for home in at_fault])
         await require_ended(market, start_s)
-        return await _trades_in(market, start_s, attempt)
+        return None
     if not (reason := (await coordinator.read(session_id)).progress.reason):
         return _summary(bills)
     return f"{_summary(bills)}: the session is void ({reason})" if is_new else None  # else by an outage
 
 
-async def _trades_in(market: Market, day_start_s: int, attempt: int) -> str | None:
-    """Return the note of a failed session that has ended, if it binds a home that is not at fault."""
-    session_id = market.town.session_of(market.day(day_start_s), attempt)
-    bills = await read_bills(market.member("coordinator"), session_id)
-    at_fault = set(map(market.town.party, _faults(market, day_start_s)))
-    binds_others = any(any(bill.trades_wh) for bill in bills if bill.party_id not in at_fault)
-    return _summary(bills) if binds_others else None
+async def _bound(day: _TradingDay, homes: list[Home]) -> set[str]:
+    """Return the homes with trades from the day's failed sessions, which can settle without their host."""
+    market, start_s, parties = day.market, day.period.slot_start_s, set[str]()
+    for attempt in set(_faults(market, start_s).values()):
+        session_id = market.town.session_of(market.day(start_s), attempt)
+        bills = await read_bills(market.member("coordinator"), session_id)
+        parties |= {bill.party_id for bill in bills if any(bill.trades_wh)}
+    return {each.home_id for each in homes if market.town.party(each.home_id) in parties}
 
 
 def _summary(bills: Sequence[Bill]) -> str:

@@ -114,6 +114,23 @@ def interfere(monkeypatch, market, move, *names):
     monkeypatch.setattr(HostedSession, "_step", second)
 
 
+def keep_going(monkeypatch, market, move, *names):
+    """Let these families move at every step of the first session, while the service waits."""
+    first, wait_until = market.town.session_of(FIRST), market.clock.wait_until
+
+    async def wait(time_s):
+        while market.clock.seconds() < time_s:
+            view = await SessionCoordinator(market.member("coordinator")).read(first)
+            for name in names:
+                with suppress(Refused):
+                    await move(market, name, view)
+            await wait_until(
+                min(time_s, view.progress.deadline_s + 1) if view.progress.deadline_s else time_s
+            )
+
+    monkeypatch.setattr(market.clock, "wait_until", wait)
+
+
 async def traders(market):
     trades_wh = await market.trades(FIRST)
     assert not trades_wh.sum(axis=0).any()
@@ -142,22 +159,34 @@ async def test_homes_that_keep_a_failed_session_going_hold_up_no_other_duty(tmp_
         assert market.clock.seconds() == NOON_S
         assert note == f"the session waits until the failed one has ended; {FELL_OUT}: ann"
 
-        first, wait_until = market.town.session_of(FIRST), market.clock.wait_until
-
-        async def keep_going(time_s):
-            while market.clock.seconds() < time_s:
-                view = await SessionCoordinator(market.member("coordinator")).read(first)
-                for name in NAMES[:3]:
-                    with suppress(Refused):
-                        await send_noise(market, name, view)
-                await wait_until(min(time_s, view.progress.deadline_s + 1))
-
         with monkeypatch.context() as patched:
-            patched.setattr(market.clock, "wait_until", keep_going)
+            keep_going(patched, market, send_noise, *NAMES[:3])
             assert await hold_sessions(market, hours=2) == note
         assert market.records.last_of(Duty.SLOT).at_s > NOON_S + 3_600
         assert failing_duties(market.town, market.records) == []
         assert (await hold_sessions(market, hours=4)).startswith("5 homes trade ")
+
+
+async def test_two_homes_that_settle_a_failed_session_between_them_bind_only_themselves(
+    tmp_path, monkeypatch
+):
+    async def trade_5_wh(market, name, view):
+        trades = Int64Array([5 * 10**6 * (1 if name == "ann" else -1)] + [0] * 23)
+        decision = SubmitDecision(
+            session_id=view.session.session_id,
+            iteration=max(view.progress.iteration, 1),
+            trades_nano_kwh=trades,
+        )
+        await market.member(name).submit("transactive:submit_decision", decision)
+
+    async with before_noon(tmp_path) as market:
+        interfere(monkeypatch, market, trade_5_wh, "ann")
+        await hold_sessions(market, hours=0)
+        keep_going(monkeypatch, market, trade_5_wh, "ann", "bob")
+        note = await hold_sessions(market)
+        assert await traders(market) == set(NAMES) - {"ann", "bob"}
+        assert note.startswith("4 homes trade ")
+        assert "; bound by their trades in a failed session: ann, bob" in note
 
 
 async def limit_prices(market, name, *, highest, lowest):
