@@ -201,7 +201,8 @@ def _users_to_check(town: Town) -> list[str]:
 def _end_access(town: Town) -> list[str]:
     """End sessions, pairings and recovery links: those that ended after the backup would be valid again.
 
-    Invitations stay, since they may be in the post, and accounts that they have made since are lost.
+    Invitations stay, since they may be in the post, and accounts that they have made since are lost. Those
+    that open the console are named, because a removed clerk may still have one.
     """
     for file in (town.keys / "portal.key", *town.keys.glob(f"*/{PAIRING}")):
         file.unlink(missing_ok=True)
@@ -209,12 +210,18 @@ def _end_access(town: Town) -> list[str]:
         return []
     now_s = int(time.time())  # links go by the machine's clock
     with closing(Accounts(town.accounts_url)) as accounts:
-        ended, kept = accounts.withdraw_recovery_links(now_s=now_s), len(accounts.open_links(now_s=now_s))
+        ended, kept = accounts.withdraw_recovery_links(now_s=now_s), accounts.open_links(now_s=now_s)
+    for_console = ", ".join(each.link_id for each in kept if not each.home)
     notes = (
         (ended, f"recovery links that have ended: {ended}; make those that are still needed again"),
-        (kept, f"open invitations: {kept}; withdraw again those that were withdrawn after the backup"),
+        (kept, f"open invitations: {len(kept)}; withdraw again those that were withdrawn after the backup"),
+        (
+            for_console,
+            f"links for staff or auditors that work, also if they were used since: {for_console}; "
+            "before you serve, end each with `wattloom market withdraw-link`, and invite again",
+        ),
     )
-    return [note for count, note in notes if count]
+    return [note for found, note in notes if found]
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:

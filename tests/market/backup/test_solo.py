@@ -172,9 +172,11 @@ def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_p
     with closing(Accounts(again.accounts_url)) as accounts:
         assert [bool(accounts.invitation(each, now_s=now_s)) for each in codes] == [False, True, True]
         assert accounts.sign_in("al", "four words in a row")
+        [for_staff] = [each.link_id for each in accounts.open_links(now_s=now_s) if not each.home]
     assert not (again.keys / "ann" / "pairing.json").exists()
     counts = [each.partition(";")[0] for each in outcome.notes]
-    assert counts == ["recovery links that have ended: 1", "open invitations: 2"]
+    assert counts[:2] == ["recovery links that have ended: 1", "open invitations: 2"]
+    assert counts[2:] == [f"links for staff or auditors that work, also if they were used since: {for_staff}"]
 
 
 def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):
