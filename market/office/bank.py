@@ -38,9 +38,11 @@ from market.data.reader_process import ReaderAway, read_apart
 from market.data.tables.table import DataError
 from market.endpoint import LedgerClient
 from market.office.accounts import plan_write_off
+from market.office.change_log import log_bank_work
 from market.office.customers import customers_in_file, customers_of
 from market.town.folder import Town
 from market.town.records import Records
+from market.units import money
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -127,7 +129,7 @@ class BankDesk:
             )
             plan = booking.plan_statements(books, delivery.statements, self.today)
             return replace(
-                await self._finish(books, plan.step, book=book),
+                await self._finish("statement", books, plan.step, book=book),
                 statements=[each.summary for each in delivery.statements],
                 known=plan.known,
                 pending=sum(each.pending for each in delivery.statements),
@@ -139,19 +141,19 @@ class BankDesk:
         """Assign a bank movement to invoices, replacing any earlier decision."""
         async with self._books(will_write=book) as books:
             step = booking.plan_assignment(books, movement_id, numbers, self.today)
-            return await self._finish(books, step, book=book)
+            return await self._finish("assign", books, step, book=book)
 
     async def set_aside(self, movement_ids: Sequence[str], *, book: bool) -> BookingResult:
         """Mark bank movements as belonging to no invoice."""
         async with self._books(will_write=book) as books:
             step = booking.plan_setting_aside(books, movement_ids, self.today)
-            return await self._finish(books, step, book=book)
+            return await self._finish("set-aside", books, step, book=book)
 
     async def settle(self, numbers: Sequence[int], note: str, *, book: bool) -> BookingResult:
         """Close invoices without the bank, as for cash."""
         async with self._books(will_write=book) as books:
             step = booking.plan_settlement(books, numbers, note, self.today)
-            return await self._finish(books, step, book=book)
+            return await self._finish("mark-paid", books, step, book=book)
 
     async def write_off(
         self, numbers: Sequence[int], note: str, *, book: bool, undo: bool = False
@@ -159,7 +161,7 @@ class BankDesk:
         """Write off what is open of invoices, or with `undo` ask for it again."""
         async with self._books(will_write=book) as books:
             step = plan_write_off(books, numbers, note, self.today, undo=undo)
-            return await self._finish(books, step, book=book)
+            return await self._finish("undo-write-off" if undo else "write-off", books, step, book=book)
 
     async def order(
         self, numbers: Sequence[int], *, is_debit: bool, anyway: bool, write: bool
@@ -172,6 +174,9 @@ class BankDesk:
             )
             if write:
                 await follow_ups.write_file(books, file, self.client)
+                ordered = (each.invoice.number for each in file.instructions)
+                action = "collect-again" if is_debit else "refund"
+                log_bank_work(self.records, self.by, action, ordered, bank_file=file.name)
         orders = [
             Ordered(
                 number=each.invoice.number,
@@ -210,11 +215,24 @@ class BankDesk:
             finally:
                 note_written(self.folder)
 
-    async def _finish(self, books: Receivables, step: JournalStep, *, book: bool) -> BookingResult:
+    def _log(self, action: str, step: JournalStep) -> None:
+        if step.is_empty:
+            return
+        shares = [(each.number, each.cents) for each in step.write_offs]
+        shares += [share for each in step.decisions for share in each.shares.items()]
+        numbers = () if step.statements else sorted(dict(shares))  # a statement can pay thousands
+        amount = money(sum(cents for _, cents in shares)) if shares else ""
+        movements = str(len(step.decisions) or "")
+        log_bank_work(self.records, self.by, action, numbers, amount=amount, movements=movements)
+
+    async def _finish(
+        self, action: str, books: Receivables, step: JournalStep, *, book: bool
+    ) -> BookingResult:
         waiting = []
         if book:
             state_format(self.folder)
             append(self.folder, replace(step, by=self.by))
+            self._log(action, step)
             try:
                 waiting = await posting.count(books, self.client)
             except ClientError as error:

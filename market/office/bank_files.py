@@ -17,6 +17,7 @@ from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, previ
 from market.billing.bank.renewing import BankFile
 from market.billing.invoicing.numbering import note_written, require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
+from market.office.change_log import log_bank_work
 from market.office.customers import customers_of
 from market.office.today import market_today
 from market.town.folder import Town
@@ -87,8 +88,12 @@ def state_of(town: Town, records: Records, today: date) -> BankFilesState:
     )
 
 
-async def write_ready(town: Town, records: Records, client: LedgerClient, today: date) -> list[str]:
+async def write_ready(
+    town: Town, records: Records, client: LedgerClient, today: date, *, by: str = ""
+) -> list[str]:
     """Write the payments that are ready into new files, and return their names; `client` is the bank officer.
+
+    Here and below, `by` is the clerk's account for the log of changes; empty for a command.
 
     Raises
     ------
@@ -100,23 +105,25 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
         follow_setting(folder, set_off=town.settings.accounts.set_off)
         written, _ = await write_bank_files(folder, client, today=today, customers=customers)
         note_written(folder)
-    return [each.name for each in written if each.suffix == ".xml"]
+    if names := [each.name for each in written if each.suffix == ".xml"]:
+        log_bank_work(records, by, "write", bank_file=", ".join(names))
+    return names
 
 
-def release(town: Town, numbers: Iterable[int]) -> None:
+def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
     """Release payments that are held since a restore or a return, or by `mark-paid`; raise `BillingError`."""
-    folder = town.invoices
-    with writing(folder, patience_s=PATIENCE_S):
+    folder, chosen = town.invoices, set(numbers)
+    with writing(folder, patience_s=PATIENCE_S), closing(town.records()) as records:
         require_resumed(folder)
-        with closing(town.records()) as records:
-            held = state_of(town, records, market_today(town, records)).waiting
+        held = state_of(town, records, market_today(town, records)).waiting
         fields = {*blocking_returns.FIELDS, MARKED.field}
         returned = {each.number for each in held if any(field in fields for field, _ in each.faults)}
-        waiting.release(folder, set(numbers), returned=returned)
+        waiting.release(folder, chosen, returned=returned)
+        log_bank_work(records, by, "release", sorted(chosen))
 
 
 async def renew(
-    town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool
+    town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool, by: str = ""
 ) -> Renewed:
     """Preview or rewrite a bank file that was never sent, with new dates; raises as `write_ready`."""
     folder, customers = town.invoices, customers_of(town, records)
@@ -127,6 +134,7 @@ async def renew(
         renewal = renewing.plan_renewal(folder, name, today=today, customers=customers)
         if write:
             renewing.renew(folder, renewal)
+            log_bank_work(records, by, "renew", bank_file=name)
     return Renewed(
         name=name,
         is_written=write,

@@ -27,7 +27,7 @@ from market.office.customer_cells import cells_of
 from market.office.customers import CUSTOMERS, customers_in_file
 from market.office.home_cells import home_cells
 from market.tariffs.tariff import LINES, Tariff, TariffError
-from market.town.folder import Town
+from market.town.folder import SETTINGS, Town
 from market.town.meters import IDENTITY, manufacturers_of
 from market.town.periods import PeriodChange
 from market.town.records import Records
@@ -58,6 +58,11 @@ def command_user() -> ChangeAuthor:
     except (KeyError, OSError):  # a container's user may have no name
         name = f"uid {os.getuid()}"
     return ChangeAuthor(ChangeWay.COMMAND, name.encode(errors="replace").decode())
+
+
+def author_of(account: str) -> ChangeAuthor:
+    """Return the clerk with a portal account as an author; without one, the user of the command."""
+    return ChangeAuthor(ChangeWay.PORTAL, account) if account else command_user()
 
 
 def differences(before: Texts, after: Texts) -> tuple[FieldChange, ...]:
@@ -133,6 +138,14 @@ def log_statement(records: Records, by: ChangeAuthor, month: date, partner: str,
     log_action(records, by, ChangeSubject.STATEMENT, "", {}, texts)
 
 
+def log_bank_work(
+    records: Records, account: str, action: str, numbers: Iterable[int] = (), **more: str
+) -> None:
+    """Log what a clerk has booked or ordered for some invoices; `account` is that of `author_of`."""
+    texts = {"action": action, "invoices": ", ".join(map(str, numbers)), **more}
+    log_action(records, author_of(account), ChangeSubject.BANK, "", {}, texts)
+
+
 def log_invitations(records: Records, by: ChangeAuthor, homes: Iterable[str], way: str, **more: str) -> None:
     """Log who has invited homes, and so may have seen their links; staff and auditors have the home ""."""
     fields = differences({}, {"way": way, **more})
@@ -146,6 +159,11 @@ def log_first_sign_in(town: Town, records: Records, home: str) -> None:
     by = ChangeAuthor(ChangeWay.LINK)
     entry = LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.SIGN_IN, home=home)
     _log_and_tell(town, records, entry)
+
+
+def log_console_account(records: Records, user: str) -> None:
+    """Log that an invitation has made an account for staff or an auditor."""
+    log_action(records, ChangeAuthor(ChangeWay.LINK), ChangeSubject.SIGN_IN, "", {}, {"user": user})
 
 
 def log_erasure(town: Town, records: Records, household: Household, last_day: date) -> None:
@@ -201,17 +219,19 @@ def fingerprint(certificate: bytes) -> str:
 
 
 def follow_files(town: Town, records: Records) -> None:
-    """Log what has changed in `customers.yaml`, tariff and trusted manufacturers; a faulty file waits."""
+    """Log what has changed in customers, tariff, sharing key and manufacturers; a faulty file waits."""
     with records.change_log() as log:
         if not (
             _unseen_customers(town, records, log)
             or _unseen_tariff(town, log)
+            or _unseen_sharing(town, records, log)
             or _unseen_manufacturers(town, log)
         ):
             return
     with records.transaction() as transaction:  # looks again, now that nobody else writes
         _follow_customers(town, records, transaction.log)
         _follow_tariff(town, transaction.log, None)
+        _follow_sharing(town, records, transaction.log, None)
         _follow_manufacturers(town, transaction.log, None)
 
 
@@ -227,11 +247,13 @@ def changing_manufacturers(town: Town, records: Records, by: ChangeAuthor) -> It
 
 @contextmanager
 def changing_tariff(town: Town, records: Records, by: ChangeAuthor) -> Iterator[None]:
-    """Log what the block changes in the tariff file as an author's work."""
+    """Log what the block changes in the tariff file and the sharing key as an author's work."""
     with records.transaction() as transaction:
         _follow_tariff(town, transaction.log, None)
+        _follow_sharing(town, records, transaction.log, None)
         yield
         _follow_tariff(town, transaction.log, by)
+        _follow_sharing(town, records, transaction.log, by)
 
 
 @contextmanager
@@ -266,8 +288,15 @@ def _log_customers(
     ]
     for each in log.add(entries):
         before, after = changes[each.home]
-        if each.home in new_ibans and before.get("name"):  # a new customer has only just named the account
+        # A new customer has only just named the account.
+        if each.home in new_ibans and (before.get("name") or _was_removed(log, each)):
             change_notices.plan_notices(town, log, each, after)
+
+
+def _was_removed(log: ChangeLog, entry: LoggedChange) -> bool:
+    """Tell whether a customer who is new in `customers.yaml` takes the place of one taken out of it."""
+    earlier = log.entries(home=entry.home, before=entry.number) if entry.by.way is ChangeWay.FILE else []
+    return any(it.column == "name" and it.before for each in earlier for it in each.fields)
 
 
 def _unseen_customers(town: Town, records: Records, log: ChangeLog) -> dict[ChangeSubject, dict[str, Texts]]:
@@ -325,6 +354,28 @@ def _follow_tariff(town: Town, log: ChangeLog, by: ChangeAuthor | None) -> None:
         author = by or ChangeAuthor(ChangeWay.FILE, town.settings.tariff)
         _log_whole(log, author, ChangeSubject.TARIFF, before or {}, after)
     log.put_seen(ChangeSubject.TARIFF, {"": after})
+
+
+def _unseen_sharing(town: Town, records: Records, log: ChangeLog) -> dict[str, Texts]:
+    """Return the parts of the sharing key that differ from the last look, by home; its rule has none."""
+    try:
+        key = town.sharing_key()
+    except BillingError:
+        return {}
+    seen = log.seen(ChangeSubject.SHARING)
+    named = records.households_of({name for name in (*key.parts, *seen) if name.isprintable()})
+    now = {"": _texts({"rounds": key.rounds, "inside_cents_per_kwh": key.inside_cents_per_kwh})}
+    now |= {home: _texts({"sharing_part": key.parts.get(home)}) for home in sorted(named)}
+    return {home: texts for home, texts in now.items() if texts != seen.get(home)}
+
+
+def _follow_sharing(town: Town, records: Records, log: ChangeLog, by: ChangeAuthor | None) -> None:
+    """Log a changed sharing key as a change of the tariff; without `by`, as an edit of the file."""
+    unseen, seen = _unseen_sharing(town, records, log), log.seen(ChangeSubject.SHARING)
+    author = by or ChangeAuthor(ChangeWay.FILE, town.settings.sharing or SETTINGS)
+    for home, after in unseen.items() if seen else ():
+        _log_whole(log, author, ChangeSubject.TARIFF, seen.get(home, {}), after, home)
+    log.put_seen(ChangeSubject.SHARING, unseen)
 
 
 def _unseen_manufacturers(town: Town, log: ChangeLog) -> Texts | None:

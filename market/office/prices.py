@@ -16,7 +16,7 @@ from identity import files
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.billing.invoicing.months import months_later
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
-from market.office.change_log import changing_tariff, log_action
+from market.office.change_log import changing_tariff
 from market.office.invoice_runs.progress import forget_preview
 from market.tariffs.charges import Charge, ChargePart, EnergyFrom, Fixed, JoiningFee, MeterFee, Rate
 from market.tariffs.files import published_names, read_tariff
@@ -27,7 +27,7 @@ from market.town.countries import EXAMPLE_PRICES, LINE_NAMES
 from market.town.folder import SETTINGS, Town
 from market.town.on_demand import is_asked, read_rounds
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.town.records.change_log import ChangeAuthor
 
 HIGHEST: Final = {
     "energy_cents": 200,
@@ -169,12 +169,8 @@ def save_tariff_text(
             raise BillingError("days are being billed; wait until that is done")
         with changing_tariff(town, records, by):
             files.replace(file, text.encode(), mode=files.PUBLIC)
-        if key not in (None, before):
-            files.replace(town.path / settings.sharing, _dump(key).encode(), mode=files.PUBLIC)
-            old, new = (
-                {"inside_cents_per_kwh": str(e.inside_cents_per_kwh or "")} for e in (before, key or before)
-            )
-            log_action(records, by, ChangeSubject.TARIFF, "", old, new)
+            if key not in (None, before):
+                files.replace(town.path / settings.sharing, _dump(key).encode(), mode=files.PUBLIC)
     forget_preview(town)
 
 

@@ -33,7 +33,7 @@ from market.billing.invoicing.numbering import (
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
 from market.billing.vat import TREATMENTS, charged_percent
-from market.office.change_log import command_user, log_action
+from market.office.change_log import author_of, command_user, log_action
 from market.office.customers import customers_of
 from market.office.invoice_runs.report import ask_for_run
 from market.town.folder import Town
@@ -316,6 +316,9 @@ class DocumentDesk:
             ask_for_run(self.town)  # first, so that a crash leaves no payment without its bank file
             for each in signed:
                 _write(self.town.invoices, each)
+                texts = {"document": each.kind.value, "invoices": str(each.number)}
+                texts["amount"] = money(each.asked_cents)
+                log_action(self.records, author_of(self.by), ChangeSubject.DOCUMENT, each.home, {}, texts)
             note_written(self.town.invoices)
         return signed
 

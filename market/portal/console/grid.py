@@ -21,13 +21,15 @@ from identity.credentials import ClientIdentity
 from market.grid import limits, operator, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.grid.overview import GridOverview, can_be_called, read_overview
+from market.office.change_log import log_action
 from market.portal import signing
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too
 from market.portal.people.accounts import Role
 from market.town.folder import GRID_OPERATOR
+from market.town.records.change_log import ChangeSubject
 from network.client import AsyncClient, ClientError, CommitUnknown, Refused
 from wattloom.logs import log
 
@@ -38,6 +40,8 @@ bp.add_app_template_global(calls_of)
 bp.add_app_template_global(can_be_called)
 
 MOST_MINUTES: Final = 25 * 60
+LOGGED: Final = ("programme", "group", "start", "end", "minutes", "kw", "import_kw", "export_kw", "test")
+"""The fields of the forms, as the log of changes keeps them."""
 
 
 class Grid(msgspec.Struct, frozen=True, kw_only=True):
@@ -122,7 +126,8 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
             503,
         )
     else:
-        log.info("staff act for the grid operator", done=done, account=the_account().name)
+        texts = {"action": done} | {name: request.form.get(name, "")[:64] for name in LOGGED}
+        log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
         return redirect(url_for(".show", done=done), code=303)
     return render_template("grid.html", figures=_figures(), refusal=problem), status
 

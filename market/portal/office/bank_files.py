@@ -15,7 +15,7 @@ from market.office.bookkeeping import export_month, tables_of
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.language import gettext, language
 from market.portal.people.access import require_staff
 
@@ -35,14 +35,14 @@ def bank_files() -> PageResponse[BankFilesState]:
 @bp.post("/office/bank-files")
 def write() -> ResponseReturnValue:
     """Release a payment that a restore or a return holds, or write files with those that are ready."""
-    portal, today, written = the_portal(), the_portal().today(), list[str]()
+    portal, today, by, written = the_portal(), the_portal().today(), the_account().name, list[str]()
     if numbers := request.form.getlist("release", type=int):
-        office.release(portal.town, numbers)
+        office.release(portal.town, numbers, by=by)
     else:
         written = office.as_bank(
             portal.town,
             portal.ledger(),
-            lambda client: office.write_ready(portal.town, portal.records, client, today),
+            lambda client: office.write_ready(portal.town, portal.records, client, today, by=by),
         )
     return redirect(url_for(".show", written=written), 303)
 
@@ -59,14 +59,14 @@ def file(name: str) -> Response:
 @bp.route("/office/bank-files/<name>/renew", methods=("GET", "POST"))
 def renew(name: str) -> ResponseReturnValue:
     """Show a file with new dates, and write it once the clerk confirms that the bank does not have it."""
-    portal, is_sent = the_portal(), request.method == "POST"
+    portal, by, is_sent = the_portal(), the_account().name, request.method == "POST"
     if is_sent and not request.form.get("not_handed_in"):
         raise ConsoleError(gettext("Confirm that the bank does not have this file."))
     renewed = office.as_bank(
         portal.town,
         portal.ledger(),
         lambda client: office.renew(
-            portal.town, portal.records, client, f"{name}.xml", portal.today(), write=is_sent
+            portal.town, portal.records, client, f"{name}.xml", portal.today(), write=is_sent, by=by
         ),
     )
     if is_sent:

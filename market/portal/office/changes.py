@@ -6,6 +6,7 @@ from typing import Final
 from flask import Blueprint, Response, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.invoicing.issued import DocumentKind
 from market.office import change_notices, second_person
 from market.office.changes_list import ChangesList, list_changes
 from market.portal.answers import PageResponse, download, show
@@ -14,6 +15,7 @@ from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
 from market.portal.office.customer import vat_treatments
+from market.portal.office.documents import document_kind
 from market.portal.office.importing import separator
 from market.portal.office.users import role_name
 from market.portal.people.access import require_staff
@@ -85,6 +87,10 @@ def logged_text(column: str, text: str) -> str:
             words = {f"({each})": f"({role_name(each)})" for each in Role}
         case "owes_vat" | "agent_orders" | "taken_back":
             words = {"yes": gettext("yes"), "no": gettext("no")}
+        case "action":
+            words = _actions()
+        case "document":
+            words = {each.value: document_kind(each) for each in DocumentKind}
         case "vat_treatment":
             words = vat_treatments()
         case "metering_point":
@@ -125,6 +131,29 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.RENEWAL: gettext("Certificates renewed"),
         ChangeSubject.ACCOUNT: gettext("Shared account changed"),
         ChangeSubject.ERASURE: gettext("A resident has asked for erasure"),
+        ChangeSubject.BANK: gettext("Payments"),
+        ChangeSubject.DOCUMENT: gettext("Document written"),
+        ChangeSubject.GRID: gettext("For the grid operator"),
+    }
+
+
+def _actions() -> dict[str, str]:
+    return {
+        "statement": gettext("Statement booked"),
+        "assign": gettext("Movement assigned"),
+        "set-aside": gettext("Movements set aside"),
+        "mark-paid": gettext("Marked as paid"),
+        "write-off": gettext("Written off"),
+        "undo-write-off": gettext("Write-off taken back"),
+        "collect-again": gettext("Collected again"),
+        "refund": gettext("Refund ordered"),
+        "write": gettext("Bank file written"),
+        "renew": gettext("Bank file written again"),
+        "release": gettext("Held payment released"),
+        "announced": gettext("Event announced"),
+        "called": gettext("Reserve called"),
+        "cancelled": gettext("Event cancelled"),
+        "limited": gettext("Limit stated"),
     }
 
 

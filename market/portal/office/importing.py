@@ -161,6 +161,23 @@ def column_name(column: str) -> str:
         "keys_end": gettext("Certificates end on"),
         "taken_back": gettext("Acts through the market's key again"),
         "joined_with": gettext("Shares its account with"),
+        "action": gettext("Action"),
+        "invoices": gettext("Invoices"),
+        "movements": gettext("Bank movements"),
+        "bank_file": gettext("Bank file"),
+        "document": gettext("Document"),
+        "inside_cents_per_kwh": gettext("Price of the community's own energy"),
+        "rounds": gettext("Rounds of the sharing key"),
+        "sharing_part": gettext("Fixed part in the sharing key"),
+        "programme": gettext("Programme"),
+        "group": gettext("Group"),
+        "start": gettext("Start"),
+        "end": gettext("End"),
+        "minutes": gettext("Minutes"),
+        "kw": "kW",
+        "import_kw": gettext("Import limit, kW"),
+        "export_kw": gettext("Export limit, kW"),
+        "test": gettext("Test"),
     }
     return names.get(column, column)
 

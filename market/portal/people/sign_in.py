@@ -6,7 +6,7 @@ from typing import Final
 from flask import Blueprint, abort, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
 
-from market.office.change_log import log_first_sign_in
+from market.office.change_log import log_console_account, log_first_sign_in
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
@@ -140,6 +140,8 @@ def accept(code: str) -> ResponseReturnValue:
     # A family knows of the guests whom it has invited itself.
     if used and used.home and not used.account and (used.role is Role.HOME or not used.invited_by):
         log_first_sign_in(the_portal().town, the_portal().records, account.home)
+    elif used and not used.home and not used.account:
+        log_console_account(the_portal().records, f"{account.name} ({account.role})")
     start_session(account)
     return redirect(first_page(account), code=303)
 

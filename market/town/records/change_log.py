@@ -48,6 +48,10 @@ class ChangeSubject(StrEnum):
     RENEWAL = "renewal"
     ACCOUNT = "account"
     ERASURE = "erasure"
+    BANK = "bank"
+    DOCUMENT = "document"
+    GRID = "grid"
+    SHARING = "sharing"
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):

@@ -80,7 +80,8 @@ def staff(app, portal):
 
     def staff(name):
         browser, code = app.test_client(), portal.accounts.invite(Role.STAFF, "", now_s=int(time.time()))
-        assert browser.post(f"/welcome/{code}", data={"name": name, "password": PASSWORD}).status_code == 303
+        portal.accounts.accept(code, name, PASSWORD, now_s=int(time.time()))
+        assert browser.post("/sign-in", data={"name": name, "password": PASSWORD}).status_code == 303
         return browser
 
     return staff
@@ -94,6 +95,12 @@ def edit(town, name, old, new):
     text = (town.path / name).read_text()
     assert old in text
     (town.path / name).write_text(text.replace(old, new))
+
+
+def with_setting(town, line):
+    file = town.path / "market.toml"
+    file.write_text(f"{line}\n{re.sub(f'(?m)^{line.split()[0]} =.*$', '', file.read_text())}")
+    return Town(town.path)
 
 
 def digest(certificate):
@@ -159,6 +166,36 @@ def test_a_tariff_is_logged_line_by_line_and_a_file_with_a_mistake_waits(staff, 
     assert by_carl[:3] == ("portal", "carl", "tariff")
     assert (line, before.replace("35", "36")) == ("charges Energy 16:00-21:00", after)
     assert "DE00" in found["problem"]
+
+
+def test_an_edit_of_the_sharing_key_is_logged(town):
+    (town.path / "key.yaml").write_text(
+        "rounds: [fixed]\nparts: {ann: 1, bob: 1}\ninside_cents_per_kwh: 15\n"
+    )
+    town = with_setting(town, 'sharing = "key.yaml"')
+    assert [each[3] for each in logged(ask("market changes", town.path))] == ["", "ann", "bob"]
+    edit(town, "key.yaml", "bob: 1}\ninside_cents_per_kwh: 15", "bob: 9}\ninside_cents_per_kwh: 20")
+    assert logged(ask("market changes", town.path))[3:] == [
+        ("file", "key.yaml", "tariff", "", [("inside_cents_per_kwh", "15", "20")]),
+        ("file", "key.yaml", "tariff", "bob", [("sharing_part", "1", "9")]),
+    ]
+
+
+def test_a_new_account_for_the_console_is_logged(app, portal):
+    browser, code = app.test_client(), portal.accounts.invite(Role.STAFF, "", now_s=int(time.time()))
+    browser.post(f"/welcome/{code}", data={"name": "carl", "password": PASSWORD})
+    assert logged(browser.get(f"{PAGE}.json").json) == [
+        ("link", "", "sign-in", "", [("user", "", "carl (staff)")])
+    ]
+
+
+def test_a_customer_who_is_removed_and_entered_again_is_told_of_another_iban(town):
+    ann = next(line for line in CUSTOMERS.splitlines(keepends=True) if "Ann" in line)
+    edit(town, "customers.yaml", ann, "")
+    assert ask("market changes", town.path)["notices"] == []
+    edit(town, "customers.yaml", "homes:\n", "homes:\n" + ann.replace(OLD, NEW).replace("Weg 1", "Weg 9"))
+    notices = ask("market changes", town.path)["notices"]
+    assert [(each["address"], each["iban_end"]) for each in notices] == [("Weg 9", "3201"), ("Weg 1", "3201")]
 
 
 @pytest.mark.long

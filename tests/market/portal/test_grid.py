@@ -80,6 +80,11 @@ def test_staff_announce_once_and_cancel(console):
     assert (new["start_s"], new["offered_w"], others) == (at(TODAY, 24 + 18), 3_000, before)
     assert console.staff.post("/console/grid/cancel", data=form).status_code == 303
     assert events_of(console) == before
+    last = console.staff.get("/office/changes.json").json["changes"][0]
+    assert (last["by"]["name"], [each["after"] for each in last["fields"]]) == (
+        "staff",
+        ["cancelled", *form.values()],
+    )
 
 
 def test_staff_test_the_reserve_from_the_next_slot(console):

@@ -14,6 +14,7 @@ from market.billing.bank.renewing import list_files
 from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
 from market.office import bank_files
+from market.office.bank import BankDesk
 from market.office.customers import customers_of
 from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, empty, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
@@ -232,6 +233,28 @@ async def test_a_file_that_was_never_handed_in_gets_new_dates_under_the_same_ide
     assert [str(each.day) for each in after] == ["2026-04-07", "2026-04-07", "2026-03-20", "2026-04-07"]
     kept = [[(each.end_to_end_id, each.cents, each.message_id) for each in it] for it in (before, after)]
     assert (kept[0], clerk.balance("sun")) == (kept[1], 0)
+
+
+async def test_the_log_names_who_has_written_released_renewed_and_booked(clerk, monkeypatch):
+    monkeypatch.setenv("SUDO_USER", "olga")
+    town, records, ledger = clerk.town, clerk.records, clerk.client
+    clerk.change(ann={"iban": TURKISH})
+    await bank_files.write_ready(town, records, ledger, TODAY, by="carl")
+    doubt_waiting(clerk.folder)
+    bank_files.release(town, [1], by="dora")
+    for write in (False, True):
+        await bank_files.renew(town, records, ledger, "payouts-1-5.xml", LATE, write=write, by="carl")
+        await BankDesk(town, records, ledger, LATE, "dora").write_off([4], "a friend", book=write)
+    await clerk.desk().settle([2], "cash", book=True)
+    with records.change_log() as log:
+        entries = log.entries(most=5)[::-1]
+    assert [(each.by.way, each.by.name, *(it.after for it in each.fields)) for each in entries] == [
+        ("portal", "carl", "write", "debits-1-5.xml, payouts-1-5.xml"),
+        ("portal", "dora", "release", "1"),
+        ("portal", "carl", "renew", "payouts-1-5.xml"),
+        ("portal", "dora", "write-off", "4", "52.00"),
+        ("command", "olga", "mark-paid", "2", "13.00", "1"),
+    ]
 
 
 async def test_a_renewed_file_leaves_out_what_is_paid_or_faulty(clerk):

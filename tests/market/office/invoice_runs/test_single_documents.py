@@ -255,6 +255,14 @@ async def test_charges_and_credits_go_to_the_bank_once_from_command_and_console(
         assert ordered(market) == [(1, gross(2)), (3, 1_504)]
         assert balances(market) == {"ann": gross(2) + 1_504, "bob": gross(2) - 200}
         assert sum(row.gross_cents for row in books_of(market, JULY_5)) == 2 * gross(2) + 1_504 - 200
+        with market.records.change_log() as log:
+            written = [each for each in log.entries()[::-1] if each.subject == "document"]
+        assert [(each.by.way, each.home, *(it.after for it in each.fields)) for each in written] == [
+            ("command", "ann", "charge", "3", "15.04"),
+            ("portal", "ann", "charge", "4", "60.00"),
+            ("portal", "ann", "cancellation", "5", "-60.00"),
+            ("portal", "bob", "credit", "6", "-2.00"),
+        ]
 
 
 def console_steps(portal):
