@@ -1,4 +1,4 @@
-"""Replace the private key of an officer or of a hosted agent, as after a theft; and a home's damaged key.
+"""Replace the private key of an officer, grid operator or hosted agent, as after a theft, or a damaged one.
 
 The new key is first stored beside the old one, then registered on the ledger, and only then moved into the
 old one's place. So every step can be done again after a kill.
@@ -31,6 +31,7 @@ from market.service.renewal import (
 )
 from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeSubject
 
 NEXT: Final = "next"
 """The folder of a member's new key, until it has taken the old one's place."""
@@ -104,14 +105,34 @@ async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey
         renewal.certify(town.member(name), SigningKey.generate()).save(draft)
         _keep(draft)
     new, old_id = ClientIdentity.load(folder / NEXT), digests.client_id(load_pem(folder / "client.pem")[0])
-    if old_id != new.client_id:  # first, so that it cannot take a party that has never acted
+    await _bind(town, renewal, name, new, {old_id})
+    _install(new, folder)
+    return ReplacedKey(old_id, new.client_id)
+
+
+async def replace_grid_operator(town: Town, endpoint: Endpoint, name: str, new: ClientIdentity) -> None:
+    """End the keys that a grid operator was handed, in favour of a new one; raises as `replace_key`."""
+    with closing(town.records()) as records, records.change_log() as log:
+        logged = [each.fields for each in log.entries(home="") if each.subject is ChangeSubject.GRID_OPERATOR]
+    old_ids = {key.after for named, key in logged if named.after == name and len(key.after) == 64}
+    async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
+        bound = await renewal.bound_to(name, new)
+        used = await renewal.read(keys.client(bound), Client) if bound else None
+        if not (used.role == GRID_OPERATOR if used else old_ids):
+            raise RenewalRefused(
+                f"{name}: is no grid operator with a key; check --name, or leave --replace out"
+            )
+        await _bind(town, renewal, name, new, old_ids)
+
+
+async def _bind(town: Town, renewal: KeyRenewal, name: str, new: ClientIdentity, old_ids: set[str]) -> None:
+    """Let a party act through a new certificate, and revoke its others."""
+    for old_id in sorted(old_ids - {new.client_id}):  # first, so that none takes a party that has never acted
         await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=old_id))
     if (bound := await renewal.bound_to(name, new)) is not None:  # a thief's own certificate, perhaps
         await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=bound))
         binding = Binding(party_id=town.party(name), client_id=new.client_id)
         await submit_once(renewal.registrar, "registry:replace_client", binding)
-    _install(new, folder)
-    return ReplacedKey(old_id, new.client_id)
 
 
 async def _of_damaged_home(

@@ -1,5 +1,6 @@
 """`wattloom grid enrol`, `fund` and `refund`: a utility gives a grid operator its key and its money."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import replace
@@ -10,14 +11,15 @@ import msgspec
 import typer
 
 from chaincode.accounts.records import Account, Amount, Party
-from identity import files
+from identity import digests, files
+from identity.credentials import ClientIdentity
 from market.commands.grid.desk import Desk
 from market.grid import operator, parsing
 from market.town.folder import GRID_OPERATOR, SETTINGS, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import GATEWAY_CA
 from market.units import NANO
-from network.client import AsyncClient
+from network.client import AsyncClient, ClientError
 from network.ledger_options import LedgerOptions
 from wattloom.terminal import fail, require_folder, warn
 
@@ -44,10 +46,16 @@ def enrol(
         ),
     ] = None,
     name: OperatorName = GRID_OPERATOR,
+    replaces: Annotated[
+        bool,
+        typer.Option("--replace", help="End the keys that were handed out before; the market must run."),
+    ] = False,
 ) -> None:
     """Give a grid operator a key, with which it buys services and states limits."""
     town = Town(folder)
     if to is None:
+        if replaces:
+            fail(f"--replace: needs --to; for the market's own key use: wattloom market replace-key {folder}")
         if name != GRID_OPERATOR:
             fail(f"--name {name}: needs --to; the market keeps only the key of {GRID_OPERATOR}")
         if not (town.keys / name).exists():
@@ -60,17 +68,20 @@ def enrol(
                 "grid operator its own --name"
             )
         require_folder("--to", to, new=True)
-        _hand_over(town, name, to)
+        _hand_over(town, name, to, replaces=replaces)
         typer.echo(f"{town.party(name)} has its key in {to}; it runs: wattloom grid status --town {to}")
         if town.is_simulated:
             warn(
                 f"{to} cannot follow a simulation's port and clock; use --town {folder} --as {to}/keys/{name}"
             )
+    if replaces:
+        typer.echo("its earlier keys have ended; its money and programmes stay")
+        return
     named = "" if name == GRID_OPERATOR else f" --name {name}"
     typer.echo(f"when it has paid: wattloom grid fund AMOUNT --reference REFERENCE --town {folder}{named}")
 
 
-def _hand_over(town: Town, name: str, to: Path) -> None:
+def _hand_over(town: Town, name: str, to: Path, *, replaces: bool) -> None:
     """Write a folder for `--town`: the key, the gateways with their root certificate, and the slot length."""
     key, endpoint = town.certify_grid_operator(name), endpoint_of(town)
     zone, gateways = (
@@ -78,18 +89,30 @@ def _hand_over(town: Town, name: str, to: Path) -> None:
     )
     clock = f"time_zone = {zone}\nslot_minutes = {town.settings.slot_minutes}"
     settings = f'{clock}\n\n[ledger]\ngateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n'
+    if replaces:
+        _end_earlier_keys(town, name, key)
     _log_key(town, name, key.certificate)  # first, so that no key leaves without an entry
     key.save(to / "keys" / name)
     files.write_new(to / GATEWAY_CA, endpoint.ca_certificate, mode=files.PUBLIC)
     files.write_new(to / SETTINGS, settings.encode(), mode=files.PUBLIC)
 
 
+def _end_earlier_keys(town: Town, name: str, new: ClientIdentity) -> None:
+    """Revoke a grid operator's logged keys and the one that it uses, and let it act through a new one."""
+    from market.service.key_replacement import replace_grid_operator  # as below
+
+    try:
+        asyncio.run(replace_grid_operator(town, endpoint_of(town), name, new))
+    except ClientError as error:
+        fail(f"no key is made, because the ledger fails: {error}; start the market, and repeat", exit_code=1)
+
+
 def _log_key(town: Town, name: str, certificate: bytes) -> None:
     # These load SQLAlchemy, which a grid operator's own commands should not wait for.
-    from market.office.change_log import command_user, fingerprint, log_action
+    from market.office.change_log import command_user, log_action
     from market.town.records.change_log import ChangeSubject
 
-    texts = {"name": name, "certificate": fingerprint(certificate)}
+    texts = {"name": name, "certificate": digests.client_id(certificate)}
     with closing(town.records()) as records:
         log_action(records, command_user(), ChangeSubject.GRID_OPERATOR, "", {}, texts)
 

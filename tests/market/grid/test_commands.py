@@ -55,6 +55,13 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         )
         assert "wattloom grid fund" in (await grid(opening, *own))[1]
         assert "has 1.00 free" in (await grid("fund 1 --reference first", *utility))[1]
+        for stolen in ("never used", "used", "never used again"):
+            (tmp_path / "grid").rename(tmp_path / stolen)
+            assert (await grid("enrol", town.path, "--to", tmp_path / "grid", "--replace"))[0] == 0
+            assert "revoked" in (await grid(opening, "--town", tmp_path / stolen))[1]
+            assert stolen == "used" or (await grid(opening, *own))[0] == 0
+        misspelt = await grid("enrol", town.path, "--to", tmp_path / "other", "--name", "grit", "--replace")
+        assert "grit: is no grid operator" in misspelt[1]
         assert (
             "counted before; town.grid-operator has 1.00"
             in (await grid("fund 1 --reference first", *utility))[1]

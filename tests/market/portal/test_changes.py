@@ -316,8 +316,8 @@ def test_whom_the_market_trusts_and_whose_accounts_are_one_is_logged(staff, port
     assert carl.post("/office/accounts/bob", data={"separate": 1}).status_code == 303
 
     one, both = f"acme ({digest(acme)})", f"acme ({digest(acme)}), beta ({digest(beta)})"
-    own = digest(town.grid_operator().certificate)
-    east = digest(ClientIdentity.load(tmp_path / "east" / "keys" / "east").certificate)
+    own = town.grid_operator().client_id
+    east = ClientIdentity.load(tmp_path / "east" / "keys" / "east").client_id
     assert logged(carl.get(f"{PAGE}.json").json) == [
         ("file", "identity/manufacturers", "manufacturers", "", [("manufacturers", "", one)]),
         ("command", "olga", "manufacturers", "", [("manufacturers", one, both)]),
