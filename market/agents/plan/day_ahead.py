@@ -4,15 +4,16 @@ Firm trades are paid half way between the marginal price of a kWh and the price 
 is left. So buyers and sellers both gain, even if forecasts turn out a little wrong.
 """
 
+import dataclasses
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
 import numpy as np
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array, Mandate
 from chaincode.transactive.terms import Billing, Terms
+from market.agents.plan.meter_prices import SPREAD_PER_KWH
 from market.coordination.homes import Homes, run_in_process
 from market.coordination.questions import BoolArray, NotConverged
 from market.homes.checks import FloatArray
@@ -31,8 +32,11 @@ LOSES = 1e-3
 NO_TRADE_KWH = 0.0004
 """A trade below this is rounded to no watt-hour, so that its price does not matter."""
 
+MOST_STALLS = 3
+"""Homes that are left out, one by one, because prices do not converge; each try takes seconds."""
 
-@dataclass(frozen=True, slots=True, eq=False)
+
+@dataclasses.dataclass(frozen=True, slots=True, eq=False)
 class Opening:
     """The participants, starting point and terms of a session.
 
@@ -93,6 +97,21 @@ def _barred(
     }
 
 
+def without_grid_resale(home: Home) -> Home:
+    """Return a home's problem for `plan_together`, in which it gains nothing by a neighbour's grid energy.
+
+    Firm prices lie below the grid's, so the neighbour would lose, and its meter would show no sale. A small
+    charge breaks the tie with the home's own grid energy, and its connection carries both. Where a peak
+    price spares neighbours' energy, the tariff keeps its own meaning of the peak.
+    """
+    tariff = dataclasses.replace(
+        home.tariff,
+        neighbour_charge_per_kwh=np.maximum(home.tariff.neighbour_charges(home.slots), SPREAD_PER_KWH),
+        peak_at_meter=home.tariff.peak_at_meter or not home.tariff.peak_price_per_kw,
+    )
+    return dataclasses.replace(home, tariff=tariff)
+
+
 def plan_together(
     homes: Sequence[Home],
     community: Community,
@@ -108,23 +127,34 @@ def plan_together(
     Parameters
     ----------
     inside_per_kwh : (T,), $; the price at which neighbours share
-    failed : gets each home that is left out because its solve fails, with the reason
+    failed : gets each home that is left out because its solve fails or spoils the prices, with the reason
     mandates : by home, the price limits of its agent
     limited : gets each home that is left out because its trades would pass those limits
     """
-    taking_part = list(range(len(homes)))
+    taking_part, stalls = list(range(len(homes))), 0
+
+    def without(rows: Sequence[int], reason: str) -> list[int]:
+        if failed is not None:
+            failed.update({homes[taking_part[row]].home_id: reason for row in rows})
+        return [at for row, at in enumerate(taking_part) if row not in rows]
+
     while len(taking_part) > 1:
         sides = Homes(planning := [homes[at] for at in taking_part])
         try:
             outcome = run_in_process(sides).outcome
         except NotConverged:
-            if not (broken := {taking_part[row] for row in np.flatnonzero(sides.broken)}):
+            if broken := np.flatnonzero(sides.broken).tolist():
+                taking_part = without(broken, "no solver finds its answer to the prices")
+            elif (stalls := stalls + 1) <= MOST_STALLS:
+                taking_part = without([_costliest(planning)], "prices do not converge, and it costs most")
+            else:
                 raise
-            if failed is not None:
-                failed |= {homes[at].home_id: "no solver finds its answer to the prices" for at in broken}
-            taking_part = [at for at in taking_part if at not in broken]
             continue
         money = _money_prices(outcome.price_per_kwh, inside_per_kwh)
+        terms = _terms(community, slot_start_s, outcome.price_per_kwh, outcome.rho, money)
+        if max(map(abs, money)) > terms.price_cap_nano_per_wh:
+            taking_part = without([_costliest(planning)], "prices pass the session's cap, and it costs most")
+            continue
         if barred := _barred(planning, mandates or {}, sides.anchor_kwh, money.values):
             if limited is not None:
                 limited |= barred
@@ -133,10 +163,14 @@ def plan_together(
         gains = _gains(planning, sides.trade_kwh, money)
         losing = {at for at, gain in zip(taking_part, gains, strict=True) if gain < -LOSES}
         if not losing:
-            terms = _terms(community, slot_start_s, outcome.price_per_kwh, outcome.rho, money)
             return Opening(taking_part, sides.anchor_kwh, terms)
         taking_part = [at for at in taking_part if at not in losing]
     return None
+
+
+def _costliest(homes: Sequence[Home]) -> int:
+    """Return the index of the home that costs most alone; penalties for unmet comfort dwarf all prices."""
+    return int(np.argmax([each.objective for each in CommunitySolver.of(homes).stand_alone()]))
 
 
 def _money_prices(marginal: FloatArray, inside: FloatArray) -> Int64Array:

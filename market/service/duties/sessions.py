@@ -12,6 +12,7 @@ from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
 from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form
 from identity.errors import KeyFileError
 from market.agents.forecast.outlook import day_problems
+from market.agents.plan.day_ahead import without_grid_resale
 from market.homes.community_solver import CommunitySolver
 from market.homes.flows import FlowSolver
 from market.homes.home import Home
@@ -80,6 +81,8 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
             return NOTHING_KNOWN
         return await plan_day(market, period, [], at_home)
     homes = [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
+    if not metered and market.settings.trading.coordination != "admm":  # at clearing prices nobody loses
+        homes = list(map(without_grid_resale, homes))
     left_out |= await _unsolvable(homes, metered=metered)
     homes = [each for each in homes if each.home_id not in left_out]
     if len(homes) + len(at_home) < 2:

@@ -16,15 +16,18 @@ from market.agents import bounds
 from market.agents.agent import Agent
 from market.agents.batch import step
 from market.agents.bounds import BOUNDS, decode_household, require_bounds, steerable
-from market.agents.devices import CarWish, HeatPump, HomeCar
+from market.agents.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
 from market.agents.forecast.outlook import day_problems
-from market.agents.household import HomeBattery, Household
-from market.agents.plan.day_ahead import plan_together
+from market.agents.household import HomeBattery, Household, build_home_problem
+from market.agents.plan import day_ahead
+from market.agents.plan.day_ahead import plan_together, without_grid_resale
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore, Reading, Source
+from market.coordination.homes import run_in_process
+from market.coordination.questions import NotConverged
 from market.homes.checks import SolveFailed
 from market.homes.devices.loads_and_renewables import MustRun
-from market.homes.home import Community
+from market.homes.home import Community, SlotTariff
 from market.homes.many_homes import ManyHomes
 from tests.market.agents.test_agent import ANN, BATTERY, CALENDAR, SUN_WH, at, ledger  # noqa: F401
 from wattloom.form import WrongField
@@ -189,6 +192,10 @@ def test_firm_trades_are_found_without_a_home_whose_answer_fails(ledger):  # noq
     homes[0] = with_fields(
         homes[0], devices=(load, with_fields(sun, available_kwh=np.full(24, 2.0)), battery)
     )
+    assert (planned_together(homes, failed).homes, list(failed)) == ([0, 2], ["bob"])
+
+
+def planned_together(homes, failed):
     community = Community(
         name="town",
         slots=24,
@@ -198,7 +205,53 @@ def test_firm_trades_are_found_without_a_home_whose_answer_fails(ledger):  # noq
         synthetic=True,
         description="",
     )
-    opening = plan_together(
+    return plan_together(
         homes, community, slot_start_s=at(24), inside_per_kwh=np.full(24, 0.14), failed=failed
     )
-    assert (opening.homes, list(failed)) == ([0, 2], ["bob"])
+
+
+def beside_two_neighbours(other, *, peak_per_kw=0.0):
+    """Return the problems of a home with a roof, of another with cold rooms, and of one without devices."""
+    outlook = Outlook(range(at(24), at(48), 3_600), CALENDAR.zone, np.zeros(24))
+    ann, cleo = (Household(home=name, meter=name, connection_kw=3.0) for name in ("ann", "cleo"))
+    return [
+        without_grid_resale(
+            build_home_problem(
+                home,
+                SlotTariff(0.2, peak_per_kw, 0.06, home.connection_kw, neighbour_charge_per_kwh=0.04),
+                outlook,
+                load_kwh=np.full(24, 0.5),
+                sun_kwh=np.array(SUN_WH) / 1_000 * (home.home == "ann"),
+                state=DeviceState(indoor_c=5.0),
+            )
+        )
+        for home in (ann, other, cleo)
+    ]
+
+
+HOT = HeatPump(low_c=30, high_c=30, power_kw=100)
+
+
+@pytest.mark.long
+def test_a_home_buys_no_grid_energy_from_neighbours_to_pass_its_connection():
+    opening = planned_together(beside_two_neighbours(bob(heat_pump=HOT)), {})
+    assert opening.homes == [0, 1, 2]
+    assert opening.anchors_kwh[2].min() > -1e-3
+
+
+@pytest.mark.long
+def test_firm_trades_are_found_without_a_home_that_lifts_the_price_above_the_cap():
+    homes, failed = beside_two_neighbours(bob(heat_pump=HOT), peak_per_kw=0.01), {}
+    assert (planned_together(homes, failed).homes, list(failed)) == ([0, 2], ["bob"])
+
+
+@pytest.mark.long
+def test_firm_trades_are_found_without_the_costliest_home_if_the_prices_do_not_converge(monkeypatch):
+    def stall_beside_bob(sides):
+        if sides.count == 3:
+            raise NotConverged(problem="3000 iterations of exchange ADMM did not suffice")
+        return run_in_process(sides)
+
+    monkeypatch.setattr(day_ahead, "run_in_process", stall_beside_bob)
+    homes, failed = beside_two_neighbours(bob(heat_pump=HOT)), {}
+    assert (planned_together(homes, failed).homes, list(failed)) == ([0, 2], ["bob"])

@@ -140,15 +140,15 @@ async def traders(market):
 @pytest.mark.parametrize("move", [send_noise, withdraw, send_noise_unseen, stay_away, start_falsely])
 async def test_the_others_trade_without_a_home_that_makes_the_session_fail(tmp_path, monkeypatch, move):
     async with before_noon(tmp_path) as market:
-        interfere(monkeypatch, market, move, "ann")
+        interfere(monkeypatch, market, move, "eve")  # without her the others cannot balance
         note = await hold_sessions(market)
         assert note.startswith("5 homes trade ")
-        assert f"; {FELL_OUT}: ann" in note
-        assert await traders(market) == set(NAMES) - {"ann"}
-        assert market.records.session_faults() == [SessionFault("ann", start_s(FIRST), 1)]
+        assert f"; {FELL_OUT}: eve" in note
+        assert await traders(market) == set(NAMES) - {"eve"}
+        assert market.records.session_faults() == [SessionFault("eve", start_s(FIRST), 1)]
         assert (await market.utility.describe()).height < 150
         [check] = [each for each in town_checks(market.town) if each.key == "market.session"]
-        assert (check.state, check.sentence) == ("warning", f"for {FIRST}: {FELL_OUT}: ann")
+        assert (check.state, check.sentence) == ("warning", f"for {FIRST}: {FELL_OUT}: eve")
 
 
 @pytest.mark.long
@@ -211,6 +211,15 @@ async def test_a_price_limit_that_keeps_a_home_from_trading_is_no_fault(tmp_path
         assert "; left out by their own price limits: ann, bob" in note
         assert await traders(market) == set(NAMES) - {"ann", "bob"}
         assert market.records.session_faults() == []
+
+
+async def test_nobody_sells_grid_energy_to_a_home_that_needs_much(tmp_path):
+    async with before_noon(tmp_path) as market:
+        large = Reading(net_wh=[0] * 24, load_wh=[9_000] * 24, sun_wh=[0] * 24)
+        market.records.put_readings(start_s(OPENS) - DAY_S, {"ann": large}, source=Source.LIVE)
+        assert (await hold_sessions(market, hours=0)).startswith("6 homes trade ")
+        spare_wh = [np.maximum(sun - load, 0) for load, sun in map(energy_wh, NAMES)]
+        assert (-await market.trades(FIRST) - spare_wh).max() <= 2
 
 
 async def test_no_hosted_agent_answers_an_anchor_that_a_false_start_has_moved(tmp_path, monkeypatch):
