@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -23,6 +24,7 @@ from market.backup import archive, databases, encryption
 from market.backup.archive import BackupError, Facts
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
+from market.service import contents
 from market.town.folder import Town
 from market.town.last_backup import LAST_BACKUP, note_backup
 from network.solo.folder import LedgerFolder
@@ -45,7 +47,7 @@ rollback counters, by whose absence a restored meter knows that its one-time key
 """
 
 COUPLED: Final = re.compile(
-    r"(keys|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)|last-invoices\.json"
+    r"(keys|inventory|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)|last-invoices\.json"
 )
 """Files that must be consistent with the databases."""
 
@@ -93,7 +95,8 @@ def back_up(
         tell("the ledger is copied")
         _copy_ledger(town, copy)
         tell("the copy is checked")
-        facts, problems = _facts_of(town, copy, made_at_s), problems_of(copy)
+        facts = _facts_of(town, copy, made_at_s)
+        problems = problems_of(copy, note=partial(contents.note_faults, town))
         tell("the copy is packed")
         archive.pack(copy, facts, plain / "packed")
         if encrypt_to:

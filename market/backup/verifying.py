@@ -1,23 +1,26 @@
 """Verify a backup without restoring it: its checksums, and whether a market could run from it."""
 
-from collections.abc import Callable
+import os
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Final
 
-from identity.certificates import Authority
-from identity.tls import TlsIdentity
 from market.backup import archive, databases
 from market.backup.archive import BackupError, Facts
-from market.billing.bank.account_terms import read_terms
 from market.billing.bank.journal import read_journal
-from market.billing.bank.waiting import read_waiting
-from market.billing.invoicing.documents import read_issued
-from market.billing.invoicing.numbering import read_gap, require_whole
+from market.billing.invoicing.numbering import last_number, require_whole
+from market.office.customers import CUSTOMERS, customers_in_file
+from market.service.contents import all_faults
 from market.town.folder import OFFICERS, Town
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger
 from network.state.history import read_version
 from wattloom.errors import WattloomError
+
+NAMED: Final = 20
+"""Most problems that are named."""
 
 
 def verify(
@@ -47,16 +50,23 @@ def verify(
     return facts
 
 
-def problems_of(folder: Path) -> list[str]:
-    """Return the problems of an unpacked backup; only the databases in the folder are opened."""
+def problems_of(folder: Path, *, note: Callable[[Iterable[str]], None] = lambda _: None) -> list[str]:
+    """Return the problems of an unpacked backup; only the databases in the folder are opened.
+
+    `note` is given the names of the files that show a fault.
+    """
     found = []
-    checks = _check_records, _check_keys, _check_ledger, _check_tariffs, _check_invoices
+    checks = _check_databases, _check_keys, _check_ledger, _check_settings, _check_invoices
     for check in (databases.require_sound, *checks):
         try:
             check(folder)
         except WattloomError as error:
-            found.append(str(error).replace(f"{folder}/", ""))
-    return list(dict.fromkeys(found))
+            found.append(str(error))
+    with suppress(WattloomError):  # the checks above have named a market that does not open
+        note(faults := all_faults(Town(folder)))
+        found += faults.values()
+    found = list(dict.fromkeys(each.replace(f"{folder}/", "") for each in found))
+    return found if len(found) <= NAMED else [*found[:NAMED], f"and {len(found) - NAMED} more"]
 
 
 def height_of(ledger: LedgerFolder) -> int:
@@ -68,9 +78,11 @@ def height_of(ledger: LedgerFolder) -> int:
     return 0 if version is None else version.height
 
 
-def _check_records(folder: Path) -> None:
+def _check_databases(folder: Path) -> None:
     if Town(folder).has_served_homes() and not (folder / "records.db").exists():
         raise BackupError("records.db: is missing, although the market has homes")
+    if (folder / "keys" / "portal.key").exists() and not (folder / "accounts.db").exists():
+        raise BackupError("accounts.db: is missing, although the portal has run")
 
 
 def _check_keys(folder: Path) -> None:
@@ -78,8 +90,6 @@ def _check_keys(folder: Path) -> None:
     homes = [row[0] for row in databases.ask(folder / "records.db", "SELECT home FROM households")]
     erased = {folder.name for folder in town.keys.glob("*/") if folder.is_dir() and not any(folder.iterdir())}
     homes = [name for name in homes if name not in erased]
-    Authority.load(town.keys / "ca")
-    town.secret_of("backup")
     for name in (*OFFICERS, *homes):
         town.member(name)
     for name in homes:
@@ -90,18 +100,25 @@ def _check_ledger(folder: Path) -> None:
     town = Town(folder)
     if town.settings.ledger.gateways:
         return
-    town.ledger().validator_key()
-    TlsIdentity.load(town.ledger().tls_path)
     seen = databases.ask(folder / "views.db", "SELECT height FROM generations")
     if max((row[0] for row in seen), default=0) > height_of(town.ledger()):
         raise BackupError("ledger/data: lacks blocks that the read model has")
 
 
-def _check_tariffs(folder: Path) -> None:
-    Town(folder).tariffs.joined()
+def _check_settings(folder: Path) -> None:
+    """Read what people have written, once the market has used it; the health checks have their own words."""
+    town = Town(folder)
+    if last_number(town.invoices) and customers_in_file(town) is None:
+        raise BackupError(f"{CUSTOMERS}: is missing, although the market has written invoices")
+    if town.tariffs.first_days():
+        for name, read in (
+            (town.settings.tariff, town.stated_tariff),
+            (town.settings.sharing, town.sharing_key),
+        ):
+            if not os.path.normpath(name).startswith(("/", "..")):  # else no backup has it
+                read()
 
 
 def _check_invoices(folder: Path) -> None:
-    invoices = Town(folder).invoices
-    for read in (read_issued, read_gap, require_whole, read_journal, read_waiting, read_terms):
-        read(invoices)
+    require_whole(Town(folder).invoices)
+    read_journal(Town(folder).invoices)  # it may have a hole

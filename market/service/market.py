@@ -14,6 +14,7 @@ from chaincode.api import Record
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.grid_records import DayLimits
 from identity.credentials import AgentIdentity
+from market import inventory
 from market.agents.forecast.community import KnownFlow, UsualFlow
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
@@ -95,6 +96,7 @@ class Market:
         self.spot_asked = 0.0, ""
         self.late_asked_s = 0.0
         self.tariff_seen = date.min, 0
+        inventory.take_stock(town.path)
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
         self.reader: LedgerClient = self.utility

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
 from pathlib import Path
@@ -12,6 +13,7 @@ import yaml
 from msgspec.structs import replace
 
 from identity import files
+from market import inventory
 from market.local_time import local_time
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import LINES, Tariff, TariffError
@@ -19,6 +21,9 @@ from market.tariffs.times import Validity
 from wattloom import DAY_S
 
 DAY: Final = timedelta(days=1)
+
+FIRST_LINE, LAST_LINE = b"# A market's copy of a tariff. Keep its last line.\n", b"# end of the copy"
+"""Half of a YAML file may be a valid tariff with fewer charges. Earlier releases wrote neither line."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +33,10 @@ class TariffHistory:
     path: Path
 
     def first_days(self) -> list[date]:
-        """Return the first day of each tariff, in order."""
+        """Return the first day of each tariff, in order; also of one whose copy is lost."""
+        copies = {*self.path.glob("????-??-??.yaml"), *inventory.entered(self.path, "????-??-??.yaml")}
         try:
-            return sorted(date.fromisoformat(file.stem) for file in self.path.glob("????-??-??.yaml"))
+            return sorted(date.fromisoformat(file.stem) for file in copies)
         except ValueError as error:
             raise TariffError(f"{self.path}: a file's name is no day ({error}); take it away") from error
 
@@ -58,11 +64,11 @@ class TariffHistory:
         """Store a tariff as valid from the day `first`."""
         text = yaml.safe_dump(msgspec.to_builtins(tariff), sort_keys=False, allow_unicode=True)
         files.make_folder(self.path)
-        files.replace(self._file(first), text.encode(), mode=files.PUBLIC)
+        inventory.write(self._file(first), FIRST_LINE + text.encode() + LAST_LINE + b"\n", mode=files.PUBLIC)
 
     def take_back(self, first: date) -> None:
         """Forget the tariff that was to begin on a day, if there is one."""
-        self._file(first).unlink(missing_ok=True)
+        inventory.remove(self._file(first))
 
     def joined(self, *, before: date = date.max) -> Tariff | None:
         """Return all tariffs that began before a day as one, with the name and the VAT of the last."""
@@ -75,7 +81,11 @@ class TariffHistory:
         return whole
 
     def _read(self, first: date) -> Tariff:
-        return read_tariff(self._file(first), stored=True)
+        inventory.require(file := self._file(first), TariffError)
+        with suppress(OSError):  # the reader reports it
+            if (text := file.read_bytes()).startswith(FIRST_LINE) and LAST_LINE not in text:
+                raise TariffError(f"{file}: is cut off before its last line; restore it from a backup")
+        return read_tariff(file, stored=True)
 
     def _file(self, first: date) -> Path:
         return self.path / f"{first}.yaml"

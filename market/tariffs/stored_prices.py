@@ -18,6 +18,7 @@ from typing import Final
 import numpy as np
 
 from identity import files
+from market import inventory
 from market.local_time import Ints, local_time
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.errors import TariffError
@@ -96,8 +97,11 @@ class StoredPrices:
 
     def days(self, stage: Stage) -> list[date]:
         """Return the days that have prices at a stage, in order; other files are left alone."""
-        found = []
-        for file in self.path.glob(f"????-??-??{stage}"):
+        found, pattern = [], f"????-??-??{stage}"
+        for file in {
+            *self.path.glob(pattern),
+            *inventory.entered(self.path, pattern),
+        }:  # `read` reports a loss
             with suppress(ValueError):
                 found.append(date.fromisoformat(file.name[:10]))
         return sorted(found)
@@ -113,6 +117,7 @@ class StoredPrices:
                 np.array([int(Decimal(each) * CENT_PER_KWH) for each in cents]), Origin(origins[0])
             )
         except FileNotFoundError:
+            inventory.require(file, TariffError)
             return None
         except (OSError, ValueError, ArithmeticError) as error:
             raise TariffError(f"{file}: is damaged; restore it from a backup") from error
@@ -128,7 +133,7 @@ class StoredPrices:
         )
         files.make_folder(self.path)
         text = "".join(["start,cents_per_kwh,origin\n", *rows])
-        files.replace(self._file(day, stage), text.encode(), mode=files.PUBLIC)
+        inventory.write(self._file(day, stage), text.encode(), mode=files.PUBLIC)
 
     def finish(self, day: date, prices: DayPrices) -> None:
         """Write a day's final prices, and delete its pending and provisional ones."""
@@ -138,7 +143,7 @@ class StoredPrices:
 
     def forget(self, day: date, stage: Stage) -> None:
         """Remove a day's prices at a stage, if it has such."""
-        self._file(day, stage).unlink(missing_ok=True)
+        inventory.remove(self._file(day, stage))
 
     def _starts(self, day: date) -> list[str]:
         quarters = quarters_of(day, self._zone)

@@ -18,7 +18,9 @@ from msgspec.structs import replace
 from identity import files
 from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
+from identity.errors import KeyFileError
 from identity.parsing import parse
+from market import inventory
 from market.agents.household import Household
 from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
@@ -48,6 +50,7 @@ SIMULATED: Final = "town-replay"
 """The chain id of replays and of the demo."""
 
 SALT_KEY: Final = "salt.key"
+SALT_BYTES: Final = 32
 
 PAIRING: Final = "pairing.json"
 """In a home's folder of keys: the pairing that it has begun."""
@@ -124,7 +127,7 @@ class Town:
             authority = membership.authority
             files.write_new(path / GATEWAY_CA, membership.gateway_ca, mode=files.PUBLIC)
         authority.save(town.keys / "ca")
-        files.write_new(town.keys / SALT_KEY, secrets.token_bytes(32), mode=files.PRIVATE)
+        files.write_new(town.keys / SALT_KEY, secrets.token_bytes(SALT_BYTES), mode=files.PRIVATE)
         for officer, role in OFFICERS.items():
             own = authority.issue_client(officer, role=role, not_before_s=since_s, days=KEY_DAYS)
             own.save(town.keys / officer)
@@ -190,7 +193,8 @@ class Town:
 
     def has_served_homes(self) -> bool:
         """Tell by the folder alone whether the market has homes and has opened a day."""
-        return any(self.tariffs.path.glob("*.yaml")) and any(self.keys.glob("*/agent.key"))
+        has_opened = any(self.tariffs.path.glob("*.yaml")) or inventory.entered(self.tariffs.path, "*.yaml")
+        return bool(has_opened) and any(self.keys.glob("*/agent.key"))
 
     @property
     def records_url(self) -> str:
@@ -259,7 +263,8 @@ class Town:
 
     def secret_of(self, subject: str) -> str:
         """Derive a secret for a subject from the salt key: 16 bytes, hexadecimal, the same on each call."""
-        secret = files.read_private(self.keys / SALT_KEY)
+        if len(secret := files.read_private(self.keys / SALT_KEY)) < SALT_BYTES:
+            raise KeyFileError(f"{self.keys / SALT_KEY}: is cut off; restore it from a backup")
         return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
 
     def session_of(self, day: date, attempt: int = 1) -> str:

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from identity import files
+from market import inventory
 from market.billing.bills.key import BillingError
 
 ASKED: Final = "bills.asked"
@@ -53,10 +54,11 @@ class BillingRounds(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_rounds(folder: Path) -> BillingRounds:
-    """Return the rounds of the market in a folder; raise `BillingError` if their file is damaged."""
+    """Return the rounds of the market in a folder; raise `BillingError` if their file is damaged or lost."""
     try:
         return msgspec.json.decode((folder / ROUNDS).read_bytes(), type=BillingRounds)
     except FileNotFoundError:
+        inventory.require(folder / ROUNDS, BillingError)
         return BillingRounds()
     except msgspec.DecodeError as error:
         raise BillingError(f"{folder / ROUNDS}: is damaged: {error}; restore it from a backup") from error
@@ -65,7 +67,7 @@ def read_rounds(folder: Path) -> BillingRounds:
 def keep_rounds(folder: Path, rounds: BillingRounds) -> None:
     """Store the rounds; only the service does."""
     files.make_folder((folder / ROUNDS).parent)
-    files.replace(folder / ROUNDS, msgspec.json.encode(rounds), mode=files.PRIVATE)
+    inventory.write(folder / ROUNDS, msgspec.json.encode(rounds), mode=files.PRIVATE)
 
 
 def is_asked(folder: Path) -> bool:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
+from market import inventory
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import last_number, state_format
 
@@ -56,6 +57,7 @@ def read_terms(folder: Path) -> AccountTerms:
     try:
         return decode((folder / ACCOUNTS).read_bytes(), AccountTerms)
     except FileNotFoundError:
+        inventory.require(folder / ACCOUNTS, BillingError)
         return AccountTerms()
     except (OSError, MalformedRecord) as error:
         raise BillingError(f"{folder / ACCOUNTS}: is damaged: {error}; restore it from a backup") from error
@@ -65,8 +67,7 @@ def write_terms(folder: Path, terms: AccountTerms) -> None:
     """Write the terms durably, if they have changed; the caller holds the folder's lock."""
     if terms != read_terms(folder):
         state_format(folder)
-        files.replace(folder / ACCOUNTS, encode(terms), mode=files.PRIVATE)
-        files.sync_folder(folder)
+        inventory.write(folder / ACCOUNTS, encode(terms), mode=files.PRIVATE)
 
 
 def follow_setting(folder: Path, *, set_off: bool) -> None:

@@ -209,14 +209,15 @@ class Journal:
 
 def read_journal(folder: Path) -> Journal:
     """Return the journal of a folder of invoices; raise `BillingError` if a file is damaged or missing."""
-    steps = []
-    for number in range(1, len(_files(folder)) + 1):
-        file = _file(folder, number)
-        try:
-            steps.append(_read_step(file, file.stat().st_mtime_ns))
-        except (OSError, MalformedRecord) as error:
-            raise BillingError(f"{file}: is damaged or missing: {error}; restore it from a backup") from error
-    return Journal(steps)
+    return Journal([read_step(_file(folder, number)) for number in range(1, len(_files(folder)) + 1)])
+
+
+def read_step(file: Path) -> JournalStep:
+    """Return one file of a journal; raise `BillingError` if it is damaged or missing."""
+    try:
+        return _read_step(file, file.stat().st_mtime_ns)
+    except (OSError, MalformedRecord) as error:
+        raise BillingError(f"{file}: is damaged or missing: {error}; restore it from a backup") from error
 
 
 def append(folder: Path, step: JournalStep) -> None:

@@ -36,8 +36,13 @@ class Order(NamedTuple):
 def read_orders(folder: Path, *, since: date = date.min) -> list[Order]:
     """Return the orders of a folder of invoices, or those written since a day, by invoice and attempt."""
     found = (file for file in (folder / BANK).glob("*.xml") if FILE.fullmatch(file.stem))
-    by_file = filter(None, (_read(file, file.stat().st_mtime_ns) for file in found))
+    by_file = filter(None, map(read_file, found))
     return sorted(order for orders in by_file if orders[0].ordered_on >= since for order in orders)
+
+
+def read_file(file: Path) -> tuple[Order, ...]:
+    """Return the orders of one bank file; raise `BillingError` if it is damaged."""
+    return _read(file, file.stat().st_mtime_ns)
 
 
 def end_to_end_id(number: int, attempt: int) -> str:

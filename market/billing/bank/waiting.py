@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
+from market import inventory
 from market.billing.bank.orders import read_orders
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import BANK, state_format
@@ -45,6 +46,7 @@ def read_waiting(folder: Path) -> WaitingList:
     try:
         return decode(file.read_bytes(), WaitingList)
     except FileNotFoundError:
+        inventory.require(file, BillingError)
         return WaitingList()
     except (OSError, MalformedRecord) as error:
         raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
@@ -56,10 +58,10 @@ def write_waiting(folder: Path, waiting: WaitingList) -> None:
         return
     if waiting.numbers or waiting.set_off:
         state_format(folder)
-        files.replace(folder / BANK / WAITING, encode(waiting), mode=files.PRIVATE)
+        inventory.write(folder / BANK / WAITING, encode(waiting), mode=files.PRIVATE)
     else:
-        (folder / BANK / WAITING).unlink()
-    files.sync_folder(folder / BANK)
+        inventory.remove(folder / BANK / WAITING)
+        files.sync_folder(folder / BANK)
 
 
 def waiting_numbers(folder: Path) -> set[int]:

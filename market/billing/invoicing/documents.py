@@ -8,7 +8,9 @@ import csv
 import io
 from collections import defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import date
+from functools import lru_cache
 from pathlib import Path
 
 import msgspec
@@ -25,7 +27,7 @@ from market.billing.invoicing.new_invoice import NewInvoice
 from market.billing.invoicing.numbering import BANK as BANK
 from market.billing.invoicing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
 from market.billing.invoicing.numbering import ISSUED as ISSUED
-from market.billing.invoicing.numbering import last_number, state_format
+from market.billing.invoicing.numbering import issued_numbers, last_number, state_format
 from market.billing.invoicing.split_invoice import split_table
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.local_time import Ints, local_time
@@ -116,9 +118,24 @@ def invoiced_months(folder: Path) -> dict[str, set[date]]:
 def invoices_of(folder: Path, home: str) -> list[IssuedInvoice]:
     """Return the invoices of one home, by number, without reading those of others."""
     names = (file.stem.removeprefix(f"{home}-") for file in folder.glob(f"????-??/{home}-*.pdf"))
-    files = (folder / ISSUED / f"{number}.json" for number in sorted(map(int, filter(str.isdecimal, names))))
+    changed_ns = tuple(each.stat().st_mtime_ns for each in sorted(folder.glob("????-??")))
+    numbers = {*map(int, filter(str.isdecimal, names)), *_without_pdf(folder, changed_ns).get(home, ())}
+    files = (folder / ISSUED / f"{number}.json" for number in sorted(numbers))
     found = [decode(file.read_bytes(), IssuedInvoice) for file in files if file.exists()]
     return [each for each in found if each.home == home]  # a crash may have left a PDF under another's number
+
+
+@lru_cache(maxsize=1)
+def _without_pdf(folder: Path, _changed_ns: tuple[int, ...]) -> dict[str, list[int]]:
+    """Return the numbers of the invoices that have lost their PDF, by home; they count all the same."""
+    found, numbers = defaultdict[str, list[int]](list), issued_numbers(folder)  # first: PDFs are older
+    drawn = {file.stem.rpartition("-")[2] for file in folder.glob("????-??/*.pdf")}
+    for number in (each for each in numbers if str(each) not in drawn):
+        with suppress(OSError, MalformedRecord):  # one home's damage must not stop the others' pages
+            found[decode((folder / ISSUED / f"{number}.json").read_bytes(), IssuedInvoice).home].append(
+                number
+            )
+    return dict(found)
 
 
 def write_invoice(folder: Path, new: NewInvoice, tariff: Tariff) -> Path:

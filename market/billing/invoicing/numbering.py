@@ -7,6 +7,7 @@ A market also notes its last numbers and its bank's files beside the folder. Els
 whose disk is not mounted, would look new, and its months would be invoiced, collected and paid out again.
 """
 
+import os
 import re
 import time
 from collections.abc import Iterator
@@ -19,6 +20,7 @@ from msgspec.structs import replace
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
+from market import inventory
 from market.billing.bills.key import BillingError
 from wattloom.formats import FolderFormat
 
@@ -145,8 +147,7 @@ def read_gap(folder: Path) -> Gap:
 def write_gap(folder: Path, gap: Gap) -> None:
     """Durably write the record of invoices that a restore may have lost."""
     state_format(folder)
-    files.replace(folder / GAP, encode(gap), mode=files.PRIVATE)
-    files.sync_folder(folder)
+    inventory.write(folder / GAP, encode(gap), mode=files.PRIVATE)
 
 
 def require_resumed(folder: Path) -> Gap:
@@ -159,7 +160,7 @@ def require_resumed(folder: Path) -> Gap:
 
 
 def require_whole(folder: Path) -> None:
-    """Raise `InvoicesLost` if the folder has less than `note_written` has seen."""
+    """Raise `InvoicesLost` if the folder has less than `note_written` has seen, or `BillingError`."""
     noted = _last_written(folder)  # first: readers hold no lock
     if noted.number and (number := last_number(folder)) < noted.number:
         raise InvoicesLost.between(folder, number + 1, noted.number)
@@ -170,6 +171,8 @@ def require_whole(folder: Path) -> None:
         raise InvoicesLost.between(folder, min(missing, default=1), max(missing, default=noted.number))
     if lost := sorted(noted.bank_records - _bank_records(folder)):
         raise InvoicesLost(folder / BANK, f"files ({', '.join(lost[:5])}{', ...' if lost[5:] else ''})")
+    for _, loss in inventory.lost(folder):
+        raise BillingError(loss)
 
 
 def note_written(folder: Path) -> None:
@@ -180,6 +183,7 @@ def note_written(folder: Path) -> None:
         documents=len(issued_numbers(folder)),
         bank_records=_bank_records(folder),
     )
+    inventory.take_stock(folder.parent)
     if now != _last_written(folder):
         files.replace(_note_of(folder), encode(now), mode=files.PRIVATE)
 
@@ -209,7 +213,11 @@ def _note_of(folder: Path) -> Path:
 
 def issued_numbers(folder: Path) -> set[int]:
     """Return the numbers of the invoices in a folder, without reading them."""
-    return {int(file.stem) for file in (folder / ISSUED).glob("*.json") if file.stem.isdecimal()}
+    try:
+        names = os.listdir(folder / ISSUED)  # noqa: PTH208 - paths are slow, and health checks ask often
+    except (FileNotFoundError, NotADirectoryError):
+        return set()
+    return {int(name[:-5]) for name in names if name.endswith(".json") and name[:-5].isdecimal()}
 
 
 def last_number(folder: Path) -> int:

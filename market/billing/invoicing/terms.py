@@ -9,6 +9,7 @@ from typing import Final, Literal
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
+from market import inventory
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import state_format
 
@@ -69,6 +70,7 @@ def read_terms(folder: Path, period: InvoicePeriod) -> InvoiceTerms:
     try:
         return InvoiceTerms(period, decode((folder / TERMS).read_bytes(), _StoredTerms).homes)
     except FileNotFoundError:
+        inventory.require(folder / TERMS, BillingError)
         return InvoiceTerms(period)
     except MalformedRecord as error:
         raise BillingError(f"{folder / TERMS}: is damaged: {error}; restore it from a backup") from error
@@ -78,5 +80,4 @@ def write_terms(folder: Path, homes: Mapping[str, HomeTerms]) -> None:
     """Store the terms of all homes durably; the caller holds the lock `writing`."""
     state_format(folder)
     own = {home: each for home, each in sorted(homes.items()) if each != HomeTerms()}
-    files.replace(folder / TERMS, encode(_StoredTerms(homes=own)), mode=files.PRIVATE)
-    files.sync_folder(folder)
+    inventory.write(folder / TERMS, encode(_StoredTerms(homes=own)), mode=files.PRIVATE)

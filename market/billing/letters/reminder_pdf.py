@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from identity import files
+from market import inventory
 from market.billing.bank.sepa import fits_qr_bill
 from market.billing.letters.reminders import Reminder, pdf_of, reminder_numbers
 from market.billing.letters.texts import reminder_title
@@ -27,8 +28,7 @@ def write_reminder(folder: Path, draft: Reminder) -> Reminder:
     pdf = pdf_of(folder, reminder.number)
     files.make_folder(pdf.parent)
     files.replace(pdf, draw_reminder(reminder), mode=files.PRIVATE)
-    files.replace(pdf.with_suffix(".json"), encode(reminder), mode=files.PRIVATE)
-    files.sync_folder(pdf.parent)
+    inventory.write(pdf.with_suffix(".json"), encode(reminder), mode=files.PRIVATE)
     return reminder
 
 

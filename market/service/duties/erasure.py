@@ -13,6 +13,7 @@ from pathlib import Path
 import yaml
 
 from identity import files
+from market import inventory
 from market.agents.household import Household
 from market.billing.bank.items import open_items
 from market.billing.bank.waiting import waiting_numbers
@@ -89,6 +90,7 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
 def _erase(town: Town, records: Records, home: str) -> None:
     """Erase a home; its record goes last, so that the service repeats the erasure after a crash."""
     _remove_customer(town.path / CUSTOMERS, home)
+    inventory.strike(desk_of(town, home).path)
     for folder in (town.inbox / HOMES / home, desk_of(town, home).path, town.keys / home):
         if folder.exists():
             shutil.rmtree(folder)

@@ -20,6 +20,7 @@ from chaincode.registry import keys as registry_keys
 from chaincode.registry.errors import PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
 from identity.errors import KeyFileError
+from market import inventory
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
 from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
@@ -93,6 +94,7 @@ async def open_days(market: Market) -> list[str]:
     """
     today, rules_version = _today(market), (await market.utility.describe()).rules_version
     note_opened(market.town, await _last_opened(market), rules_version)
+    await asyncio.to_thread(inventory.take_stock, market.town.path)  # daily, for files that are new
     notes = await _follow_file(market)
     try:
         stated: Tariff | None = await _stated_tariff(market)

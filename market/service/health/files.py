@@ -12,8 +12,9 @@ from identity.credentials import load_pem
 from identity.parsing import load_certificate, to_seconds
 from market.agents.household import Household
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.numbering import InvoicesLost, require_whole
+from market.billing.invoicing.numbering import require_whole
 from market.office.customers import CUSTOMERS, customers_in_file
+from market.service.contents import polled_faults
 from market.service.health.moment import CheckMoment, some_of
 from market.tariffs.mistakes import no_prices
 from market.tariffs.spot import Spot
@@ -43,6 +44,12 @@ INVOICE_FILES: Final = Concern(
     "invoice_files",
     "All homes: no invoice or bank file is written, so that none is issued twice.",
     "Mount the disk of the folder invoices, put its files back, or restore a backup.",
+)
+DAMAGED_FILES: Final = Concern(
+    Part.MARKET,
+    "damaged_files",
+    "The homes concerned: bills or invoices wait, or documents are missing. New backups lack the files too.",
+    "Put the files back from the last backup that ended without an error. A new backup names all faults.",
 )
 HOME_KEYS: Final = Concern(
     Part.MARKET,
@@ -79,14 +86,16 @@ METER_FILES: Final = Concern(
 
 
 def check_files(moment: CheckMoment) -> Iterator[Check]:
-    """Yield the checks of disks, certificates, lost invoices, backup, tariff, spot prices and meter files."""
+    """Yield the checks of disks, certificates, lost files, backup, tariff, spot prices and meter files."""
     town = moment.town
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
     yield KEYS.judge(partial(_keys, moment))
+    if faults := list(dict.fromkeys(polled_faults(town).values())):
+        yield DAMAGED_FILES.failing(faults[0] + (f"; and {len(faults) - 1} more" if faults[1:] else ""))
     try:
         require_whole(town.invoices)
-    except InvoicesLost as lost:
+    except BillingError as lost:
         yield INVOICE_FILES.failing(str(lost))
     if not town.is_simulated:
         yield from check_backup(town, now_s=moment.now_s)

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Amount, CreditLimit, Party
 from chaincode.api.records import decode, encode
+from market import inventory
 from market.billing.bank.collection import Collection, record_received
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_items
@@ -78,6 +79,7 @@ def issue(folder, sample, number, home, due_cents, ledger_cents, *, organisation
 
 def empty(folder):
     """Let a town that tests share be one that has never written an invoice."""
+    inventory.strike(folder)
     shutil.rmtree(folder, ignore_errors=True)
     folder.with_name("last-invoices.json").unlink(missing_ok=True)
 

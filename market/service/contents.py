@@ -1,0 +1,197 @@
+"""What a market's folder holds, and how each file is known to be whole; for health checks and backups.
+
+A backup reads every file. The checks are polled, so they read the newest of each kind, and those in which the
+last backup has found a fault. Files that the market makes anew, such as those in `run/`, are not listed.
+"""
+
+import heapq
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from datetime import date
+from pathlib import Path
+from typing import Final, Literal, NamedTuple
+
+import msgspec
+
+from chaincode.api.records import decode
+from identity.certificates import Authority
+from identity.tls import TlsIdentity
+from market import inventory
+from market.agents.private.desk import PRIVATE
+from market.billing.bank import account_terms, journal, orders, waiting
+from market.billing.bank.collection import Collection
+from market.billing.invoicing import numbering, terms
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.letters.reminders import read_reminder
+from market.office.invoice_runs.report import last_run
+from market.tariffs.stored_prices import Stage, StoredPrices
+from market.town.folder import Town
+from market.town.heartbeat import file_of, read_note, write_note
+from market.town.on_demand import read_rounds
+from wattloom.errors import WattloomError
+
+NEWEST: Final = 12
+"""Number of files of each kind that a round of health checks reads."""
+
+NOTE: Final = "damaged-files"
+
+RESTORE: Final = "restore it from a backup"
+
+DAY: Final = r"\d{4}-\d\d-\d\d"
+
+
+class FileDamaged(WattloomError):
+    """A file of a market is lost, or not whole."""
+
+
+class Kind(NamedTuple):
+    """A kind of file.
+
+    Attributes
+    ----------
+    folder, name : a glob pattern within the market's folder, and a regular expression
+    read : raises unless the file is whole
+    is_polled : whether the checks look for such files; not where each home has its own folder
+    """
+
+    folder: str
+    name: str
+    read: Callable[[Town, Path], object]
+    is_polled: bool = True
+
+
+class _Noted(msgspec.Struct, frozen=True):
+    names: list[str] = []
+    format: Literal[1] = 1
+
+
+def _require_end(file: Path, end: bytes, remedy: str = RESTORE) -> None:
+    try:
+        with file.open("rb") as opened:
+            opened.seek(max(file.stat().st_size - 64, 0))
+            last = opened.read()
+    except FileNotFoundError:
+        raise FileDamaged(f"{file}: is lost; {remedy}") from None
+    if not re.search(end + rb"\s*\Z", last):
+        raise FileDamaged(f"{file}: is cut off; {remedy}")
+
+
+def _pem(_town: Town, file: Path) -> None:
+    _require_end(file, rb"-----END [A-Z ]+-----")
+
+
+def _json(_town: Town, file: Path) -> None:
+    msgspec.json.decode(file.read_bytes())
+
+
+def _secret(size: int, remedy: str = RESTORE) -> Callable[[Town, Path], None]:
+    def read(_town: Town, file: Path) -> None:
+        if file.stat().st_size < size:
+            raise FileDamaged(f"{file}: is cut off; {remedy}")
+
+    return read
+
+
+def _invoice(town: Town, file: Path) -> None:
+    issued = decode(file.read_bytes(), IssuedInvoice)
+    pdf = town.invoices / issued.month / f"{issued.home}-{issued.number}.pdf"
+    _require_end(pdf, b"%%EOF", f"{RESTORE}, or draw it again from {file} with `wattloom bill draw`")
+    _require_end(pdf.with_suffix(".csv"), b"\n", f"{RESTORE}, or write a line into it that it is lost")
+
+
+def _reminder(town: Town, file: Path) -> None:
+    read_reminder(town.invoices, int(file.stem))
+    _require_end(file.with_suffix(".pdf"), b"%%EOF")
+
+
+def _spot_prices(town: Town, file: Path) -> None:
+    uncached = StoredPrices(file.parent, town.settings.zone)
+    uncached.read(date.fromisoformat(file.name[:10]), Stage(file.name[10:]))
+
+
+def _own_keys(town: Town, _file: Path) -> None:
+    town.secret_of("backup")
+    Authority.load(town.keys / "ca")
+    if not town.settings.ledger.gateways:
+        town.ledger().genesis()
+        town.ledger().validator_key()
+        TlsIdentity.load(town.ledger().tls_path)
+        _pem(town, town.ledger().tls_path / "tls-ca.pem")
+
+
+KINDS: Final = (
+    Kind(".", r"market\.toml", _own_keys),
+    Kind(".", r".+\.pem", _pem),
+    Kind("keys", r"portal\.key", _secret(32, "delete it, which signs everybody out")),
+    Kind("keys/*", r".+\.(key|pem)", _pem, is_polled=False),
+    Kind("ledger", "FORMAT", _json),
+    Kind("ledger/tls", r".+\.(key|pem)", _pem),
+    Kind("tariffs", rf"{DAY}\.yaml", lambda town, file: town.tariffs.of_day(date.fromisoformat(file.stem))),
+    Kind("tariffs", r"rounds\.json", lambda town, _: read_rounds(town.path)),
+    Kind("tariffs/spot", rf"{DAY}(\.provisional|\.pending|\.late)?\.csv", _spot_prices),
+    Kind("invoices", "FORMAT", lambda town, _: numbering.INVOICES_FOLDER.require(town.invoices)),
+    Kind("invoices", r"accounts\.json", lambda town, _: account_terms.read_terms(town.invoices)),
+    Kind("invoices", r"terms\.json", lambda town, _: terms.read_terms(town.invoices, "month")),
+    Kind("invoices", r"restored\.json", lambda town, _: numbering.read_gap(town.invoices)),
+    Kind("invoices", r"last-run\.json", lambda town, _: last_run(town)),
+    Kind("invoices", r"raised-credit\.json", _json),
+    Kind("invoices/issued", r"\d+\.json", _invoice),
+    Kind("invoices/reminders", r"\d+\.json", _reminder),
+    Kind("invoices/bank", r"waiting\.json", lambda town, _: waiting.read_waiting(town.invoices)),
+    Kind("invoices/bank", r"booked-\d+\.json", lambda _, file: journal.read_step(file)),
+    Kind("invoices/bank", r"owed-\d+-\d+\.json", lambda _, file: decode(file.read_bytes(), Collection)),
+    Kind("invoices/bank", rf"({orders.FILE.pattern})\.xml", lambda _, file: orders.read_file(file)),
+    Kind("identity", "FORMAT", _json),
+    Kind("identity/**", r".+\.(key|pem)", _pem),
+    Kind("meters/*", r".+\.(key|pem)", _pem, is_polled=False),
+    Kind("private/**", r"FORMAT|.+\.json", _json, is_polled=False),
+    Kind("private/*/keys/*", r".+\.(key|pem)", _pem, is_polled=False),
+    Kind("private/*/wallet", r"wallet\.key", _secret(64), is_polled=False),
+)
+
+
+def all_faults(town: Town) -> dict[str, str]:
+    """Read every file; return each fault with its remedy, by the name of the file that shows it."""
+    return _faults(town, inventory.FOLDERS, ((kind, file) for kind in KINDS for file in _files(town, kind)))
+
+
+def polled_faults(town: Town) -> dict[str, str]:
+    """Return the faults of the newest files, and of those that `note_faults` has named."""
+    noted = (read_note(file_of(town, NOTE), _Noted) or _Noted()).names
+    chosen = [(kind, file) for kind in KINDS if kind.is_polled for file in _files(town, kind, NEWEST)]
+    chosen += [
+        (kind, town.path / name)
+        for name in noted
+        for kind in KINDS
+        if name.startswith(kind.folder.partition("*")[0]) and re.fullmatch(kind.name, Path(name).name)
+    ]
+    folders = (inventory.FOLDERS - {PRIVATE}) | {str(Path(name).parent) for name in noted}
+    return _faults(town, folders, chosen)
+
+
+def note_faults(town: Town, names: Iterable[str]) -> None:
+    """Have the checks read these files too, in place of those that were named before."""
+    write_note(file_of(town, NOTE), _Noted(sorted(names)[:1_000]))
+
+
+def _files(town: Town, kind: Kind, newest: int | None = None) -> Iterator[Path]:
+    for folder in town.path.glob(kind.folder) if "*" in kind.folder else [town.path / kind.folder]:
+        with suppress(FileNotFoundError, NotADirectoryError):
+            names = list(filter(re.compile(kind.name).fullmatch, os.listdir(folder)))  # noqa: PTH208 - faster
+            if newest is not None:  # names are numbered, so a longer one is newer
+                names = [name for _, name in heapq.nlargest(newest, zip(map(len, names), names, strict=True))]
+            yield from (folder / name for name in sorted(names))
+
+
+def _faults(town: Town, folders: Iterable[str], chosen: Iterable[tuple[Kind, Path]]) -> dict[str, str]:
+    found = {file: loss for name in sorted(folders) for file, loss in inventory.lost(town.path / name)}
+    for kind, file in chosen:
+        try:
+            kind.read(town, file)
+        except (WattloomError, OSError, ValueError, msgspec.DecodeError) as error:
+            if file.exists():  # else it was removed meanwhile, or is reported as lost
+                is_named = isinstance(error, WattloomError) and str(town.path) in str(error)
+                found[file] = str(error) if is_named else f"{file}: is damaged; {RESTORE}"
+    return {str(file.relative_to(town.path)): fault for file, fault in found.items()}
