@@ -9,7 +9,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from chaincode.api.records import PartyId
 from market.agents.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
 from market.office.change_log import command_user, log_homes
@@ -113,8 +112,8 @@ def move(
         raise ChangeRefused(RefusalReason.STAYS_AND_LEAVES, home=reported.home)
     if reported.next_first_day and not reported.next_home:
         raise ChangeRefused(RefusalReason.NEXT_UNNAMED)
-    if reported.next_home:
-        _require_name(town, reported.next_home)
+    if reported.next_home and not town.is_ledger_name(reported.next_home):
+        raise ChangeRefused(RefusalReason.NO_NAME, home=repr(reported.next_home[:70]))
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
         homes = _moved(reported, town.settings.calendar, known)
@@ -314,10 +313,3 @@ def _require_plausible(day: date, today: date) -> None:
         raise ChangeRefused(
             RefusalReason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MOST_YEARS_AHEAD
         )
-
-
-def _require_name(town: Town, name: str) -> None:
-    try:
-        msgspec.convert(town.party(name), PartyId)
-    except msgspec.ValidationError:
-        raise ChangeRefused(RefusalReason.NO_NAME, home=repr(name[:70])) from None

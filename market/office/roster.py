@@ -68,7 +68,7 @@ class ImportRoster:
         CellProblem : the name cannot be used, or the row fits several homes
         """
         if name := cells.get("home", ""):
-            if not re.fullmatch(r"[a-z0-9-]{1,64}", name):
+            if name not in self.homes and not self._town.is_ledger_name(name):
                 raise CellProblem(
                     "%(text)s cannot be a name on the ledger; write a pseudonym such as home0007, or nothing",
                     "home",

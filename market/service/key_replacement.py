@@ -9,7 +9,8 @@ from contextlib import aclosing, closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from chaincode.api import Page
+from chaincode.accounts.records import Account, Party
+from chaincode.api import NotFound, Page
 from chaincode.registry import keys
 from chaincode.registry.homes import NO_CERTIFICATE
 from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents
@@ -32,6 +33,7 @@ from market.service.renewal import (
 from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeSubject
+from network.client import AsyncClient, Refused
 
 NEXT: Final = "next"
 """The folder of a member's new key, until it has taken the old one's place."""
@@ -118,11 +120,26 @@ async def replace_grid_operator(town: Town, endpoint: Endpoint, name: str, new: 
     async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
         bound = await renewal.bound_to(name, new)
         used = await renewal.read(keys.client(bound), Client) if bound else None
-        if not (used.role == GRID_OPERATOR if used else old_ids):
+        client, party = renewal.registrar.acting_as(new), Party(party_id=town.party(name))
+        if not (used.role == GRID_OPERATOR if used else old_ids or await _has_account(client, party)):
             raise RenewalRefused(
                 f"{name}: is no grid operator with a key; check --name, or leave --replace out"
             )
         await _bind(town, renewal, name, new, old_ids)
+        # Any transaction binds a party that has never acted; else a key that the log lacks could take it.
+        await submit_once(client, "accounts:open", party)
+    with closing(town.records()) as records:
+        log_new_key(records, name, bound or "", new.client_id)
+
+
+async def _has_account(client: AsyncClient, party: Party) -> bool:
+    try:
+        await client.evaluate("accounts:statement", party, Account)
+    except Refused as refusal:
+        if refusal.code != NotFound.code:
+            raise
+        return False
+    return True
 
 
 async def _bind(town: Town, renewal: KeyRenewal, name: str, new: ClientIdentity, old_ids: set[str]) -> None:

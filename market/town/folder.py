@@ -12,9 +12,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import IO, Final
 
+import msgspec
 from cryptography.x509 import load_der_x509_certificate
 from msgspec.structs import replace
 
+from chaincode.api.records import PartyId, is_bearer
 from identity import files
 from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
@@ -35,6 +37,7 @@ from market.town.on_demand import read_rounds
 from market.town.periods import HomesEdit, NameTaken, PeriodChange
 from market.town.records import Records
 from market.town.records.changes import Transaction
+from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.settings import SettingsError, parse_settings, read_settings
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
@@ -361,17 +364,30 @@ class Town:
                 periods.require_correctable(
                     known[each.home], each, calendar, opened=opened, earliest=earliest
                 )
+            elif not self.is_ledger_name(each.home):
+                raise ChangeRefused(RefusalReason.NO_NAME, home=repr(each.home[:70]))
             elif not self.is_free_name(each.home):
                 raise NameTaken(home=each.home)
         days = periods.changed_days(known, homes, calendar, today=today, earliest=earliest)
         return PeriodChange(known, homes, days)
 
+    def is_ledger_name(self, name: str) -> bool:
+        """Tell whether the ledger admits a member of this name; 64 hexadecimal digits are a purse's."""
+        try:
+            return not is_bearer(msgspec.convert(self.party(name), PartyId))
+        except msgspec.ValidationError:
+            return False
+
+    def handed_note(self, name: str) -> Path:
+        """Return the empty file that reserves the name of a grid operator who was handed its key."""
+        return self.keys / f"{name}.handed"
+
     def is_free_name(self, name: str) -> bool:
-        """Tell whether a name without a home's record is free: not an officer's, and not an erased home's.
+        """Tell whether a name without a home's record is free: no officer's, operator's or erased home's.
 
         A crash between keys and record leaves a home's keys, which the next attempt uses.
         """
-        if name == GRID_OPERATOR:  # its key is made at first use
+        if name == GRID_OPERATOR or self.handed_note(name).exists():  # they may have no folder
             return False
         return not (self.keys / name).exists() or (self.keys / name / "agent.key").exists()
 

@@ -54,12 +54,12 @@ def enrol(
     """Give a grid operator a key, with which it buys services and states limits."""
     town = Town(folder)
     if to is None:
-        if replaces:
-            fail(f"--replace: needs --to; for the market's own key use: wattloom market replace-key {folder}")
         if name != GRID_OPERATOR:
             fail(f"--name {name}: needs --to; the market keeps only the key of {GRID_OPERATOR}")
         if not (town.keys / name).exists():
-            _log_key(town, name, town.grid_operator().certificate)
+            _keep(town, replaces=replaces)
+        elif replaces:
+            fail(f"--replace: the market keeps this key; use: wattloom market replace-key {folder} {name}")
         typer.echo(f"{town.party(name)} has its key in {town.keys / name}")
     else:
         if (town.keys / name).exists():
@@ -81,6 +81,17 @@ def enrol(
     typer.echo(f"when it has paid: wattloom grid fund AMOUNT --reference REFERENCE --town {folder}{named}")
 
 
+def _keep(town: Town, *, replaces: bool) -> None:
+    """Make the grid operator's key in the market's folder."""
+    if town.handed_note(GRID_OPERATOR).exists() and not replaces:
+        fail(f"{GRID_OPERATOR}: was handed its key, and only one can act; add --replace to end that one")
+    key = town.certify_grid_operator(GRID_OPERATOR)
+    if replaces:
+        _end_earlier_keys(town, GRID_OPERATOR, key)
+    _log_key(town, GRID_OPERATOR, key.certificate)
+    key.save(town.keys / GRID_OPERATOR)
+
+
 def _hand_over(town: Town, name: str, to: Path, *, replaces: bool) -> None:
     """Write a folder for `--town`: the key, the gateways with their root certificate, and the slot length."""
     key, endpoint = town.certify_grid_operator(name), endpoint_of(town)
@@ -91,6 +102,9 @@ def _hand_over(town: Town, name: str, to: Path, *, replaces: bool) -> None:
     settings = f'{clock}\n\n[ledger]\ngateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n'
     if replaces:
         _end_earlier_keys(town, name, key)
+    elif town.handed_note(name).exists():
+        warn(f"{name} was handed a key before, and only the key that acts first will work; see --replace")
+    files.replace(town.handed_note(name), b"", mode=files.PUBLIC)
     _log_key(town, name, key.certificate)  # first, so that no key leaves without an entry
     key.save(to / "keys" / name)
     files.write_new(to / GATEWAY_CA, endpoint.ca_certificate, mode=files.PUBLIC)

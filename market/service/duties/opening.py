@@ -10,7 +10,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.accounts.records import CreditLimit, Party
-from chaincode.api import Int64Array
+from chaincode.api import Int64Array, InvalidArgument
 from chaincode.api.context import Mandate
 from chaincode.api.records import decode
 from chaincode.auction.matching import Pricing
@@ -313,9 +313,12 @@ def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandat
 async def _add_home(market: Market, household: Household) -> bool:
     """Give a home an account, credit and an agent with limits; its registration comes last.
 
-    Returns False for a home whose keys cannot be read, and for one that has moved out and that the ledger
-    cannot take back.
+    Returns False for a home whose keys cannot be read, whose name the ledger refuses, or that has moved out
+    and that the ledger cannot take back.
     """
+    if not market.town.is_ledger_name(household.home):  # 0.2.0 stored such homes
+        log.warning("a home's name is not valid on the ledger", home=household.home)
+        return False
     try:
         with noting_key_fault(market.town, household.home):
             own, agent_key = market.town.member(household.home), market.town.agent(household.home).key
@@ -340,8 +343,15 @@ async def _add_home(market: Market, household: Household) -> bool:
         if refusal.code != PartyBound.code:  # else it has taken its key over, and authorises agents itself
             raise
     home = Home(party_id=party_id, limit_wh=limit_wh)
-    if await submit_once(registrar, "registry:register_home", home):
-        return True
+    try:
+        if await submit_once(registrar, "registry:register_home", home):
+            return True
+    except Refused as refusal:
+        if refusal.code != InvalidArgument.code:
+            raise
+        log.warning("a home has another member's name", home=household.home, reason=str(refusal))
+        await _allow_credit(market, household.home, 0)
+        return False
     try:
         await submit_once(registrar, "registry:move_back", home)
     except Refused as refusal:

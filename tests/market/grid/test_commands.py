@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 from typer.testing import CliRunner
 
+from chaincode.accounts.records import Party
 from market.agents.household import Household
 from market.service.duties.grid_services import keep_baselines
 from market.service.duties.opening import prepare
@@ -17,7 +18,9 @@ from market.town.clock import LiveClock, ReplayClock
 from market.town.folder import SIMULATED, Town
 from market.town.heartbeat import Heartbeat, file_of, write_note
 from market.town.ledger import running_ledger
+from market.town.records.change_log import ChangeSubject
 from market.town.settings import TEMPLATE
+from network.client import Refused
 from tests.market.replay.days import TARIFF
 from tests.market.service.duties.test_grid_services import serve, small_town
 from tests.market.service.town import opened
@@ -108,6 +111,21 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         for words in (f"cancel evening {day}T18:00", "close evening"):
             assert (await grid(words, *own))[0] == 0
         assert "has 0.00 free and 0.00 locked" in (await grid("refund 100 --reference back", *utility))[1]
+
+        assert (
+            "only the key that acts first" in (await grid("enrol", town.path, "--to", tmp_path / "twin"))[1]
+        )
+        assert "was handed its key" in (await grid("enrol", town.path))[1]
+        assert (await grid("enrol --replace", town.path))[0] == (await grid("status", *utility))[0] == 0
+        assert "revoked" in (await grid("status", *own))[1]
+        with market.records.change_log() as log:
+            assert any(each.subject is ChangeSubject.KEY for each in log.entries())
+
+        not_logged, south = town.certify_grid_operator("south"), ("--name", "south")  # as before a restore
+        await grid("fund 1 --reference south", *utility, *south)
+        assert (await grid("enrol --replace", town.path, "--to", tmp_path / "south", *south))[0] == 0
+        with pytest.raises(Refused, match="PARTY_BOUND"):
+            await market.utility.acting_as(not_logged).submit("accounts:open", Party(party_id="town.south"))
         assert "lower-case letters" in (await grid("close Evening", *own))[1]
         await market.close()
         market.records.close()

@@ -126,6 +126,7 @@ BAD_CELLS = [
     ("feed_in_meter", "AT2", "bob has this meter"),
     ("feed_in_meter", "M9", "is the home's meter"),
     ("home", "Müller", "cannot be a name on the ledger"),
+    ("home", "5e" * 32, "cannot be a name on the ledger"),
     ("home", "bank", "is taken"),
     ("home", "grid-operator", "is taken"),
     ("name", "", "is blank"),
