@@ -17,7 +17,7 @@ from market.units import NANO
 from network.client import Refused
 
 RAISED: Final = "raised-credit.json"
-"""Lists the homes whose limit was raised here; no other limit is ever lowered."""
+"""Lists the homes whose limit was raised here, or is still owed to them; no other limit is ever lowered."""
 
 
 async def follow_invoice_periods(market: Market) -> list[DutyResult]:
@@ -48,6 +48,12 @@ async def follow_invoice_periods(market: Market) -> list[DutyResult]:
     if lowered:
         _write_raised(folder, raised - lowered)
     return [DutyResult(f"{len(refused)} credit limits are not changed; {refused[0]}")] if refused else []
+
+
+def grant_later(market: Market, home: str) -> None:
+    """Note a new home whose credit the ledger has refused; each morning tries again."""
+    folder = market.town.invoices
+    _write_raised(folder, _read_raised(folder / RAISED) | {home})
 
 
 def _read_raised(file: Path) -> set[str]:

@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from chaincode.accounts.errors import IssuingLimitReached
 from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import Int64Array, InvalidArgument
 from chaincode.api.context import Mandate
@@ -17,13 +18,14 @@ from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, SetTariff
 from chaincode.metering.errors import Archived
 from chaincode.registry import keys as registry_keys
-from chaincode.registry.errors import PartyBound
+from chaincode.registry.errors import ClientRevoked, PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
 from identity.errors import KeyFileError
 from market import inventory
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
 from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
+from market.service.duties.credit_limits import grant_later
 from market.service.duties.settlement_mode import change_over, with_community_price, with_gain_cap
 from market.service.market import Market, in_turns, submit_once
 from market.tariffs.marketable import require_marketable, require_rules
@@ -283,8 +285,18 @@ async def _match_homes(market: Market) -> None:
                 yield registrar.submit("registry:change_home", changed)
 
     await in_turns(changes())
-    await _allow_credit(market, "utility", max(HOMES_OWED, len(present)) * market.settings.credit * NANO)
+    await _allow_own_credit(market, len(present))
     market.on_ledger, market.connections_kw = present.keys() - shut_out, present
+
+
+async def _allow_own_credit(market: Market, homes: int) -> None:
+    """Size the utility's credit for its homes; beyond `HOMES_OWED`, an issuing limit leaves it as it is."""
+    try:
+        await _allow_credit(market, "utility", max(HOMES_OWED, homes) * market.settings.credit * NANO)
+    except Refused as refusal:
+        if refusal.code != IssuingLimitReached.code or homes <= HOMES_OWED:
+            raise
+        log.warning("the utility's credit is not raised", reason=str(refusal))
 
 
 def _limit_wh(household: Household) -> int:
@@ -330,7 +342,12 @@ async def _add_home(market: Market, household: Household) -> bool:
     party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
     registrar = market.member("registrar")
     await submit_once(registrar, "accounts:open", Party(party_id=party_id))
-    await _allow_credit(market, household.home, market.settings.credit * NANO)
+    try:
+        await _allow_credit(market, household.home, market.settings.credit * NANO)
+    except Refused as refusal:
+        if refusal.code != IssuingLimitReached.code:
+            raise
+        grant_later(market, household.home)
     now_s = int(market.clock.seconds())
     agent = AgentKey(
         public_key=agent_key.public_key.spki,
@@ -340,7 +357,8 @@ async def _add_home(market: Market, household: Household) -> bool:
     try:
         await market.utility.acting_as(own).submit("registry:authorise_agent", agent)
     except Refused as refusal:
-        if refusal.code != PartyBound.code:  # else it has taken its key over, and authorises agents itself
+        # A home that has taken its key over authorises agents itself; one without a valid key is only billed.
+        if refusal.code not in (PartyBound.code, ClientRevoked.code):
             raise
     home = Home(party_id=party_id, limit_wh=limit_wh)
     try:
