@@ -66,7 +66,7 @@ async def serve_market(
     async with AsyncExitStack() as stack:
         records = stack.enter_context(closing(town.records()))
         beat = stack.enter_context(beating(town, "service", tasks))
-        endpoint = await stack.enter_async_context(running_ledger(town, LiveClock()))
+        endpoint = await stack.enter_async_context(running_ledger(town, LiveClock(), tasks=tasks))
         clock = await clock_of(town, endpoint)
         beat.gateways, beat.clock = endpoint.addresses, clock.rule if isinstance(clock, LedgerClock) else None
         market = Market(town, records, endpoint, clock, houses, tasks)

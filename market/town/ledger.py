@@ -1,9 +1,11 @@
 """The ledger that a market runs on: its own, inside this process, or that of a network."""
 
+import asyncio
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing
+from contextlib import ExitStack, asynccontextmanager, closing, nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from chaincode.governance.errors import UpgradePlanned
@@ -15,15 +17,29 @@ from market.town.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.town.folder import Town
 from market.town.heartbeat import read_heartbeat
 from network.client import AsyncClient
+from network.engine import EngineStopped
 from network.gateway.server import GatewayThread
 from network.solo.folder import LedgerFolderError
 from network.solo.local_client import LocalClient
 from network.solo.sequencer import SoloEngine, present_ns
+from wattloom.health import Part, reason_of
 from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT
+from wattloom.supervision import Supervisor, Task, running
 
 HEARTBEAT_S: Final = 3_600
 """Interval of idle blocks on a market's own ledger, s; five minutes would cost the disk of 100 homes."""
+
+LOOK_S: Final = 1.0
+"""Interval at which the service looks whether its own ledger has stopped, s."""
+
+OWN_LEDGER: Final = Task(
+    Part.MARKET,
+    "own_ledger",
+    "All homes: sessions, orders, bills and invoices wait.",
+    "Remove the cause, such as a full disk; the log has it. The ledger then starts again by itself.",
+    does="makes blocks",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,35 +55,58 @@ class _LocalEndpoint(Endpoint):
 
 
 @asynccontextmanager
-async def running_ledger(town: Town, clock: Clock, *, asks_directly: bool = False) -> AsyncIterator[Endpoint]:
+async def running_ledger(
+    town: Town, clock: Clock, *, asks_directly: bool = False, tasks: Supervisor | None = None
+) -> AsyncIterator[Endpoint]:
     """Start the market's own ledger, unless it uses a network; yield the endpoint.
 
     With `asks_directly` its clients' queries to the own ledger pass by the gateway, which saves CPU time.
+    Otherwise `tasks` may start a ledger that has stopped again, at the same address.
     """
     settings = town.settings.ledger
     if settings.gateways:
         yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
         return
+    replayed = clock if isinstance(clock, ReplayClock) else None
+    with ExitStack() as stack:
+        engine, address = await _start(stack, town, replayed, ANY_PORT if replayed else settings.address)
+        place = [address], load_roots(town.ledger().tls_path / "tls-ca.pem"), clock.seconds
+
+        async def keep_running(tasks: Supervisor) -> None:
+            nonlocal engine
+            if engine.failure is not None:
+                stack.close()
+                engine, _ = await _start(stack, town, replayed, address)
+                tasks.works(OWN_LEDGER)
+            while engine.failure is None:
+                await asyncio.sleep(LOOK_S)
+            raise EngineStopped(f"the ledger has stopped: {reason_of(engine.failure)}")
+
+        async with running(tasks.keep(OWN_LEDGER, partial(keep_running, tasks))) if tasks else nullcontext():
+            yield _LocalEndpoint(*place, engine=engine) if asks_directly else Endpoint(*place)
+
+
+async def _start(
+    stack: ExitStack, town: Town, replayed: ReplayClock | None, address: str
+) -> tuple[SoloEngine, str]:
+    """Start the own ledger and its gateway, which `stack` stops; return the engine and the address."""
     _require_blocks(town)
     extend_certificate(town)
     folder = town.ledger()
-    replayed = clock if isinstance(clock, ReplayClock) else None
     engine = SoloEngine(
         folder, heartbeat_s=HEARTBEAT_S, clock=present_ns if replayed is None else replayed.ns
     )
+    stack.callback(engine.stop)  # also if it cannot start: the next attempt needs the store
     try:
         if notice := engine.take_up_rules():
             log.warning(notice)
     except UpgradePlanned as plan:
         log.warning("the ledger keeps its rules for now", reason=str(plan))
-    with engine:
-        if replayed is not None:
-            await replayed.drive(engine)
-        tls = TlsFolder(folder.tls_path)
-        address = settings.address if replayed is None else ANY_PORT
-        with GatewayThread(engine, tls=tls, address=address) as gateway:
-            place = [gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock.seconds
-            yield _LocalEndpoint(*place, engine=engine) if asks_directly else Endpoint(*place)
+    engine.start()
+    if replayed is not None:
+        await replayed.drive(engine)
+    gateway = stack.enter_context(GatewayThread(engine, tls=TlsFolder(folder.tls_path), address=address))
+    return engine, gateway.address
 
 
 def _require_blocks(town: Town) -> None:

@@ -133,6 +133,11 @@ class SoloEngine(Engine):
             self._pause.note_arrival(transaction)
 
     @property
+    def failure(self) -> BaseException | None:
+        """The error that has stopped the ledger for good, such as a full disk; None if there was none."""
+        return self._failure
+
+    @property
     def newer_rules(self) -> int | None:
         """The newest version of the rules that this software has, unless the ledger has it too."""
         newest = self._application.rules.versions[-1]
