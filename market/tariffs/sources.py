@@ -176,7 +176,8 @@ class PriceSource:
         more = [f"{len(causes) - MOST_CAUSES} more files give no prices"] * (len(causes) > MOST_CAUSES)
         if found.passed_over and not found.problems and len(causes) == len(found.passed_over):
             more.append("No other file has that day")
-        return ". ".join([*causes[:MOST_CAUSES], *more]) or f"{self.name} lacks that day"
+        cause = ". ".join([*causes[:MOST_CAUSES], *more]) or f"{self.name} lacks that day"
+        return cause.encode(errors="replace").decode()  # a file's name may be no UTF-8
 
     def token(self) -> str:
         """Return the text for `{token}`; raise `DataError`."""

@@ -86,6 +86,9 @@ def _require_shares(file: Path, found: SplitFile) -> None:
         raise DataError(file=file, problem=problem, remedy="give the files of one community")
     has_shares = False
     for each in found.points:
+        if not each.point.isprintable():  # PostgreSQL cannot store a NUL
+            problem = f"the metering point {each.point[:LONGEST_ID]!r} has an invisible character"
+            raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
         shared = each.shared()
         has_shares |= bool(shared.quality.any() or each.cancelled)
         if len(each.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():

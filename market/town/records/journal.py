@@ -55,12 +55,16 @@ class JournalRecords(RecordsPart):
             return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
 
     def note(self, event: Event, outcome: str, note: str = "") -> None:
-        """Write an event's result to the journal, replacing an earlier one; long notes are cut."""
+        """Write an event's result to the journal, replacing an earlier one.
+
+        A long note is cut, and characters that a database refuses become `?`: the agenda cannot pass an
+        event without its entry.
+        """
         row = {
             "at_s": event.at_s,
             "duty": int(event.duty),
             "subject_s": event.subject_s,
             "outcome": outcome,
-            "note": note[:1000],
+            "note": note[:1000].encode(errors="replace").decode().replace("\0", "?"),
         }
         self._put(journal, [row])

@@ -25,7 +25,14 @@ from market.tariffs.tariff import TariffError
 from market.town.proofs import prove_split
 from market.town.readings.split_import import take_split_file
 from market.town.readings.split_months import month_qualities
-from tests.market.data.splits.samples import community, metering_data, point_id, sdat
+from tests.market.data.splits.samples import (
+    community,
+    metering_data,
+    point_id,
+    report_rows,
+    sdat,
+    write_sheet,
+)
 from tests.market.office.official import (
     HEADING,
     INSTALLED_S,
@@ -293,3 +300,11 @@ def test_an_invoice_stands_while_values_are_cancelled_and_their_replacement_corr
     [correction] = replaced.invoices
     assert (correction.home, correction.is_correction) == ("home0002", True)
     assert correction.asked_cents == pytest.approx(100 * 9.99 * 1.2, abs=1)  # at night it had had no share
+
+
+def test_a_metering_point_that_postgresql_could_not_store_is_refused(town):
+    rows = report_rows(community(CLOCK_CHANGE, **FACTORS))
+    damaged = [["AT\0" if cell == point_id(2) else cell for cell in row] for row in rows]
+    write_sheet(file := town.path / "report.xlsx", damaged)
+    with closing(town.records()) as records, pytest.raises(DataError, match="invisible character"):
+        take_split_file(town, records, file, now_s=INSTALLED_S)

@@ -2,6 +2,9 @@
 
 import csv
 import json
+import os
+import sys
+from contextlib import closing
 from datetime import date
 from fractions import Fraction
 
@@ -15,7 +18,7 @@ from market.service.duties.opening import usual_mandate
 from market.service.duties.spot_prices import set_prices
 from market.service.run import run
 from market.tariffs.stored_prices import Origin, StoredPrices
-from market.town.agenda import WAITS, Duty
+from market.town.agenda import WAITS, Duty, Event
 from network.client import Refused
 from tests.market.service.duties.test_monthly_invoices import invoices_of
 from tests.market.service.duties.test_opening import june, open_on, state, town_of
@@ -82,6 +85,22 @@ async def test_the_session_and_the_order_book_wait_for_prices_which_are_set_once
         assert (await book_of(market, FIRST)).feed_in_nano_per_wh[12] == -510_000
         assert (await market.period(june(3))).provisional
         assert market.tariff.nearest(market.slots_of(june(3))).spot[12] == -500_000
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems take only valid file names")
+async def test_a_file_with_a_latin_1_name_among_the_prices_stops_no_duty(tmp_path):
+    town = town_of(tmp_path, tariff=TARIFF.replace("prices.csv", "prices"))
+    (town.path / "prices").mkdir()
+    (town.path / "prices" / os.fsdecode(b"M\xe4rz.pdf")).touch()
+    async with opened(town) as market:
+        [note] = await session_notes(market, at(OPENS, 12))
+        assert "M?rz.pdf: is passed over" in note
+
+
+def test_the_journal_takes_any_note(tmp_path):
+    with closing(town_of(tmp_path).records()) as records:
+        records.note(Event(1, Duty.BILL, 0, 1), WAITS, "M\udce4rz\0")
+        assert records.last_entry().note == "M?rz?"
 
 
 @pytest.mark.long
