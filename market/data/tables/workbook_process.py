@@ -171,7 +171,7 @@ def _rows_as_shown(data: bytes, sheets: dict[str, Any]) -> Iterator[tuple[str, I
 
 def main(memory_bytes: int, cpu_s: int, output_bytes: int, most_cells: int, as_shown: int) -> int:
     """Unpack the workbook on standard input, and return the exit code."""
-    limits = {"AS": memory_bytes, "CPU": cpu_s, "FSIZE": output_bytes, "CORE": 0}
+    limits = {"AS": memory_bytes, "CPU": cpu_s, "CORE": 0}
     for kind, most in limits.items():
         with suppress(ValueError, OSError):  # a lower limit holds already, or the system has none
             resource.setrlimit(getattr(resource, f"RLIMIT_{kind}"), (most, most))
@@ -187,13 +187,20 @@ def main(memory_bytes: int, cpu_s: int, output_bytes: int, most_cells: int, as_s
         return TOO_MANY_CELLS if "Cell limit" in str(failure) else REFUSED
     if any(each.height * each.width > most_cells for each in sheets.values()):
         return TOO_MANY_CELLS
-    pickle.dump(list(sheets), sys.stdout.buffer)
+
+    def send(record: object) -> None:
+        nonlocal output_bytes
+        if (output_bytes := output_bytes - len(pickled := pickle.dumps(record))) < 0:
+            raise MemoryError  # the parent holds all of it
+        sys.stdout.buffer.write(pickled)
+
+    send(list(sheets))
     values = ((name, each.iter_rows() if each.height else iter(())) for name, each in sheets.items())
     for name, rows in _rows_as_shown(data, sheets) if as_shown else values:
         size = max(200, 100_000 // max(sheets[name].width, 1))  # as the blocks of a text
-        pickle.dump((name, list(islice(rows, size))), sys.stdout.buffer)
+        send((name, list(islice(rows, size))))
         while block := list(islice(rows, size)):
-            pickle.dump((name, block), sys.stdout.buffer)
+            send((name, block))
     return 0
 
 

@@ -1,9 +1,9 @@
 """The sheets of a workbook (xlsx, xlsb, xls, ods) as rows of text."""
 
+import io
 import pickle
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterable, Iterator
 from datetime import date, datetime, time, timedelta
 from itertools import groupby
@@ -52,22 +52,21 @@ def sheets_of(file: Path, part: str, data: bytes, *, most_cells: int, as_shown: 
     cpu_s = LEAST_CPU_S + CPU_S_PER_MEGABYTE * len(data) // MEGABYTE
     limits = (memory_bytes, cpu_s, min(table.MAX_BYTES, memory_bytes // 8), most_cells, int(as_shown))
     command = [sys.executable, "-P", workbook_process.__file__, *map(str, limits)]
-    with tempfile.TemporaryFile() as output:
-        ended = subprocess.run(command, input=data, stdout=output, stderr=subprocess.PIPE, check=False)  # noqa: S603
-        if ended.returncode:
-            remedy = "delete stray cells far from the table, or save the sheet as CSV"
-            problem = "is a workbook that is damaged, or needs too much memory or time for its size"
-            if ended.returncode == workbook_process.TOO_MANY_CELLS:
-                problem = f"has a sheet of more than {most_cells:,} cells"
-            elif ended.returncode == workbook_process.REFUSED:
-                problem = f"is a workbook that cannot be read: {ended.stderr.decode(errors='replace')[:200]}"
-                remedy = "save it as xlsx without a password, or as CSV"
-            raise DataError(file=file, part=part, problem=problem, remedy=remedy)
-        output.seek(0)
-        records = _records(output)
-        names = next(records)
-        for name, blocks in groupby(records, itemgetter(0)):
-            yield Sheet(name, names, _blocks(map(itemgetter(1), blocks)))
+    # Not through a temporary file: a full disk would pass for a damaged workbook.
+    ended = subprocess.run(command, input=data, capture_output=True, check=False)  # noqa: S603
+    if ended.returncode:
+        remedy = "delete stray cells far from the table, or save the sheet as CSV"
+        problem = "is a workbook that is damaged, or needs too much memory or time for its size"
+        if ended.returncode == workbook_process.TOO_MANY_CELLS:
+            problem = f"has a sheet of more than {most_cells:,} cells"
+        elif ended.returncode == workbook_process.REFUSED:
+            problem = f"is a workbook that cannot be read: {ended.stderr.decode(errors='replace')[:200]}"
+            remedy = "save it as xlsx without a password, or as CSV"
+        raise DataError(file=file, part=part, problem=problem, remedy=remedy)
+    records = _records(io.BytesIO(ended.stdout))
+    names = next(records)
+    for name, blocks in groupby(records, itemgetter(0)):
+        yield Sheet(name, names, _blocks(map(itemgetter(1), blocks)))
 
 
 def _records(output: IO[bytes]) -> Iterator[Any]:

@@ -3,6 +3,7 @@
 import io
 import os
 import re
+import resource
 import signal
 import sys
 import time
@@ -25,6 +26,7 @@ from market.tariffs import sources
 from market.tariffs.series import Wanted
 from market.town.readings import file_import
 from market.town.readings.inbox import hand_in, take_inbox
+from tests.market.data.tables.test_sources import workbook
 from tests.market.office.test_damage import ods
 from tests.market.service.town import FIRST, make_town, write_readings
 from tests.market.tariffs.spot_samples import VIENNA
@@ -95,6 +97,18 @@ def test_a_file_gets_neither_endless_cpu_nor_endless_time(monkeypatch, work, wal
     monkeypatch.setattr(reader_process, "WALL_PER_CPU", wall_per_cpu)
     with pytest.raises(DataError, match=COSTLY):
         apart(*work)
+
+
+@on_linux
+def test_a_workbook_is_imported_while_no_temporary_file_can_be_written(town, records):
+    rows = [line.split(",") for line in write_readings(town.path / "day.csv").read_text().splitlines()]
+    workbook(town.inbox / "day.xlsx", readings=rows)
+    resource.prlimit(apart(os.getpid), resource.RLIMIT_FSIZE, (1, 1))
+    try:
+        assert take_inbox(town, records) == []
+    finally:
+        reader_process._end_idle()
+    assert (town.inbox / "done" / "day.xlsx").exists()
 
 
 def test_a_service_that_is_to_stop_does_not_wait_for_a_file(monkeypatch):
