@@ -203,8 +203,9 @@ class Journal:
 
     @property
     def last_day(self) -> date | None:
-        """The last day that any statement covers."""
-        return max((each.last_day for each in self.statements if each.last_day), default=None)
+        """The last day that any statement covers; none covers a day after it was booked, whatever it says."""
+        days = ((each.last_day, step.booked_on) for step in self.steps for each in step.statements)
+        return max((min(stated, booked_on) for stated, booked_on in days if stated), default=None)
 
 
 def read_journal(folder: Path) -> Journal:

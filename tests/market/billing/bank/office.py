@@ -120,7 +120,8 @@ class Office:
         return BankDesk(self.town, self.records, client or self.client, today)
 
     async def book(self, *entries, client=None, **more):
-        return await self.desk(client=client).statement([("file", document(*entries, **more))], book=True)
+        desk = self.desk(max(TODAY, date.fromisoformat(more.get("day", str(TODAY)))), client)
+        return await desk.statement([("file", document(*entries, **more))], book=True)
 
     async def bill_received(self, numbers="1-5"):
         owed = decode((self.folder / "bank" / f"owed-{numbers}.json").read_bytes(), Collection)

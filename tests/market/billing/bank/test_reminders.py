@@ -16,7 +16,7 @@ from market.office.accounts import join
 from market.office.customers import customers_of
 from market.office.reminders import preview_reminders, write_reminders
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, collected, issue, returned
-from tests.market.billing.bank.statements import transfer
+from tests.market.billing.bank.statements import document, transfer
 from tests.market.billing.papers import read_pdf
 from wattloom.errors import WattloomError
 
@@ -74,6 +74,11 @@ async def test_nobody_is_reminded_who_may_have_paid(office):
     assert due(office) == {"tom": "statements"}
     await office.book(transfer(5_200, "Thanks", **TOM), day="2026-03-31")
     assert due(office, anyway=True) == {"tom": "in-doubt"}
+
+
+async def test_a_statement_with_a_wrong_year_covers_no_day_after_it_was_booked(office):
+    await office.desk(date(2026, 3, 20)).statement([("file", document(day="2062-03-20"))], book=True)
+    assert due(office) == {"tom": "statements"}
 
 
 async def test_a_payment_that_only_the_ledger_knows_stops_the_reminder(office):
