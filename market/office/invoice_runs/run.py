@@ -5,6 +5,7 @@ that is interrupted has lost nothing: the next one writes what is missing, under
 """
 
 import asyncio
+import re
 from collections.abc import Sequence
 from datetime import date
 
@@ -15,7 +16,7 @@ from market.billing.bank.account_terms import follow_setting
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
-from market.billing.invoicing.numbering import note_written, require_resumed, writing
+from market.billing.invoicing.numbering import BANK, note_written, require_resumed, writing
 from market.endpoint import Endpoint
 from market.office.change_log import follow_files
 from market.office.customers import customers_of
@@ -28,6 +29,7 @@ from market.office.invoice_runs.report import (
     RunReport,
     keep_run,
     last_change,
+    last_run,
 )
 from market.office.invoice_runs.single_documents import finish_reissue
 from market.office.waiting_days import bill_waiting_days
@@ -86,12 +88,14 @@ async def write_run(
         remove_unsent(folder)
         finish_reissue(folder, customers)
         unbooked = await book_payouts(folder, office.bank)
+        unnamed = _files_of_cut_run(town)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
+        names = [*unnamed, *(file.name for file in earlier.written if file.suffix == ".xml")]
         # (2) Make all invoices, and say that the run has begun.
         plan = await make_plan(office, customers, through or _last_month(office), progress, settles=True)
         plan.prices.store()
         months = sorted({*plan.run.open_months, *(one for each in plan.new for one in each.issued.months)})
-        keep_run(town, replace(plan.run, is_finished=False, open_months=months))
+        keep_run(town, replace(plan.run, is_finished=False, open_months=months, bank_files=names))
         # (3) Write them in the order of their numbers, then the bank's files.
         for done, new in enumerate(plan.new):
             progress(True, done, len(plan.new))
@@ -102,7 +106,7 @@ async def write_run(
         later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         note_written(folder)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
-        names = [file.name for file in (*earlier.written, *later.written) if file.suffix == ".xml"]
+        names += [file.name for file in later.written if file.suffix == ".xml"]
         listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []
         run = replace(
             plan.run,
@@ -111,6 +115,7 @@ async def write_run(
             bank_files=names,
             warnings=[
                 *plan.run.warnings,
+                *(f"{name}: is from a run that was interrupted; hand it in only once" for name in unnamed),
                 *(str(one) for each in listed if each.name in names for one in each.notices),
             ],
         )
@@ -125,6 +130,15 @@ def note_run(records: Records, result: DutyResult) -> None:
     entry = records.last_of(Duty.INVOICES)
     if entry is not None and entry.outcome in (DONE, INCOMPLETE):  # one that waits is tried again
         records.note(Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s), result.status, result.note)
+
+
+def _files_of_cut_run(town: Town) -> list[str]:
+    """Return the bank files of an interrupted run, which has named them to nobody."""
+    if (last := last_run(town)) is None or last.is_finished:
+        return []
+    numbers = {str(each.number) for each in last.invoices}
+    found = (re.fullmatch(r"\w+-\d+-(\d+)\.xml", file.name) for file in (town.invoices / BANK).glob("*.xml"))
+    return sorted({*last.bank_files, *(each[0] for each in found if each and each[1] in numbers)})
 
 
 def _last_month(office: Office) -> date:

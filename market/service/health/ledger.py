@@ -45,7 +45,8 @@ PROGRESS: Final = Concern(
     Part.LEDGER,
     "blocks",
     "All homes: sessions, orders and bills wait for the next block.",
-    "More than two thirds of the validators must run and reach each other: see `wattloom network status`.",
+    "On a network, more than two thirds of the validators must run and reach each other: see `wattloom "
+    "network status`. For a market's own ledger, see the service's log.",
 )
 CLOCK: Final = Concern(
     Part.MARKET,

@@ -122,7 +122,10 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         (town.invoices / "2024-06/scan-2024.pdf").write_bytes(b"the clerk's own")
         documents.remove_unsent(town.invoices)
         assert sorted(file.stem for file in town.invoices.glob("*/*.pdf")) == ["ann-1", "scan-2024"]
+        with patch.object(documents, "encode", full_disk), pytest.raises(OSError, match="No space"):
+            await write_run(office)  # it writes the bank file of the first invoice
         assert [each.number for each in await morning(market, date(2024, 7, 1))] == [2]
+        assert last_run(town).bank_files == ["debits-1-1.xml"]
         note, issued = await monthly_duty(market, JULY_5)
         accounts = await read_accounts(market.member("bank"), ["town.ann"])
     assert note == "no invoices: nothing is new"
@@ -131,6 +134,18 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
     assert issued[0].payment.ledger_nano == -accounts["town.ann"].balance_nano == 2 * 2_775_000_000
     assert [file.name for file in town.invoices.glob("bank/*.xml")] == ["debits-1-1.xml"]
     assert "without sharing" in read_pdf((town.invoices / "2024-06/ann-1.pdf").read_bytes())
+
+
+async def test_the_bank_file_of_a_run_that_was_cut_at_its_end_is_named_once_by_the_next(tmp_path):
+    async with opened(town_of(tmp_path, june(8), june(12))) as market:
+        await stop_over(market, 8, 9, 10, 11, 12)
+        await market.clock.wait_until(start_s(date(2024, 7, 2)))
+        with (
+            patch("market.office.invoice_runs.run.note_written", side_effect=EOFError),
+            pytest.raises(EOFError),
+        ):
+            await write_run(office_of(market))
+        assert [(await write_run(office_of(market))).bank_files for _ in range(2)] == [["debits-1-2.xml"], []]
 
 
 async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_again(tmp_path):
