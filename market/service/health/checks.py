@@ -1,5 +1,6 @@
 """Collect all health checks of a market. This works while the service or a database is down."""
 
+import math
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -26,6 +27,9 @@ from wattloom.logs import log
 FRESH_S: Final = 1.0
 """How long the list of checks is cached, s; anybody may request the portal's `/healthz`."""
 
+HANGING_S: Final = 60
+"""A round of checks that takes longer is a fault, s: a frozen database keeps its connections open."""
+
 START_DATABASE: Final = "Start the database server, or mend its connection or disk. No restart is needed."
 
 RECORDS: Final = Concern(
@@ -43,6 +47,12 @@ VIEWS_BEHIND: Final = Concern(
 ACCOUNTS: Final = Concern(Part.PORTAL, "accounts", "Everybody: nobody can use the portal.", START_DATABASE)
 DECLARED: Final = Concern(
     Part.HOLDS, "declared_trades", "All homes: bills wait for the hold node's database.", START_DATABASE
+)
+HANGING: Final = Concern(
+    Part.MARKET,
+    "checks",
+    "All homes: duties and pages may hang too. The other checks show their state before this began.",
+    "Look for a database or a disk that is frozen. `wattloom market status` asks the databases anew.",
 )
 
 PROBES: Final[dict[str, Callable[[CheckMoment], Iterable[Check]]]] = {
@@ -70,16 +80,20 @@ class Health:
         self._look = partial(_look, town, lambda: records, lambda: views)
         self._looking = threading.Lock()
         self._found: list[Check] = []
-        self._found_s = 0.0
+        self._found_s, self._looking_since_s = 0.0, math.inf
 
     def checks(self) -> list[Check]:
         """Return the checks, the worst first; the cached list while another thread is refreshing it."""
         if self._looking.acquire(blocking=not self._found):
             try:
                 if not self._found or time.monotonic() - self._found_s > FRESH_S:
+                    self._looking_since_s = time.monotonic()
                     self._found, self._found_s = self._look(), time.monotonic()
             finally:
+                self._looking_since_s = math.inf
                 self._looking.release()
+        elif (took_s := time.monotonic() - self._looking_since_s) > HANGING_S:
+            return [HANGING.failing("the checks hang", since_s=int(time.time() - took_s)), *self._found]
         return self._found
 
 

@@ -1,4 +1,5 @@
 import asyncio
+import threading
 import time
 from contextlib import contextmanager
 from dataclasses import replace
@@ -10,7 +11,7 @@ from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
 from market.agents.household import Household
 from market.billing.invoicing.documents import read_issued
-from market.service.health import ledger
+from market.service.health import checks, ledger
 from market.service.health.checks import town_checks
 from market.service.run import run
 from market.service.views import keeping_views
@@ -67,6 +68,33 @@ def test_status_fails_after_days_down_and_only_warns_during_a_restart(town):
         assert "no sign of life" in checks_of(town)["market.service"].sentence
         with beating(town, "service", Supervisor()):
             assert checks_of(town)["market.service"].state == "ok"
+
+
+def test_checks_that_hang_fail_instead_of_repeating_the_last_list(town, monkeypatch):
+    asked, thawed, now_s = threading.Event(), threading.Event(), [1_000.0]
+
+    def look(*_):
+        if now_s[0] > 1_000:
+            asked.set()
+            thawed.wait()
+        return [checks.RECORDS.ok("the database answers")]
+
+    def states():
+        return {each.key: each.state for each in health.checks()}
+
+    monkeypatch.setattr(checks, "_look", look)
+    monkeypatch.setattr(time, "monotonic", lambda: now_s[0])
+    health = checks.Health(town, None, None)
+    well = states()
+    now_s[0] += 3_600  # nobody has asked for long, which is no fault
+    (hanging := threading.Thread(target=health.checks, daemon=True)).start()
+    asked.wait()
+    assert states() == well
+    now_s[0] += 61
+    frozen = states()
+    thawed.set()
+    hanging.join()
+    assert (frozen, states()) == (well | {"market.checks": "failing"}, well)
 
 
 def test_a_fault_keeps_its_date_and_status_goes_on_without_databases(town, monkeypatch):
