@@ -213,6 +213,14 @@ def load_roots(path: Path) -> bytes:
     return to_pem(load_pem(path))
 
 
+def is_in_token(key_file: Path) -> bool:
+    """Tell whether a key file holds the URI of a key in a hardware token, without opening the token."""
+    try:
+        return key_file.read_bytes().startswith(_URI)
+    except OSError:
+        return False
+
+
 def load_pem(path: Path) -> tuple[bytes, ...]:
     """Read all certificates of a PEM file as DER; raise `KeyFileError` if there are none."""
     try:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from alembic import command
 from alembic.runtime.migration import MigrationContext
-from sqlalchemy import Connection, MetaData, Table, delete, func, insert, inspect, make_url, select
+from sqlalchemy import Connection, MetaData, Table, delete, func, insert, inspect, make_url, select, text
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.portal import database as accounts
@@ -27,6 +27,11 @@ MIGRATIONS: Final = {
     "records": records.MIGRATIONS,
 }
 """Each database's migrations, in snapshot order: accounts name homes, so records must not be older."""
+
+DAMAGED: Final = frozenset({"database disk image is malformed", "file is not a database"})
+"""SQLite's words for a file that is cut off or overwritten."""
+
+_ALONE: Final = text("SELECT pg_try_advisory_xact_lock(7471)")
 
 ROWS: Final = 2_000
 """Number of rows copied at a time."""
@@ -70,8 +75,12 @@ def snapshots(town: Town) -> Iterator[list[Snapshot]]:
         for name, url in urls_of(town).items():
             if (file := file_of(url)) is None or file.exists():
                 database = stack.enter_context(closing(_open(name, url)))
-                if database.require_known() is not None:
-                    opened[name] = url, database
+                try:
+                    if database.require_known() is not None:
+                        opened[name] = url, database
+                except DatabaseUnusable as error:
+                    if name != "views" or error.reason not in DAMAGED:  # the service can build it again
+                        raise
         held = []
         for name, (url, database) in opened.items():
             with _failures_of(url):
@@ -114,10 +123,14 @@ def require_sound(folder: Path) -> None:
 
 
 def require_empty(urls: Mapping[str, str]) -> None:
-    """Raise `DatabaseUnusable` unless each database can be reached, and has no tables."""
-    for name, url in urls.items():
-        with _failures_of(url), closing(_open(name, url)) as database, database.reading() as connection:
+    """Raise `DatabaseUnusable` unless each database can be reached, has no tables, and is named once."""
+    with ExitStack() as stack:
+        for name, url in urls.items():
+            stack.enter_context(_failures_of(url))
+            connection = stack.enter_context(stack.enter_context(closing(_open(name, url))).reading())
             _require_empty(connection, name, url)
+            if file_of(url) is None and not connection.scalar(_ALONE):  # `load` would wait for its own lock
+                raise DatabaseUnusable(url=url, reason=f"is named twice; name another one with --{name}")
 
 
 def load(folder: Path, urls: Mapping[str, str]) -> None:

@@ -17,6 +17,7 @@ import msgspec
 
 from chaincode.api.records import decode
 from identity.certificates import Authority
+from identity.credentials import is_in_token, load_pem
 from identity.tls import TlsIdentity
 from market import inventory
 from market.agents.private.desk import PRIVATE
@@ -79,7 +80,10 @@ def _require_end(file: Path, end: bytes, remedy: str = RESTORE) -> None:
 
 
 def _pem(_town: Town, file: Path) -> None:
-    _require_end(file, rb"-----END [A-Z ]+-----")
+    """Require the end of the last block, which comments may follow; a key in a token has no blocks."""
+    marks = re.findall(rb"-----(?:BEGIN|END [A-Z0-9 ]+-----)", file.read_bytes())
+    if not (marks and b"END" in marks[-1]) and not is_in_token(file):
+        raise FileDamaged(f"{file}: is cut off; {RESTORE}")
 
 
 def _json(_town: Town, file: Path) -> None:
@@ -113,12 +117,15 @@ def _spot_prices(town: Town, file: Path) -> None:
 
 def _own_keys(town: Town, _file: Path) -> None:
     town.secret_of("backup")
-    Authority.load(town.keys / "ca")
+    if is_in_token(town.keys / "ca" / "ca.key"):  # a backup may be verified far from the token
+        load_pem(town.keys / "ca" / "ca.pem")
+    else:
+        Authority.load(town.keys / "ca")
     if not town.settings.ledger.gateways:
         town.ledger().genesis()
         town.ledger().validator_key()
         TlsIdentity.load(town.ledger().tls_path)
-        _pem(town, town.ledger().tls_path / "tls-ca.pem")
+        load_pem(town.ledger().tls_path / "tls-ca.pem")
 
 
 KINDS: Final = (

@@ -16,7 +16,7 @@ from chaincode.registry.homes import NO_CERTIFICATE
 from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents
 from identity import digests, files
 from identity.certificates import Authority
-from identity.credentials import AgentIdentity, ClientIdentity, SigningKey, load_pem, to_pem
+from identity.credentials import AgentIdentity, ClientIdentity, SigningKey, is_in_token, load_pem, to_pem
 from identity.errors import IdentityError
 from identity.parsing import parse
 from market.agents.household import Household
@@ -73,7 +73,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
                 f"{name}: its agent runs at home, where its key is; the family revokes it in the portal "
                 "under Keys, and pairs a new one; or end all of the home's keys with --take-back"
             )
-        if (home is None or not _has_own_key(town, name)) and _is_in_token(town.keys / name / "client.key"):
+        if (home is None or not _has_own_key(town, name)) and is_in_token(town.keys / name / "client.key"):
             raise RenewalRefused(
                 f"{name}: its key is in a hardware token, and a new one would be a plain file"
             )
@@ -263,12 +263,6 @@ def _has_own_key(town: Town, home: str) -> bool:
     except IdentityError:
         return False
     return True
-
-
-def _is_in_token(key_file: Path) -> bool:
-    with suppress(OSError):
-        return key_file.read_bytes().startswith(b"pkcs11:")
-    return False
 
 
 def _certificate_in(folder: Path) -> bytes:

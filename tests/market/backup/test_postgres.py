@@ -50,6 +50,9 @@ async def test_every_row_goes_from_sqlite_to_postgresql_and_back(lost, postgres,
     with psycopg.connect(empty["records"]) as connection:
         assert not connection.execute("SELECT FROM pg_tables WHERE schemaname = 'public'").fetchall()
     assert not (tmp_path / "refused").exists()
+    other_spelling = f"{empty['records']}?options=-clock_timeout%3D2000"  # a deadlock would end the test
+    with pytest.raises(DatabaseUnusable, match="is named twice"):
+        restored(file, tmp_path / "refused", databases=empty | {"accounts": other_spelling})
 
 
 def test_a_running_market_is_backed_up_as_of_one_moment_and_not_restored_beside_itself(postgres, tmp_path):

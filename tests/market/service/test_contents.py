@@ -11,7 +11,7 @@ import pytest
 
 from identity.errors import KeyFileError
 from market.backup.taking import back_up
-from market.backup.verifying import problems_of
+from market.backup.verifying import problems_of, verify
 from market.billing.bank.account_terms import read_terms as read_accounts
 from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
 from market.billing.bills.key import BillingError
@@ -152,3 +152,24 @@ def test_half_a_salt_key_gives_no_salts(town):
 def test_an_invoice_counts_without_its_pdf(town):
     with harmed(next(town.invoices.glob("*/ann-1.pdf")), "deleted"):
         assert [each.number for each in invoices_of(town.invoices, "ann")] == [1]
+
+
+def test_a_key_in_a_hardware_token_is_whole_also_away_from_the_token(town):
+    with harmed(file := town.keys / "ca" / "ca.key", "cut"):
+        file.write_text("pkcs11:token=town;object=ca?module-path=/absent.so&pin-source=file:/absent\n")
+        assert (problems_of(town.path), damaged_files(town)) == ([], "")
+
+
+def test_a_comment_may_end_a_file_of_certificates_and_half_a_certificate_may_not(town, tmp_path):
+    copy, root = Town(shutil.copytree(town.path, tmp_path / "town")), (town.keys / "ca/ca.pem").read_text()
+    (copy.path / "peers.pem").write_text(f"{root}# ----- south has left; {'see the minutes ' * 9}\n")
+    assert problems_of(copy.path) == []
+    (copy.path / "peers.pem").write_text(root + root[:200])
+    assert problems_of(copy.path) == ["peers.pem: is cut off; restore it from a backup"]
+
+
+def test_a_damaged_read_model_is_left_out_of_a_backup(town, tmp_path):
+    copy = Town(shutil.copytree(town.path, tmp_path / "town"))
+    (copy.path / "views.db").write_text("damaged" * 1_000)
+    taken = back_up(copy, tmp_path)
+    assert (taken.problems, verify(taken.file).homes) == ([], taken.facts.homes)
