@@ -58,7 +58,8 @@ async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[Ag
             row: at
             for row, promises in enumerate(found)
             for at, each in enumerate(promises)
-            if each.event.ref == event.ref and _is_due(each, start_s)
+            if each.event.ref == event.ref
+            if _is_due(each, start_s) or (each.power_w and not _is_there(agents[row], event))
         }
         if not places:
             continue
@@ -102,7 +103,11 @@ async def _weigh(
         each.declined(PromiseVerdict.NO_DEVICES if each.baseline_wh else PromiseVerdict.NO_BASELINE)
         for each in promises
     ]
-    steerable = [row for row, each in enumerate(agents) if promises[row].baseline_wh and _can_steer(each)]
+    steerable = [
+        row
+        for row, each in enumerate(agents)
+        if promises[row].baseline_wh and _can_steer(each) and _is_there(each, event)
+    ]
     for first in range(0, len(steerable), WEIGHED_TOGETHER):
         rows = steerable[first : first + WEIGHED_TOGETHER]
         able, days = [agents[row] for row in rows], -((start_s - event.end_s) // DAY_S)
@@ -154,6 +159,11 @@ async def _with_baselines(
                 found[row], baseline_wh=baseline.baseline_wh(event, calendar.zone, end)[first:]
             )
     return found
+
+
+def _is_there(agent: Agent, event: GridEvent) -> bool:
+    """Tell whether the home takes part on an event's day; the ledger invites it until it is closed there."""
+    return agent.household.takes_part(agent.ledger.calendar.day(event.start_s))
 
 
 def _can_steer(agent: Agent) -> bool:

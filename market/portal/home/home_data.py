@@ -118,6 +118,12 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
     name, party, records = household.home, portal.town.party(household.home), portal.records
     readings = {source: records.readings(0, ALWAYS_S, source=source, home=name) for source in Source}
     bills, registered = portal.views.bills(party, 0, ALWAYS_S), portal.views.home(party)
+    statements = records.statements(0, ALWAYS_S, home=name)
+    lost_days_s = [  # by a late move: their readings were another tenant's
+        each.slot_start_s
+        for each in statements
+        if not household.takes_part(portal.local(each.slot_start_s).date())
+    ]
     return {
         "home": household,
         "registration": registered,
@@ -135,12 +141,12 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         "private_offers": [
             trade_figures(each, int(portal.now_s())) for each in desk_of(portal.town, name).trades()
         ],
-        "statements": records.statements(0, ALWAYS_S, home=name),
+        "statements": statements,
         "bills": [
             version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)
         ],
         "archived": [each.row for each in records.archived_of_home(name)],
-        "baselines": records.baselines_of_home(name),
+        "baselines": records.baselines_of_home(name, lost_days_s=lost_days_s),
         "payments": portal.views.movements(party, 0, ALWAYS_S),
         "agents": portal.views.agents(party),
     } | (_of_member(portal, household) if portal.town.settings.is_official else {})

@@ -10,7 +10,7 @@ from chaincode.api.records import decode, encode
 from market.agents.store import Reading, Source
 from market.billing.bills.archive import Leaf, PeriodCopy
 from market.billing.bills.statement import Statement
-from market.grid.baselines import Baseline
+from market.grid.baselines import OLDEST_DAYS, Baseline
 from market.town.records.changes import count_change
 from market.town.records.part import RecordsPart
 from market.town.records.tables import (
@@ -26,6 +26,7 @@ from market.town.records.tables import (
     statements,
 )
 from network.chain.encoding import HASH_BYTES
+from wattloom import DAY_S
 
 _encode = msgspec.json.encode
 _READING: Final = msgspec.json.Decoder(Reading)
@@ -153,10 +154,17 @@ class BillRecords(RecordsPart):
         rows = self._database.rows(asked if home is None else asked.where(baselines.c.home == home))
         return {row.home: decode(row.baseline, Baseline) for row in rows}
 
-    def baselines_of_home(self, home: str) -> dict[str, Baseline]:
-        """Return all baselines that are kept of a home, by the hash that the ledger has."""
+    def baselines_of_home(self, home: str, *, lost_days_s: Collection[int] = ()) -> dict[str, Baseline]:
+        """Return the baselines that are kept of a home, by the hash that the ledger has.
+
+        Those that may rest on a day that begins at one of `lost_days_s` are left out.
+        """
         rows = self._database.rows(select(baselines).where(baselines.c.home == home))
-        return {row.digest: decode(row.baseline, Baseline) for row in rows}
+        return {
+            row.digest: decode(row.baseline, Baseline)
+            for row in rows
+            if not any(1 <= (row.made_s - start_s) // DAY_S <= OLDEST_DAYS for start_s in lost_days_s)
+        }
 
     def put_baselines(self, digest: str, made: Mapping[str, Baseline], *, made_s: int) -> None:
         """Store homes' baselines; call this before their hash goes to the ledger."""

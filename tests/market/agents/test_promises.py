@@ -179,3 +179,16 @@ async def test_a_skipped_event_changes_nothing(agent_of):
     grid.promise_of = replace(grid.promise_of, power_w=0, is_skipped=True)
     assert await live(agent, range(14, 20)) == await live(agent_of(STORES, None, hour=14), range(14, 20))
     assert agent.plan.pledges[0].verdict is PromiseVerdict.SKIPPED
+
+
+@pytest.mark.parametrize("is_known_ahead", [True, False])
+async def test_nothing_is_promised_for_a_day_after_the_homes_last(agent_of, is_known_ahead):
+    grid = grid_of(RESPONSE, range(32, 34), usual_wh=2_000)
+    grid.event = replace(grid.event, period_start_s=at(24))
+    agent = agent_of(STORES, grid, hour=21)
+    if not is_known_ahead:
+        await live(agent, [21])
+        assert grid.promise_of.power_w == 1_000
+    agent.household = replace(STORES, until=agent.ledger.calendar.day(at(0)))
+    await live(agent, range(22 - is_known_ahead, 23))
+    assert grid.promise_of.power_w == 0

@@ -13,6 +13,8 @@ from msgspec import structs
 from market.agents.household import Household
 from market.agents.store import Source
 from market.billing.customers import Customer
+from market.grid.baselines import Baseline, DayProfile
+from market.office.moves import Move, move
 from market.portal.people.accounts import Role
 from market.replay.run import replay
 from market.replay.town import open_town
@@ -66,6 +68,20 @@ def test_the_export_has_trades_and_people_but_no_secrets(sign_in):
         "bank.json",
         "changes.json",
     }
+
+
+@pytest.mark.parametrize("days", [{"last_day": date(2024, 6, 8)}, {"first_day": date(2024, 6, 10)}])
+def test_a_late_move_takes_the_baselines_of_another_tenants_days_from_the_export(portal, sign_in, days):
+    profile, lost = DayProfile(usual_wh=[777] * 24, import_wh=24 * 777), date(2024, 6, 9)
+    made = {"home0001": Baseline(salt="00" * 16, workday=profile, weekend=profile)}
+    for days_later in (0, 1, 35, 36):
+        made_s = portal.slots_of(lost + timedelta(days=days_later))[7]
+        portal.records.put_baselines(str(days_later), made, made_s=made_s)
+    family = sign_in("home0001")
+    assert len(json.loads(exported(family)["baselines.json"])) == 4
+    portal.records.change_household("home0001", since=date(2024, 6, 1), until=None)
+    move(portal.town, portal.records, Move(home="home0001", **days), today=portal.today())
+    assert json.loads(exported(family)["baselines.json"]).keys() == {"0", "36"}
 
 
 def test_the_export_has_the_customer_as_staff_have_changed_it(sign_in, portal):
