@@ -108,6 +108,18 @@ def read_home(ctx: Context, request: HomeId) -> Home:
     return ctx.state.get(keys.home(request.party_id), Home)
 
 
+def read_former_home(ctx: Context, request: HomeId) -> Home:
+    """Show a home that has moved out or been changed, with its highest limit, to those who may `read_home`.
+
+    Raises
+    ------
+    NotFound : no such home has moved out or been changed
+    """
+    if request.party_id != ctx.caller.party_id:
+        require_overseer(ctx, organisation_of(request.party_id), "settlement-agent")
+    return ctx.state.get(keys.former_home(request.party_id), FormerHome).home
+
+
 def list_homes(ctx: Context, request: PageOfHomes) -> Page[Home]:
     """Show an organisation's homes, page by page, to its registrar or to an auditor."""
     require_overseer(ctx, request.organisation)

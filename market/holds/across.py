@@ -12,12 +12,14 @@ from it which trades were declared together, and so may be one home's.
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable
+from functools import partial
 from typing import Annotated, Final
 
 from msgspec import Meta
 from msgspec.structs import replace
 
 from chaincode.api import NotFound, Record
+from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import HexDigest, Name, encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
 from chaincode.escrow.records import HoldNode, TermNumber
@@ -73,33 +75,41 @@ class Agreements:
         self._chain_id, self._organisation = chain_id, organisation
         self._ledger, self._trades, self._sign = ledger, trades, sign
 
-    async def check_sale(self, trade: PrivateTrade) -> None:
-        """Refuse a sale that the seller's connection could not carry.
+    async def declare(self, trade: PrivateTrade) -> None:
+        """Store a declared trade, unless it is a sale that the seller's connection could not carry.
 
         Else a home that never delivers, and pays no bills, could sell all that its friends draw. So it costs
         its utility no more than by drawing that energy itself.
 
         Raises
         ------
-        DeclarationRefused : together with what it has sold at that time, it is too much
+        DeclarationRefused : with what it has sold at that time it is too much, or it is another home's trade
         Refused, NotAnswered : an unregistered home sells to another organisation's, or there is no answer
         """
-        if trade.energy_wh >= 0:
-            return
-        try:
-            home = await self._ledger.client.evaluate(
-                "registry:read_home", HomeId(party_id=trade.party_id), whole(Home)
-            )
-        except Refused as refusal:
-            if refusal.code == NotFound.code and trade.partner == self._organisation:
-                return  # a market counts a sale only on days on which it bills the seller
-            raise
+        seller = await self._seller(trade) if trade.energy_wh < 0 else None
+        check = None if seller is None else partial(self._require_carried, trade, seller)
+        await asyncio.to_thread(self._trades.add, trade, check)
+
+    async def _seller(self, trade: PrivateTrade) -> Home | None:
+        """Return the home that sells, also if it has moved out since; None if the ledger never had it."""
+        for function in ("registry:read_home", "registry:read_former_home"):
+            try:
+                return await self._ledger.client.evaluate(
+                    function, HomeId(party_id=trade.party_id), whole(Home)
+                )
+            except Refused as refusal:
+                is_unknown = refusal.code in (NotFound.code, UnknownFunction.code)
+                if not is_unknown or trade.partner != self._organisation:
+                    raise
+        return None  # a market counts a sale only on days on which it bills the seller
+
+    def _require_carried(self, trade: PrivateTrade, home: Home) -> None:
         if trade.ends_at_s - trade.starts_at_s < QUARTER_S:  # bills count trades by the quarter hour
             first_s, last_s = trade.starts_at_s, trade.ends_at_s
             trade = replace(
                 trade, starts_at_s=first_s - first_s % QUARTER_S, ends_at_s=last_s + -last_s % QUARTER_S
             )
-        sold_wh = await asyncio.to_thread(self._trades.sold_during_wh, trade) - trade.energy_wh
+        sold_wh = self._trades.sold_during_wh(trade) - trade.energy_wh
         most_wh = home.limit_wh * (trade.ends_at_s - trade.starts_at_s) // HOUR_S
         if sold_wh > most_wh:
             raise DeclarationRefused(

@@ -1,6 +1,6 @@
 """A hold node's book in its database; a change of a table needs a migration in `migrations/versions`."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -161,9 +161,14 @@ class DeclaredTrades:
     def __init__(self, database: HoldDatabase) -> None:
         self._database = database
 
-    def add(self, trade: PrivateTrade) -> None:
-        """Store a declared trade; raise `DeclarationRefused` if another home has declared it."""
+    def add(self, trade: PrivateTrade, check: Callable[[], None] | None = None) -> None:
+        """Store a declared trade; raise `DeclarationRefused` if another home has declared it.
+
+        `check` may raise to refuse it. No process stores another trade between the two.
+        """
         with self._database.writing() as connection:
+            if check is not None:
+                check()
             mine = trades.c.commitment_id == trade.commitment_id, trades.c.purse == trade.purse
             known = connection.execute(select(trades.c.party_id).where(*mine)).scalar_one_or_none()
             if known is None:

@@ -73,7 +73,6 @@ class HoldServer:
             settings.chain_id,
             books,
             tree,
-            trades,
             agreements,
             self._ledger,
             folder.member().chain[-1],

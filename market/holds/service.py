@@ -29,7 +29,7 @@ from chaincode.escrow.records import (
 from chaincode.escrow.statements import commitment_id
 from market.holds import holds_pb2 as wire
 from market.holds.across import Agreements, SalesQuestion
-from market.holds.database import DeclaredTrades, SqlBooks
+from market.holds.database import SqlBooks
 from market.holds.declarations import Declaration, verify_declaration
 from market.holds.errors import NotCovered, NotRelayed
 from market.holds.ledger import LedgerViews
@@ -72,7 +72,6 @@ class HoldService:
         chain_id: str,
         books: SqlBooks,
         tree: HoldTree,
-        trades: DeclaredTrades,
         agreements: Agreements,
         ledger: LedgerViews,
         authority: bytes,
@@ -81,7 +80,7 @@ class HoldService:
         report: Callable[[ReportConflict], None],
     ) -> None:
         self._chain_id, self._books, self._tree = chain_id, books, tree
-        self._trades, self._agreements, self._authority = trades, agreements, authority
+        self._agreements, self._authority = agreements, authority
         self._ledger, self._limiter = ledger, limiter
         self._holder = Holder(chain_id, books, sign, report)
         self.registry: Final = CollectorRegistry()
@@ -161,8 +160,7 @@ class HoldService:
         paid = await self._ledger.client.evaluate("escrow:read_paid", reference, Paid)
         at_s = int(self._ledger.clock.certificates_s())
         trade = verify_declaration(self._chain_id, said, paid, authority=self._authority, at_s=at_s)
-        await self._agreements.check_sale(trade)
-        await asyncio.to_thread(self._trades.add, trade)
+        await self._agreements.declare(trade)
         return wire.DeclareResponse()
 
     async def ConfirmSales(self, request: wire.ConfirmSalesRequest) -> wire.ConfirmSalesResponse:  # noqa: N802

@@ -183,8 +183,9 @@ class TestHomes:
     )
     def test_a_home_is_shown_to_nobody_else(self, world, reader):
         world.submit(DESK, "registry:register_home", self.HOME)
-        with pytest.raises(Forbidden):
-            world.evaluate(reader, "registry:read_home", HomeId(party_id="north.h1"), Home)
+        for function in ("registry:read_home", "registry:read_former_home"):
+            with pytest.raises(Forbidden):
+                world.evaluate(reader, function, HomeId(party_id="north.h1"), Home)
 
     def test_no_home_is_not_found(self, world):
         with pytest.raises(NotFound):

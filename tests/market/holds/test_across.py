@@ -1,5 +1,6 @@
 """Homes of two organisations trade in private: hills bills Ann, who buys, and vale bills Bob, who sells."""
 
+import asyncio
 import random
 import time
 from collections import Counter
@@ -14,6 +15,7 @@ from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
 from chaincode.escrow.statements import commitment_id, purse_id
 from chaincode.registry.records import Home as HomeOfLedger
+from chaincode.registry.records import HomeId
 from identity.certificates import Authority
 from market.holds import holds_pb2 as wire
 from market.holds.across import STEP_WH, Agreements, SalesQuestion
@@ -275,7 +277,12 @@ async def test_a_home_sells_no_more_to_its_own_neighbours_than_its_connection_ca
     with two.client("hills", "office", "registrar") as office:
         office.submit("registry:register_home", HomeOfLedger(party_id="hills.cat", limit_wh=1_000))
     async with two.home("hills", "cat") as cat:
-        carried, beyond = [await two.buy(600, cat.wallet.open_for_payments(1)) for _ in range(2)]
+        sales = [await two.buy(600, cat.wallet.open_for_payments(1)) for _ in range(2)]
+        at_once = await asyncio.gather(*map(cat.declare, sales), return_exceptions=True)
+        assert sum(isinstance(each, NodeRefused) for each in at_once) == 1
+        beyond, carried = sales if isinstance(at_once[0], NodeRefused) else sales[::-1]
+        with two.client("hills", "office", "registrar") as office:
+            office.submit("registry:move_out", HomeId(party_id="hills.cat"))
         await cat.declare(carried)
         with pytest.raises(NodeRefused, match="its grid connection allows 1000"):
             await cat.declare(beyond)
