@@ -19,7 +19,7 @@ from identity.tls import LOOPBACK, TlsAuthority
 from identity.verify import Meter, unsafe_organisation, verify_meter
 from market.agents.household import Household
 from market.town.folder import KEY_DAYS, Town
-from market.town.periods import earliest_day
+from market.town.periods import FOR_EVER_S, earliest_day
 from market.town.records import Records
 from market.town.records.meters import CertifiedMeter
 from wattloom.errors import WattloomError
@@ -124,6 +124,7 @@ def enrol_meters(
     """
     homes, manufacturers = {each.home: each for each in records.households()}, manufacturers_of(town)
     owners, made = {each.meter: each.home for each in homes.values()}, []
+    assigned = {it.meter for each in homes.values() for it in each.meters_between(0, FOR_EVER_S)}
     with files.lock(town.path / "keys.lock", wait=True):
         known = {each.lfdi: each for each in records.certified_meters()}
         in_use = {each.meter: each for each in known.values() if each.revoked_s is None}
@@ -151,6 +152,8 @@ def enrol_meters(
                 manufacturer=found.manufacturer,
                 enrolled_s=now_s,
             )
+            if meter.meter != meter_id and meter.meter in assigned:  # else its ID was only corrected
+                meter = replace(meter, refitted_s=now_s)
             known[found.lfdi] = in_use[meter_id] = meter = replace(meter, meter=meter_id)
             made.append((meter, chain))
         records.put_meters(made)

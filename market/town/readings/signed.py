@@ -17,6 +17,7 @@ from market.data.curves.quality import Quality
 from market.town.folder import Town
 from market.town.meters import MeterRefused, genuine_meter
 from market.town.periods import CORRECTION, METERS, earliest_day, keep_readings
+from market.town.readings.file_import import homes_by_meter
 from market.town.records import Records
 from market.town.records.meters import CertifiedMeter, FindingKind, MeterFinding, SignedDay
 from market.units import WH_PER_KWH
@@ -117,17 +118,21 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
         for period in home.meters_between(slots.start, slots.stop):
             places[period.meter].append((home, period))
     stored = records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start, {})
-    findings: list[MeterFinding] = []
+    by_meter, findings = homes_by_meter(homes), list[MeterFinding]()
     taken: list[tuple[CertifiedMeter, SignedDay]] = []
     for meter in records.certified_meters():
         signed, counts = days.get(meter.lfdi), meter.counts_until(slots.stop)
         if signed is None or signed.is_undone or (not counts and signed.filed is None):
             continue
+        if slots.start < meter.refitted_s:
+            continue
         own, most_kw = (
             places[meter.meter],
             max(map(abs, signed.reading.net_wh)) * 3600 / slots.step / WH_PER_KWH,
         )
-        if own and most_kw > OVERLOAD * max(home.connection_kw for home, _ in own):
+        # The day of an empty flat is set aside, and a late move-in takes it unchecked.
+        connected = [home for home, _ in own] or by_meter.get(meter.meter) or homes
+        if counts and most_kw > OVERLOAD * max((each.connection_kw for each in connected), default=0):
             reason = f"{most_kw:,.0f} kW are more than the home's connection can carry"
             findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, reason))
             continue

@@ -24,6 +24,7 @@ class CertifiedMeter(msgspec.Struct, frozen=True, kw_only=True):
     ------
     meter : its ID in meter files, by which it belongs to one home after the other
     installed_for, installed_s : the home that it measures on the ledger, and since when; 0: unknown
+    refitted_s : when it was enrolled again after a meter change; earlier days are not those of `meter`
     revoked_s : when it was revoked; it delivers nothing from then on
     void_from_s : after a revocation, days that end later than this do not count as signed
     """
@@ -35,6 +36,7 @@ class CertifiedMeter(msgspec.Struct, frozen=True, kw_only=True):
     enrolled_s: int
     installed_for: str = ""
     installed_s: int = 0
+    refitted_s: int = 0
     revoked_s: int | None = None
     void_from_s: int | None = None
 

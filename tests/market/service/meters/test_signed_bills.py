@@ -2,7 +2,7 @@ import asyncio
 import json
 import shutil
 from contextlib import closing
-from datetime import date, timedelta
+from datetime import date, datetime, time, timedelta
 
 import pytest
 
@@ -19,9 +19,9 @@ from market.billing.customers import Language
 from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Wording
 from market.commands.bill import proof_report
-from market.office.moves import Move, move
+from market.office.moves import MeterChange, Move, change_meter, move
 from market.town.folder import Town
-from market.town.meters import revoke_meter
+from market.town.meters import enrol_meters, revoke_meter
 from market.town.periods import METERS
 from market.town.proofs import prove_bills
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
@@ -70,7 +70,10 @@ async def test_the_meter_goes_before_a_file_which_shows_in_the_checks_and_counts
         difference = "in 24/24 slots the file has 16.800 kWh, the meter 9.600"
         assert own.warnings() == {"contradicted_meters": f"AT1 on {FIRST} ({difference})"}
 
+        market.records.change_household("ann", connection_kw=0.1)  # the signed days are now beyond it
         revoke_meter(town, market.records, own.record, now_s=own.now_s, distrust_from=FIRST)
+        await morning_after(market, SECOND)
+        market.records.change_household("ann", connection_kw=14)
         assert await own.sign(THIRD, 100) == 0
         write_readings(town.inbox / "third.csv", THIRD)
         await morning_after(market, THIRD)
@@ -179,6 +182,31 @@ async def test_a_signed_day_that_no_connection_could_carry_is_not_billed(town):
         await morning_after(own.market, FIRST)
         assert await billed(own.market, "ann") == (Quality.MEASURED, 500)
         assert "900 kW are more than" in own.warnings()["signed_readings"]
+
+        move(town, own.market.records, Move(home="ann", last_day=FIRST), today=SECOND, save=True)
+        await own.sign(SECOND, 10**9)  # of an empty flat
+        write_readings(town.inbox / "second.csv", SECOND)
+        await morning_after(own.market, SECOND)
+        move(town, own.market.records, Move(home="ann", next_home="cleo"), today=THIRD, save=True)
+        assert "refuses" not in await morning_after(own.market, THIRD)
+        assert await billed(own.market, "cleo", SECOND) == (Quality.MEASURED, 500)
+
+
+async def test_a_meter_that_is_fitted_in_another_home_does_not_bring_its_earlier_days_along(town):
+    async with fitted(town) as own:
+        market = own.market
+        await own.sign(FIRST, 4_000)
+        await morning_after(market, FIRST)
+        removal = MeterChange(home="ann", meter="AT9", at=datetime.combine(SECOND, time()))
+        change_meter(town, market.records, removal, today=SECOND)
+        _, chain = market.records.meter_with_chain(own.meter.lfdi)
+        enrol_meters(town, market.records, {"bob": chain}, now_s=own.now_s)
+        write_readings(town.inbox / "late.csv", meters=["AT2"])
+        await own.sign(THIRD, 300)
+        await morning_after(market, THIRD)
+        assert await billed(market, "ann") == (Quality.MEASURED, 4_000)
+        assert await billed(market, "bob") == (Quality.MEASURED, 500)
+        assert await billed(market, "bob", THIRD) == (Quality.MEASURED, 300)
 
 
 async def test_invoice_and_proof_name_the_signed_days_and_a_restored_market_takes_the_next(town, tmp_path):
