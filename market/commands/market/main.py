@@ -37,6 +37,7 @@ from market.commands.market.utilities import utilities
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
 from market.office.change_log import log_home
+from market.office.today import market_now_s
 from market.replay.practice import PRACTICE
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.files import read_tariff, tariff_file
@@ -278,8 +279,10 @@ def add_home(
         if value is not None and not value <= (most := BOUNDS["battery"][field][1]):  # nan passes `min`
             fail(f"{option} {value:g}: give a number from 0.1 to {most:g}")
     battery = None if battery_kwh is None else HomeBattery(capacity_kwh=battery_kwh, power_kw=battery_kw)
-    town, now_s = Town(folder), int(time.time())
+    town = Town(folder)
     town.require_full_supply("import the member's metering points with `wattloom market import-homes`")
+    with closing(town.records()) as records:
+        now_s = market_now_s(town, records)
     tomorrow = local_time(now_s, town.settings.zone).date() + timedelta(days=1)
     home = Household(
         home=name,

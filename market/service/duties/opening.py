@@ -18,7 +18,7 @@ from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, SetTariff
 from chaincode.metering.errors import Archived
 from chaincode.registry import keys as registry_keys
-from chaincode.registry.errors import ClientRevoked, PartyBound
+from chaincode.registry.errors import CertificateExpired, CertificateNotYetValid, ClientRevoked, PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
 from identity.errors import KeyFileError
 from market import inventory
@@ -358,7 +358,10 @@ async def _add_home(market: Market, household: Household) -> bool:
         await market.utility.acting_as(own).submit("registry:authorise_agent", agent)
     except Refused as refusal:
         # A home that has taken its key over authorises agents itself; one without a valid key is only billed.
-        if refusal.code not in (PartyBound.code, ClientRevoked.code):
+        invalid = ClientRevoked.code, CertificateNotYetValid.code, CertificateExpired.code
+        if refusal.code in invalid:
+            log.warning("a home's agent gets no mandate", home=household.home, reason=str(refusal))
+        elif refusal.code != PartyBound.code:
             raise
     home = Home(party_id=party_id, limit_wh=limit_wh)
     try:

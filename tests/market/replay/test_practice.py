@@ -1,6 +1,6 @@
 import asyncio
 import shutil
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from datetime import date
 from decimal import Decimal
 from xml.etree import ElementTree
@@ -8,10 +8,12 @@ from xml.etree import ElementTree
 import pytest
 from typer.testing import CliRunner
 
+from identity.parsing import parse
 from market.agents.household import Household
 from market.replay.practice import PRACTICE, bank
 from market.replay.practice.service import serve
 from market.replay.practice.town import OPENS, Practice
+from market.town.agenda import DONE, Duty, events_of
 from market.town.folder import SETTINGS, SIMULATED
 from market.town.settings import SettingsError
 from tests.market.service.town import make_town
@@ -44,6 +46,16 @@ def test_a_practice_market_is_neither_served_for_real_nor_advanced_while_it_rest
     assert "is a practice market" in refusal("serve", practice.town.path)
     assert "does not run" in refusal("advance", practice.town.path, "2026-04-08")
     assert practice.wish() is None
+
+
+def test_a_home_that_is_added_by_command_begins_by_the_simulations_clock(tmp_path):
+    town = make_town(tmp_path / "town", chain_id=SIMULATED)
+    with closing(town.records()) as records:
+        [bills] = (each for each in events_of(town.settings, date(2024, 6, 2)) if each.duty is Duty.BILL)
+        records.note(bills, DONE, "")
+    added = CliRunner().invoke(app, ["market", "add-home", str(town.path), "cid"])
+    assert "takes part from 2024-06-03 on" in added.output
+    assert parse(town.member("cid").certificate).not_before_s <= bills.at_s
 
 
 def test_a_new_market_does_not_take_over_an_old_desk(tmp_path):

@@ -64,6 +64,14 @@ async def test_a_home_whose_certificate_is_revoked_comes_back_and_is_billed(tmp_
         assert (await bill_of(market, "ann", later)).amount_nano > 0
 
 
+async def test_a_home_whose_certificate_is_not_valid_yet_is_billed(tmp_path):
+    town = make_town(tmp_path / "town")
+    async with opened(town) as market:
+        town.add_homes([Household(home="cid", meter="AT3")], now_s=start_s(FIRST + timedelta(days=9)))
+        write_readings(town.inbox / "day.csv", meters=("AT1", "AT2", "AT3"))
+        assert "3 homes billed" in await morning_after(market, FIRST)
+
+
 async def test_a_new_home_beyond_the_issuing_limit_is_billed_and_gets_its_credit_after_a_vote(
     tmp_path, monkeypatch
 ):
