@@ -180,9 +180,16 @@ class Customers(Record, frozen=True, kw_only=True):
 
 
 class MarketCustomers(Customers, frozen=True, kw_only=True):
-    """A market's customers; `unapproved` has the IBANs that get no payout yet, by home."""
+    """A market's customers.
+
+    Fields
+    ------
+    unapproved : the IBANs that get no payout yet, by home
+    payable : while a second person is needed, the homes that are not erased; no other gets a payout
+    """
 
     unapproved: dict[str, list[str]] = {}  # noqa: RUF012 - msgspec copies it
+    payable: list[str] | None = None
 
 
 def read_customers(file: Path) -> Customers:

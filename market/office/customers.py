@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, MarketCustomers, read_customers
-from market.office.second_person import unapproved_ibans
+from market.office.second_person import is_needed, unapproved_ibans
 from market.town.folder import Town
 from market.town.records import Records
 
@@ -32,9 +32,9 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
         raise BillingError(
             f"{town.path / CUSTOMERS}: does not exist; write the utility's name, address and IBAN into it"
         )
-    stored = records.customers()
+    stored, households = records.customers(), records.households()
     homes, in_file = written.homes | stored, {}
-    for each in records.households():
+    for each in households:
         if customer := homes.get(each.home):
             if each.home not in stored:
                 in_file[each.home] = customer
@@ -43,7 +43,8 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
             until = min(filter(None, (by_hand.until, each.until)), default=None)
             homes[each.home] = replace(customer, since=since, until=until)
     unapproved = unapproved_ibans(town, records, in_file)
-    return MarketCustomers(utility=written.utility, homes=homes, unapproved=unapproved)
+    payable = sorted({*homes, *(each.home for each in households)}) if is_needed(town) else None
+    return MarketCustomers(utility=written.utility, homes=homes, unapproved=unapproved, payable=payable)
 
 
 def homes_customers(town: Town, records: Records) -> dict[str, Customer]:

@@ -36,6 +36,9 @@ MARKED: Final = FieldFault(
 UNAPPROVED: Final = FieldFault(
     "iban.new", "is not approved yet; ask a colleague to approve it on the page Changes"
 )
+ERASED: Final = FieldFault(
+    "erased", "the approvals of the IBAN are erased with the home; check it, and pay from your online banking"
+)
 
 
 class HeldPayment(NamedTuple):
@@ -85,6 +88,7 @@ class Checker:
         self.earlier = last_collections(self.orders)
         self._shared = shared_mandates(customers.homes)
         self._unapproved = customers.unapproved if isinstance(customers, MarketCustomers) else {}
+        self._payable = customers.payable if isinstance(customers, MarketCustomers) else None
 
     def instruction(self, invoice: IssuedInvoice, cents: int, reference: str) -> Instruction:
         """Return a payment dated as its invoice announces, or else on the earliest possible day.
@@ -114,6 +118,8 @@ class Checker:
             it.invoice.home, ()
         ):
             found.append(UNAPPROVED)
+        if it.cents < 0 and self._payable is not None and it.invoice.home not in self._payable:
+            found.append(ERASED)
         return found
 
     def _customer(self, invoice: IssuedInvoice) -> Customer:

@@ -6,7 +6,9 @@ from datetime import date
 import pytest
 
 from market.agents.household import Household
+from market.billing.bank.planning import Checker, read_invoices
 from market.billing.bank.waiting import WaitingList, write_waiting
+from market.office.customers import customers_of
 from market.office.invoice_runs.report import Held, Pending, RunReport, keep_run
 from market.service.duties.erasure import erase_due
 from tests.market.billing.bank.office import UTILITY, Office
@@ -50,3 +52,17 @@ async def test_erasure_waits_for_a_payout_that_has_come_back_or_is_in_no_file(le
     (leaving.folder / "bank" / "payouts-1-5.xml").unlink()
     write_waiting(leaving.folder, WaitingList(numbers=frozenset({3})))
     assert "the payment of invoice 3 waits" in erase(leaving)
+
+
+async def test_no_clerk_alone_pays_out_to_an_erased_home_whose_approvals_are_gone(leaving, monkeypatch):
+    (leaving.town.path / "customers.yaml").write_text(UTILITY)
+    assert erase(leaving) == "sun is erased"
+    [payout] = read_invoices(leaving.folder, [3])
+
+    def faults():
+        checker = Checker(leaving.folder, customers_of(leaving.town, leaving.records), JULY)
+        return [each.field for each in checker.faults(checker.instruction(payout, -100, "invoice-3"))]
+
+    assert faults() == []
+    monkeypatch.setattr("market.office.second_person.read_once", lambda *_: [(2,)])  # two staff accounts
+    assert faults() == ["erased"]
