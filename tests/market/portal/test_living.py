@@ -146,7 +146,7 @@ def test_pages_say_what_is_missing_and_since_when(sign_in, portal, app):
     tariff.replace(kept)
     assert "The last day of your tariff is 7 June 2024" in browser.get("/today").text
     assert [browser.get(path).status_code for path in ("/today.json", "/money")] == [503, 200]
-    kept.unlink()
+    portal.town.tariffs.take_back(*portal.town.tariffs.first_days())
     replace(portal).attach(app)
     assert "Prices are missing" in browser.get("/today").text
     tariff.write_text(prices)
