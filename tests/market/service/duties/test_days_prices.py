@@ -154,10 +154,10 @@ async def test_no_day_is_billed_while_its_prices_cannot_be_set(tmp_path):
     publish(town, range(2, 8))
     async with opened(town) as market:
         deliver(town, [3])
-        (damaged := town.spot_prices.path / f"{june(3)}{Stage.PENDING}").write_text("x")
+        (town.spot_prices.path / f"{june(3)}{Stage.PENDING}").write_text("x")
         notes = await serve(market, at(4, 8), {at(1, 12): at(4, 8)})
         assert "no bills: its spot prices are not set" in notes[-1]
-        damaged.unlink()
+        town.spot_prices.forget(june(3), Stage.PENDING)
         notes = await serve(market, at(5, 8))
     assert "2024-06-03: 2 homes billed, 2 by their meters, 14.40 in all" in "".join(notes)
 
