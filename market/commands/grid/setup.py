@@ -84,7 +84,10 @@ def enrol(
 def _keep(town: Town, *, replaces: bool) -> None:
     """Make the grid operator's key in the market's folder."""
     if town.handed_note(GRID_OPERATOR).exists() and not replaces:
-        fail(f"{GRID_OPERATOR}: was handed its key, and only one can act; add --replace to end that one")
+        warn(
+            f"{GRID_OPERATOR} was handed its key, and only the key that acts first will work; to end the "
+            f"handed one, use: wattloom market replace-key {town.path} {GRID_OPERATOR}"
+        )
     key = town.certify_grid_operator(GRID_OPERATOR)
     if replaces:
         _end_earlier_keys(town, GRID_OPERATOR, key)

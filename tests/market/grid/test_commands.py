@@ -115,7 +115,9 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         assert (
             "only the key that acts first" in (await grid("enrol", town.path, "--to", tmp_path / "twin"))[1]
         )
-        assert "was handed its key" in (await grid("enrol", town.path))[1]
+        exit_code, output = await grid("enrol", town.path)
+        assert (exit_code, "was handed its key" in output) == (0, True)
+        (town.keys / "grid-operator").rename(tmp_path / "kept")
         assert (await grid("enrol --replace", town.path))[0] == (await grid("status", *utility))[0] == 0
         assert "revoked" in (await grid("status", *own))[1]
         with market.records.change_log() as log:
