@@ -52,6 +52,7 @@ class ChangeSubject(StrEnum):
     DOCUMENT = "document"
     GRID = "grid"
     SHARING = "sharing"
+    """Only for what the sharing key said at the last look; its changes are entries about the `TARIFF`."""
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):
