@@ -6,7 +6,8 @@ from functools import partial
 from network.chain.errors import ChainError
 from network.chain.header import Header
 from network.chain.validators import Commit, ValidatorSet
-from network.client._steps import ClientSteps, Steps
+from network.client._failover import Effect, Failure
+from network.client._steps import ClientSteps, Pause, Steps
 from network.client.errors import ProofRefused, Refused
 from network.proofs import (
     Handover,
@@ -21,13 +22,14 @@ from network.proofs import (
 from network.wire import gateway_pb2 as wire
 
 UNAVAILABLE = "PROOF_UNAVAILABLE"
+TOO_EARLY = Failure(Effect.NOT_TAKEN, retryable=True, code=UNAVAILABLE, sentence="no block yet", details={})
 
 
 def prove_state(
     steps: ClientSteps, keys: Iterable[tuple[str, str]], known: Lineage | None
 ) -> Steps[StateProof]:
     """Prove those of the keys that have a value, all at the newest height that can be proven."""
-    height = (yield from steps.next_height()) - 2
+    height = yield from _provable_height(steps)
     values = []
     for contract, key in dict.fromkeys(keys):
         try:
@@ -52,6 +54,25 @@ def prove_state(
 def read_commit(steps: ClientSteps, height: int) -> Steps[Commit]:
     """Ask for the votes for a block; this alone is not verified."""
     return Commit.decode((yield from _signers(steps, height)).commit)
+
+
+def _provable_height(steps: ClientSteps) -> Steps[int]:
+    """Return the height before the last block; on a new ledger, wait for the second block.
+
+    The state of the genesis cannot be asked for by its height: to a gateway, 0 means the newest.
+    """
+    if (height := (yield from steps.next_height()) - 2) > 0:
+        return height
+    budget = steps.budget()
+    while True:
+        try:
+            yield from _signers(steps, 2)  # wakes a ledger that rests
+        except Refused as refusal:
+            if refusal.code != UNAVAILABLE or (pause_s := budget.pause_s(TOO_EARLY)) is None:
+                raise
+            yield Pause(pause_s)
+        else:
+            return 1
 
 
 def _lineage(steps: ClientSteps, last: Header, known: Lineage | None) -> Steps[Lineage]:

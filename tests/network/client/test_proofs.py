@@ -2,13 +2,15 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from chaincode.registry import keys
 from network.chain.errors import ChainError
 from network.chain.merkle import decode_ops
 from network.client import Client, ProofRefused
 from network.client._answers import verify_value_proof
+from network.gateway import GatewayThread
 from network.wire import gateway_pb2 as wire
 
-from ..community import CHAIN_ID
+from ..community import CHAIN_ID, ORGANISATION, running
 from ..notes import Note, key
 
 
@@ -33,6 +35,18 @@ def check(answer, folder):
         return verify_value_proof(found, **{**asked, **other})
 
     return check
+
+
+def test_a_ledger_without_blocks_is_woken_for_a_proof(folder, tls, connect, monkeypatch):
+    monkeypatch.setattr("network.solo.sequencer.PROOF_BLOCK_AFTER_S", 3_600)
+    born_ns = folder.genesis().genesis_time.ns
+    with (
+        running(folder, heartbeat_s=3_600, clock=lambda: born_ns) as engine,
+        GatewayThread(engine, tls=tls) as gateway,
+    ):
+        assert engine.latest()[0] == 0
+        proof = connect(gateway.address).prove_state([("registry", keys.organisation(ORGANISATION))])
+    assert [each.key for each in proof.values] == [keys.organisation(ORGANISATION)]
 
 
 def test_a_true_proof_holds(check, answer):
