@@ -157,7 +157,10 @@ def reassign(
 
 
 def _release(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
-    """Detach a day's readings from a home, and keep them as unassigned; its estimates are deleted."""
+    """Detach a day's readings from a home, and keep them as unassigned; its estimates are deleted.
+
+    What the home has handed in does not go with the meter, or it would decide what the next tenant pays.
+    """
     for source in (Source.ESTIMATE, Source.FEED_IN_ESTIMATE):
         rows.pop(Owner(source, home), None)
     for source in DEVICES:  # they are never another home's
@@ -167,13 +170,37 @@ def _release(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: ra
     for period in periods:
         source = METERS[period.feed_in]
         if (reading := counted[source]) is not None:
+            reading = _without(reading, rows.get(_handed_in(home, period)))
             _improve(
                 rows, Owner(source, meter=period.meter, is_aside=True), _split(reading, period, slots)[0]
             )
 
 
+def _handed_in(home: str, period: MeterPeriod) -> Owner:
+    """Return the owner of the copy of what a home's own files say of a meter."""
+    return Owner(Source.METER, home, period.meter, is_aside=True)
+
+
+def _without(reading: Reading, handed_in: Reading | None) -> Reading:
+    """Mark the slots of a reading as missing whose value is the one that the home has handed in."""
+    if handed_in is None or len(handed_in.quality) != len(reading.quality):
+        return reading
+    slots = zip(reading.net_wh, reading.quality, handed_in.net_wh, handed_in.quality, strict=True)
+    # A feed-in meter's values are stored without the file's sign.
+    return _only(
+        reading, [mark != own_mark or abs(wh) != abs(own_wh) for wh, mark, own_wh, own_mark in slots]
+    )
+
+
+def _only(reading: Reading, stays: Sequence[bool]) -> Reading:
+    """Return a reading in which all other slots are missing."""
+    marks = reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
+    net_wh, quality = (list(map(mul, row, stays)) for row in (reading.net_wh, marks))
+    return Reading(net_wh=net_wh, quality=quality)
+
+
 def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
-    """Give a home the readings of its devices and meters that were set aside."""
+    """Give a home the readings of its devices, meters and own files that were set aside."""
     for source in DEVICES if periods else ():
         if (reading := rows.pop(Owner(source, home, is_aside=True), None)) is not None:
             rows[Owner(source, home)] = reading
@@ -182,6 +209,8 @@ def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: rang
             aside = Owner(source, meter=period.meter, is_aside=True)
             if (reading := rows.pop(aside, None)) is not None:
                 _improve(rows, aside, _give(rows, home, period, reading, slots))
+        if (reading := rows.get(_handed_in(home, period))) is not None:
+            _give(rows, home, period, reading, slots, replaces=False)
 
 
 def keep_readings(
@@ -191,7 +220,7 @@ def keep_readings(
     day: date,
     slots: range,
     *,
-    sets_aside: bool,
+    is_homes_own: bool = False,
     replaces: bool = True,
 ) -> set[str]:
     """Store a day's meter readings, each slot for the home that had the meter; return these homes.
@@ -199,7 +228,7 @@ def keep_readings(
     Parameters
     ----------
     readings : by meter ID
-    sets_aside : whether slots that belong to no home are stored too
+    is_homes_own : whether the home has handed them in; else slots that belong to no home are stored too
     replaces : whether they replace stored readings of the same quality
     """
     assigned = defaultdict(list)
@@ -213,7 +242,9 @@ def keep_readings(
             before, rest = rest, _give(rows, home, period, rest, slots, replaces=replaces)
             if rest != before:
                 found.add(home)
-        if sets_aside:
+            if is_homes_own:
+                _improve(rows, _handed_in(home, period), _split(before, period, slots)[0])
+        if not is_homes_own:
             _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
     return found
 
@@ -231,9 +262,7 @@ def withdraw_readings(
             stays = [
                 not (gone and start_s <= at_s < end_s) for gone, at_s in zip(withdrawn, slots, strict=True)
             ]
-            marks = known.quality or [Quality.ESTIMATED] * len(known.net_wh)
-            net_wh, quality = (list(map(mul, row, stays)) for row in (known.net_wh, marks))
-            _improve(rows, owner, Reading(net_wh=net_wh, quality=quality))
+            _improve(rows, owner, _only(known, stays))
 
 
 def _give(

@@ -300,7 +300,7 @@ def _keep(
                 whole = {meter: reading for meter, reading in meters.items() if meter not in lacking}
                 halves |= lacking
                 found |= keep_readings(
-                    rows, whole, homes.values(), day, slots, sets_aside=not uploaded_by, replaces=replaces
+                    rows, whole, homes.values(), day, slots, is_homes_own=bool(uploaded_by), replaces=replaces
                 )
     return found, transaction.changed_days, halves
 

@@ -93,7 +93,7 @@ def keep_messages(
                 changed_slots &= ~waits
             reading = _net(curves, changed_slots, lacks_direction=not earlier <= curves.keys())
             withdraw_readings(rows, meter, changed_slots.tolist(), homes, day, slots)
-            keep_readings(rows, {meter: reading}, homes, day, slots, sets_aside=True)
+            keep_readings(rows, {meter: reading}, homes, day, slots)
 
 
 def _is_passed_over(

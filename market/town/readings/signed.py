@@ -162,7 +162,7 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
         change.day(slots.start, [each.home for each in homes], METERS) as rows,
     ):
         for readings in filter(None, rounds):
-            keep_readings(rows, readings, homes, day, slots, sets_aside=True)
+            keep_readings(rows, readings, homes, day, slots)
     records.put_signed(replace(signed, is_undone=True) for _, signed in void)
 
 

@@ -28,7 +28,7 @@ _encode = msgspec.json.encode
 
 
 class Owner(NamedTuple):
-    """The owner of a reading: a home, or for a reading that is set aside, a meter or a home's devices."""
+    """The owner of a reading: a home, or for one that is set aside, a meter, a home's devices or files."""
 
     source: Source
     home: str = ""
@@ -86,14 +86,16 @@ class Transaction:
 
     @contextmanager
     def day(self, day_start_s: int, homes: Sequence[str], sources: Sequence[Source]) -> Iterator[DayRows]:
-        """Yield some homes' readings of a day, and all that are set aside; on exit, store the changes.
+        """Yield some homes' readings of a day, and those of meters that are set aside; store changes on exit.
 
         The day is due to be billed if a home's readings change; `changed_days` then has it.
         """
         own = readings.c.day_start_s == day_start_s, readings.c.source.in_([each.value for each in sources])
         named = (readings.c.home.in_(homes),) if len(homes) <= FEW_HOMES else ()
         kept = self._connection.execute(select(readings).where(*own, *named)).all()
-        aside = self._connection.execute(select(set_aside).where(set_aside.c.day_start_s == day_start_s))
+        theirs = (set_aside.c.home.in_(["", *homes]),) if named else ()
+        of_day = set_aside.c.day_start_s == day_start_s
+        aside = self._connection.execute(select(set_aside).where(of_day, *theirs))
         stored = {Owner(Source(row.source), row.home): row.reading for row in kept}
         stored |= {Owner(Source(row.source), row.home, row.meter, True): row.reading for row in aside}
         before = {owner: msgspec.json.decode(row, type=Reading) for owner, row in stored.items()}

@@ -12,10 +12,12 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer
 from market.commands.market.main import app
+from market.data.curves.quality import Quality
 from market.local_time import SlotCalendar, time_zone
 from market.office.moves import MeterChange, Move, _slot_start_s, change_meter, move
 from market.town.agenda import Duty, Event
 from market.town.folder import Town
+from market.town.periods import METERS, keep_readings
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
 from market.town.readings.inbox import file_notes, take_inbox
@@ -36,6 +38,7 @@ class Clerk:
         self.town, self.records = town, records
 
     def hand_in(self, day, meters, kwh, name="file.csv"):
+        (self.town.inbox / name).parent.mkdir(parents=True, exist_ok=True)
         write_readings(self.town.inbox / name, day, meters=meters, kwh=kwh)
         return take_inbox(self.town, self.records)
 
@@ -95,6 +98,31 @@ def test_readings_follow_a_move_through_every_correction_and_none_is_lost(read):
     assert read.records.readings(0, 2**40, source=Source.LIVE) == {start_s(DAYS[3]): live}
     read.move(last_day=DAYS[3], next_home="cleo")
     assert read.kept("cleo") == [None, None, None, None, 500]
+
+
+def test_what_a_tenant_has_handed_in_never_counts_for_the_next_and_returns_if_the_move_is_undone(clerk):
+    for day in DAYS[1:4]:
+        clerk.hand_in(day, ["AT1"], "9", "homes/ann/own.csv")
+    clerk.hand_in(DAYS[2], ["AT1"], "0.3")
+    estimate = {"AT1": Reading(net_wh=[400] * 24, quality=[Quality.ESTIMATED] * 24)}
+    with clerk.records.transaction() as change, change.day(start_s(DAYS[3]), ["ann"], METERS) as rows:
+        keep_readings(rows, estimate, HOMES, DAYS[3], clerk.town.settings.slots_of(DAYS[3]))
+    assert clerk.kept("ann") == [None, 9000, 300, 400, None]
+    clerk.move(last_day=DAYS[0], next_home="cleo")
+    assert (clerk.kept("ann"), clerk.kept("cleo")) == ([None] * 5, [None, None, 300, 400, None])
+    clerk.hand_in(DAYS[1], ["AT1"], "0", "homes/cleo/own.csv")
+    assert clerk.kept("cleo")[1] == 0
+    clerk.move(stays=True)
+    assert clerk.kept("ann") == [None, 9000, 300, 400, None]
+
+
+def test_a_feed_in_meters_values_that_a_tenant_has_handed_in_stay_its_own(clerk):
+    clerk.hand_in(DAYS[1], ["AT2", "AT3"], "2", "homes/bob/own.csv")
+    clerk.move("bob", last_day=DAYS[0], next_home="cleo")
+    assert clerk.records.readings(0, 2**40, source=Source.FEED_IN_METER) == {}
+    clerk.move("bob", stays=True)
+    found = clerk.records.readings(0, 2**40, source=Source.FEED_IN_METER)
+    assert found[start_s(DAYS[1])]["bob"].net_wh == [-2000] * 24
 
 
 def test_a_home_that_is_added_late_gets_what_its_meter_counted_while_the_flat_was_empty(clerk):
