@@ -13,7 +13,11 @@ from identity import files
 
 INVENTORY: Final = "inventory"
 
+ACCOUNTS: Final = "accounts.db"
+"""Its entry also stands for accounts in PostgreSQL, so `Town.require_accounts` asks the database."""
+
 LISTED: Final = (
+    ACCOUNTS,
     "tariffs/????-??-??.yaml",
     "tariffs/rounds.json",
     "tariffs/spot/????-??-??.*",
@@ -41,7 +45,7 @@ def write(file: Path, content: bytes, *, mode: int) -> None:
     """Replace a file durably, and enter it if it is a market's."""
     files.replace(file, content, mode=mode)
     files.sync_folder(file.parent)
-    _enter(file)
+    enter(file)
 
 
 def remove(file: Path) -> None:
@@ -58,10 +62,19 @@ def strike(path: Path) -> None:
             files.sync_folder(entry.parent)
 
 
+def enter(file: Path) -> bool:
+    """Enter a file that exists, if it is a market's; tell whether its entry is new."""
+    if (entry := _entry_of(file)) is None or entry.exists():
+        return False
+    files.make_folder(entry.parent)
+    entry.touch(mode=files.PRIVATE)
+    return True
+
+
 def take_stock(market: Path) -> None:
     """Enter the files that were written in another way, such as by an earlier release."""
     for file in (file for pattern in LISTED for file in market.glob(pattern) if file.suffix != ".new"):
-        if _enter(file) and not file.exists():  # another process has just removed it
+        if enter(file) and not file.exists():  # another process has just removed it
             strike(file)
 
 
@@ -91,14 +104,6 @@ def _loss(file: Path) -> str:
     if (entry := _entry_of(file)) is None or not entry.exists() or file.exists():  # it may be new
         return ""
     return f"{file}: is lost; put it back from a backup, or delete {entry} to go on without it"
-
-
-def _enter(file: Path) -> bool:
-    if (entry := _entry_of(file)) is None or entry.exists():
-        return False
-    files.make_folder(entry.parent)
-    entry.touch(mode=files.PRIVATE)
-    return True
 
 
 def _entry_of(path: Path) -> Path | None:

@@ -211,11 +211,6 @@ class Database:
         return engine
 
 
-def require_reachable(url: str) -> None:
-    """Raise `DatabaseUnusable` unless a database answers; an SQLite file that is not made yet passes."""
-    read_once(url, text("SELECT 1"))
-
-
 def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
     """Ask another program's database without migrating it; one that is not made yet has no rows.
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
+from market import inventory
 from market.backup import archive, databases
 from market.backup.archive import BackupError, Facts
 from market.billing.bank.journal import read_journal
@@ -81,6 +82,7 @@ def height_of(ledger: LedgerFolder) -> int:
 def _check_databases(folder: Path) -> None:
     if Town(folder).has_served_homes() and not (folder / "records.db").exists():
         raise BackupError("records.db: is missing, although the market has homes")
+    inventory.require(folder / inventory.ACCOUNTS, BackupError)
     if (folder / "keys" / "portal.key").exists() and not (folder / "accounts.db").exists():
         raise BackupError("accounts.db: is missing, although the portal has run")
 

@@ -24,6 +24,7 @@ def is_needed(town: Town) -> bool:
     if not town.settings.accounts.second_person:
         return False
     try:
+        town.require_accounts()
         return any(count >= 2 for (count,) in read_once(town.accounts_url, _STAFF))
     except DatabaseUnusable:
         return True

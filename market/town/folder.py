@@ -15,6 +15,7 @@ from typing import IO, Final
 import msgspec
 from cryptography.x509 import load_der_x509_certificate
 from msgspec.structs import replace
+from sqlalchemy import text
 
 from chaincode.api.records import PartyId, is_bearer
 from identity import files
@@ -41,6 +42,7 @@ from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.settings import SettingsError, parse_settings, read_settings
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
+from wattloom.databases import DatabaseUnusable, read_once
 from wattloom.form import WrongField, as_text
 from wattloom.formats import FolderFormat
 from wattloom.toml_form import locate
@@ -213,6 +215,13 @@ class Town:
     def accounts_url(self) -> str:
         """The database URL of the portal's accounts; back them up like the records."""
         return self.settings.databases.accounts or f"sqlite:///{self.path.resolve() / 'accounts.db'}"
+
+    def require_accounts(self) -> None:
+        """Raise `DatabaseUnusable` if the portal's accounts do not answer, or were made and are lost."""
+        was_made = (entry := self.path / inventory.INVENTORY / inventory.ACCOUNTS).exists()
+        if not read_once(self.accounts_url, text("SELECT 1")) and was_made:
+            reason = f"is lost; put it back from a backup, or delete {entry} and invite everybody again"
+            raise DatabaseUnusable(url=self.accounts_url, reason=reason)
 
     @property
     def tariffs(self) -> TariffHistory:

@@ -212,7 +212,7 @@ def shown_from_s(example: Replayed) -> int:
 
 def let_in(example: Replayed, home_account: str = NAME) -> None:
     """Make the example's accounts: for the home with the most sun to spare, and for the utility's staff."""
-    records, accounts = example.town.records(), Accounts(example.town.accounts_url)
+    records, accounts = example.town.records(), Accounts.of(example.town)
     home = _sunny_first(example, records)[0]
     for name, role, own in ((home_account, Role.HOME, home), (STAFF, Role.STAFF, "")):
         if accounts.account(name) is None:

@@ -138,7 +138,7 @@ def invite(
     from market.portal.people.accounts import OFFICE, Accounts, Role
 
     town, becomes = Town(folder), Role(role)
-    accounts = Accounts(town.accounts_url)
+    accounts = Accounts.of(town)
     if lost:
         account = accounts.account(lost)
         if account is None:
@@ -231,7 +231,7 @@ def _server(
         town=town,
         records=records,
         views=Views(open_views(town)),
-        accounts=Accounts(town.accounts_url),
+        accounts=Accounts.of(town),
         now_s=last_s if is_replayed else time.time,
         ledger=ledger or (lambda: endpoint_of(town)),
     )

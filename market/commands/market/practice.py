@@ -56,7 +56,7 @@ def practice(
         tell(f"sign in as {CLERK}, with the password: {PASSWORD}")
 
     with until_stopped(), found.town.take_duties(tell):
-        with closing(Accounts(found.town.accounts_url)) as accounts:
+        with closing(Accounts.of(found.town)) as accounts:
             if accounts.account(CLERK) is None:
                 now_s = int(time.time())
                 accounts.accept(accounts.invite(Role.STAFF, "", now_s=now_s), CLERK, PASSWORD, now_s=now_s)

@@ -109,7 +109,7 @@ def withdraw_link(
 def _accounts(town: Town) -> "closing[Accounts]":
     from market.portal.people.accounts import Accounts  # loads slowly
 
-    return closing(Accounts(town.accounts_url))
+    return closing(Accounts.of(town))
 
 
 def _show_links(town: Town, links: Sequence["OpenLink"], title: str) -> None:

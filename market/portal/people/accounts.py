@@ -26,6 +26,7 @@ from sqlalchemy import (
 )
 from werkzeug.security import check_password_hash, generate_password_hash
 
+from market import inventory
 from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
 from market.portal.money.stated_prices import PriceBook
 from market.portal.notices.subscriptions import Subscriptions
@@ -33,6 +34,7 @@ from market.portal.people import codes
 from market.portal.people.passkeys import Passkeys
 from market.portal.people.visits import Visits
 from market.portal.trading.placed import PlacedOrders
+from market.town.folder import Town
 from wattloom import DAY_S, databases
 from wattloom.errors import WattloomError
 
@@ -131,6 +133,14 @@ class Accounts:
         self.passkeys: Final = Passkeys(self._database)
         self.prices: Final = PriceBook(self._database)
         self.visits: Final = Visits(self._database)
+
+    @classmethod
+    def of(cls, town: Town) -> "Accounts":
+        """Open a market's accounts; raise `DatabaseUnusable`, also if they are lost."""
+        town.require_accounts()
+        opened = cls(town.accounts_url)
+        inventory.enter(town.path / inventory.ACCOUNTS)
+        return opened
 
     def close(self) -> None:
         """Close the database."""

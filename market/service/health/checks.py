@@ -20,7 +20,7 @@ from market.town.folder import Town
 from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
 from market.town.records import Records
 from market.town.records.journal import Entry
-from wattloom.databases import DatabaseUnusable, require_reachable
+from wattloom.databases import DatabaseUnusable
 from wattloom.health import Check, Concern, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log
 
@@ -139,7 +139,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
 
 
 def _accounts(town: Town) -> Check:
-    require_reachable(town.accounts_url)
+    town.require_accounts()
     return ACCOUNTS.ok("the database answers")
 
 

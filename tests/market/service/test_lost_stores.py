@@ -1,4 +1,4 @@
-"""A market that has lost its invoices, records or blocks says so, and does not begin them anew."""
+"""A market that has lost its invoices, records, accounts or blocks says so, and does not begin them anew."""
 
 import asyncio
 import shutil
@@ -9,6 +9,8 @@ from market.backup.taking import back_up
 from market.billing.bills.key import BillingError
 from market.office.bank_files import write_ready
 from market.office.invoice_runs.run import write_run
+from market.office.second_person import is_needed
+from market.portal.people.accounts import Accounts
 from market.service.health.checks import town_checks
 from market.town.agenda import DONE, Duty, events_of
 from network.solo.folder import LedgerFolderError
@@ -82,3 +84,29 @@ async def test_a_ledger_without_its_blocks_does_not_begin_again(tmp_path):
         async with opened(town):
             pass
     assert not town.ledger().data_path.exists()
+
+
+@pytest.mark.parametrize("is_of_earlier_release", [False, True])
+async def test_lost_accounts_are_made_anew_only_on_purpose(tmp_path, is_of_earlier_release):
+    town = make_town(tmp_path / "town")
+    file, entry = town.path / "accounts.db", town.path / "inventory" / "accounts.db"
+    if is_of_earlier_release:
+        Accounts(town.accounts_url).close()
+        async with opened(town):
+            pass
+    else:
+        assert attempt("market users", town.path).exit_code == 0
+    assert not back_up(town, tmp_path).problems
+    file.rename(tmp_path / "aside")
+
+    assert str(entry) in attempt("market users", town.path).stderr
+    assert "is lost" in failing(town)["portal.accounts"]
+    assert "accounts.db" in "".join(back_up(town, tmp_path).problems)
+    assert is_needed(town)
+
+    if is_of_earlier_release:
+        (tmp_path / "aside").replace(file)
+    else:
+        entry.unlink()
+    assert attempt("market users", town.path).exit_code == 0
+    assert "portal.accounts" not in failing(town)
