@@ -28,6 +28,7 @@ from market.service.renewal import (
     PENDING,
     KeyRenewal,
     RenewalRefused,
+    bring_agents,
     homes_with_keys,
 )
 from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
@@ -180,7 +181,7 @@ async def _of_damaged_home(
     if former:  # else a copy of it could take a party that has never acted
         await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=former))
     if not take_back:
-        await renewal.bring_agents(new, former)
+        await bring_agents(renewal.registrar.acting_as(new), former)
     _install(new, staged.parent)
     log_new_key(records, "certificate", former, new.client_id, home=name)
     shutil.rmtree(staged.rename(_draft(staged)))  # at once, so that no half of it stays

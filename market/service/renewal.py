@@ -25,6 +25,7 @@ from chaincode.registry.records import (
     CertificateStanding,
     Client,
     ClientId,
+    FormerHome,
     Organisation,
     PageOfAgents,
     Succession,
@@ -43,7 +44,7 @@ from market.town.folder import KEY_DAYS, PAIRING, Town
 from market.town.key_faults import key_fault
 from market.town.proofs import read_lineage
 from market.town.records import Records
-from network.client import Refused
+from network.client import AsyncClient, Refused
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 
@@ -93,8 +94,7 @@ class KeyRenewal:
 
     async def read(self, key: str, kind: type[R]) -> R | None:
         """Return a record of the registry, if there is one."""
-        proof = await self.registrar.prove_state([("registry", key)], read_lineage(self._town))
-        return next((decode(each.value.encode(), kind) for each in proof.values), None)
+        return await _read(self._town, self.registrar, key, kind)
 
     async def follow_authority(self) -> bool:
         """Adopt a newer certificate of our CA key from the ledger; tell whether that key is still the CA."""
@@ -157,7 +157,7 @@ class KeyRenewal:
     async def is_accepted(self, name: str) -> bool:
         """Tell whether a member may act through the certificate in its folder."""
         own = Binding(party_id=self._town.party(name), client_id=self._town.member(name).client_id)
-        return (await self.registrar.evaluate("registry:read_standing", own, CertificateStanding)).accepted
+        return await _is_accepted(self.registrar, own)
 
     async def _renew(self, name: str, home: Household | None, *, take_back: bool) -> RenewalResult:
         folder, old = self._town.keys / name, self._town.member(name)
@@ -181,7 +181,7 @@ class KeyRenewal:
             files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
             return outcome
         if home is not None:
-            self._agent_of(home)  # a damaged key must show before the ledger ends the home's agents
+            _agent_of(self._town, home)  # a damaged key must show before the ledger ends the home's agents
         pending = folder / f"{PENDING}{bound}.pem"
         files.replace(pending, to_pem(new.chain), mode=files.PUBLIC)
         files.sync_folder(folder)
@@ -195,35 +195,13 @@ class KeyRenewal:
         await submit_once(self.registrar, "registry:replace_client", binding)
         if home is not None:
             former = pending.stem.removeprefix(PENDING)
-            await self.bring_agents(new, former, own=self._agent_of(home), keeps_others=keeps_others)
+            client, own = self.registrar.acting_as(new), _agent_of(self._town, home)
+            await bring_agents(client, former, own=own, keeps_others=keeps_others)
         pending.replace(pending.with_name("client.pem"))
         files.sync_folder(pending.parent)
         if not keeps_others:
             for file in pending.parent.glob("*.der"):
                 file.unlink()  # so that a lost browser cannot take over again
-
-    async def bring_agents(
-        self, new: ClientIdentity, former: str, *, own: bytes = b"", keeps_others: bool = True
-    ) -> None:
-        """Authorise the former certificate's agents again; only the key `own` gets a longer validity."""
-        client = self.registrar.acting_as(new)
-        listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
-        live = {each.public_key: each for each in listed.items if each.authorised_by == former}
-        if live and not keeps_others:
-            live = {own: live.get(own) or next(iter(live.values()))}
-        ledger = await client.describe()
-        for public_key, each in live.items():
-            until_s = ledger.block_time_s + KEY_DAYS * DAY_S
-            if public_key != own:
-                until_s = each.not_after_s
-                until_s = until_s if ledger.market_clock is None else ledger.market_clock.market_s(until_s)
-            if each.mandate is not None and until_s > ledger.block_time_s + LAST_MOMENTS_S:
-                again = AgentKey(public_key=public_key, mandate=each.mandate, until_s=until_s)
-                await client.submit("registry:authorise_agent", again)
-
-    def _agent_of(self, home: Household) -> bytes:
-        """Return the public key of a home's own agent, at home or hosted; raise `KeyFileError`."""
-        return bytes.fromhex(home.own_agent) or self._town.agent(home.home).key.public_key.spki
 
     async def bound_to(self, name: str, new: ClientIdentity) -> str | None:
         """Return the ID of the certificate that the ledger binds a party to; None if it has never acted."""
@@ -291,6 +269,58 @@ class KeyRenewal:
                 (folder / "ca.key.new").replace(folder / "ca.key")
             files.replace(folder / "ca.pem", to_pem(self.authority.chain), mode=files.PUBLIC)
             files.sync_folder(folder)
+
+
+async def bring_agents(
+    client: AsyncClient, former: str, *, own: bytes = b"", keeps_others: bool = True
+) -> None:
+    """Authorise the former certificate's agents under the client's; only `own` gets a longer validity."""
+    listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+    live = {each.public_key: each for each in listed.items if each.authorised_by == former}
+    if live and not keeps_others:
+        live = {own: live.get(own) or next(iter(live.values()))}
+    ledger = await client.describe()
+    for public_key, each in live.items():
+        until_s = ledger.block_time_s + KEY_DAYS * DAY_S
+        if public_key != own:
+            until_s = each.not_after_s
+            until_s = until_s if ledger.market_clock is None else ledger.market_clock.market_s(until_s)
+        if each.mandate is not None and until_s > ledger.block_time_s + LAST_MOMENTS_S:
+            again = AgentKey(public_key=public_key, mandate=each.mandate, until_s=until_s)
+            await client.submit("registry:authorise_agent", again)
+
+
+async def finish_return(town: Town, registrar: AsyncClient, home: Household) -> None:
+    """Move a home that has come back to the certificate that it got while away; safe to repeat.
+
+    The ledger takes it back with its former certificate. One that is revoked, or of a browser's key, stays.
+    """
+    party_id, new, agent = town.party(home.home), town.member(home.home), _agent_of(town, home)
+    former = await _read(town, registrar, keys.former_home(party_id), FormerHome)
+    if former is None or not former.client_id or former.client_id == new.client_id:
+        return
+    old = await _read(town, registrar, keys.client(former.client_id), Client)
+    if old is None or old.public_key != new.public_key.spki:
+        return
+    binding = Binding(party_id=party_id, client_id=new.client_id)
+    if await _is_accepted(registrar, Binding(party_id=party_id, client_id=old.client_id)):
+        await submit_once(registrar, "registry:replace_client", binding)
+    if await _is_accepted(registrar, binding):
+        await bring_agents(registrar.acting_as(new), old.client_id, own=agent)
+
+
+def _agent_of(town: Town, home: Household) -> bytes:
+    """Return the public key of a home's own agent, at home or hosted; raise `KeyFileError`."""
+    return bytes.fromhex(home.own_agent) or town.agent(home.home).key.public_key.spki
+
+
+async def _read(town: Town, registrar: AsyncClient, key: str, kind: type[R]) -> R | None:
+    proof = await registrar.prove_state([("registry", key)], read_lineage(town))
+    return next((decode(each.value.encode(), kind) for each in proof.values), None)
+
+
+async def _is_accepted(registrar: AsyncClient, binding: Binding) -> bool:
+    return (await registrar.evaluate("registry:read_standing", binding, CertificateStanding)).accepted
 
 
 def homes_with_keys(town: Town, records: Records) -> list[Household]:

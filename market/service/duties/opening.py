@@ -20,7 +20,8 @@ from chaincode.metering.errors import Archived
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.errors import CertificateExpired, CertificateNotYetValid, ClientRevoked, PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
-from identity.errors import KeyFileError
+from identity import files
+from identity.errors import IdentityError, KeyFileError
 from market import inventory
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
@@ -28,6 +29,7 @@ from market.office.tariff_entry import follow_tariff_file, note_opened, read_nex
 from market.service.duties.credit_limits import grant_later
 from market.service.duties.settlement_mode import change_over, with_community_price, with_gain_cap
 from market.service.market import Market, in_turns, submit_once
+from market.service.renewal import finish_return
 from market.tariffs.marketable import require_marketable, require_rules
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
@@ -47,6 +49,9 @@ SPOT_NANO_PER_WH: Final = 500_000
 
 HOMES_OWED: Final = 1_000
 """Smallest number of homes that the utility's own credit limit is sized for."""
+
+RETURNING: Final = "returning"
+"""In a home's folder of keys, from before its move-out is taken back until it acts as the folder says."""
 
 
 async def prepare(market: Market) -> None:
@@ -285,8 +290,20 @@ async def _match_homes(market: Market) -> None:
                 yield registrar.submit("registry:change_home", changed)
 
     await in_turns(changes())
+    returned = {note.parent.name for note in market.town.keys.glob(f"*/{RETURNING}")}
+    returned &= present.keys() - shut_out
+    await in_turns(_finish_return(market, each) for each in households if each.home in returned)
     await _allow_own_credit(market, len(present))
     market.on_ledger, market.connections_kw = present.keys() - shut_out, present
+
+
+async def _finish_return(market: Market, household: Household) -> None:
+    try:
+        await finish_return(market.town, market.member("registrar"), household)
+    except (Refused, IdentityError) as error:
+        log.warning("a home may still have its old certificate", home=household.home, reason=str(error))
+    else:
+        (market.town.keys / household.home / RETURNING).unlink(missing_ok=True)
 
 
 async def _allow_own_credit(market: Market, homes: int) -> None:
@@ -373,6 +390,7 @@ async def _add_home(market: Market, household: Household) -> bool:
         log.warning("a home has another member's name", home=household.home, reason=str(refusal))
         await _allow_credit(market, household.home, 0)
         return False
+    (market.town.keys / household.home / RETURNING).touch(mode=files.PRIVATE)
     try:
         await submit_once(registrar, "registry:move_back", home)
     except Refused as refusal:

@@ -3,22 +3,29 @@
 import json
 import shutil
 import time
+from contextlib import suppress
 from dataclasses import replace
 from datetime import date, timedelta
+from unittest.mock import AsyncMock
 
 import pytest
 
 from chaincode.api import Page
 from chaincode.api.context import Mandate
-from chaincode.registry.records import AgentKey, Binding, Client, PageOfAgents, Succession
+from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents, Succession
 from identity.certificates import Authority
 from identity.credentials import AgentIdentity, SigningKey
 from identity.digests import succession_statement
 from market.agents.household import Household
 from market.billing.bills.proof import check_proof
-from market.service.renewal import KeyRenewal, RenewalRefused, RenewalResult, renew_keys
+from market.office.moves import Move, move
+from market.service import renewal
+from market.service.duties.opening import prepare
+from market.service.renewal import RenewalRefused, RenewalResult, renew_keys
 from market.town.agenda import Duty, Event
+from market.town.clock import ReplayClock
 from market.town.folder import Town
+from market.town.ledger import running_ledger
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
@@ -109,7 +116,7 @@ async def test_a_renewal_that_breaks_off_is_finished_by_the_next_and_leaves_a_br
             raise NotSubmitted("the ledger is away")
 
         with monkeypatch.context() as patch:
-            patch.setattr(KeyRenewal, "bring_agents", lose_the_ledger)
+            patch.setattr(renewal, "bring_agents", lose_the_ledger)
             with pytest.raises(NotSubmitted):
                 await renew_keys(town, endpoint_of(market))
         outcomes = await renew_keys(town, endpoint_of(market))
@@ -174,3 +181,34 @@ def test_the_command_names_a_home_with_a_damaged_key_and_fails(tmp_path):
     assert (done.exit_code, json.loads(done.stdout)["damaged_key"]) == (1, ["ann"])
     assert "from a backup" in done.stderr
     assert "taken_back" not in run("market changes --json", town.path)
+
+
+async def test_a_home_that_was_away_returns_with_its_renewed_certificate_unless_revoked(
+    tmp_path, monkeypatch
+):
+    town, clock = make_town(tmp_path / "town"), ReplayClock(start_s(OPENS) + 3_600)
+    old, later = town.member("ann"), FIRST + timedelta(days=2)
+    async with opened(town, clock) as market:
+        await authorise(market.member("ann"), town.agent("ann").key)
+        for home in ("ann", "bob"):
+            move(town, market.records, Move(home=home, last_day=FIRST), today=OPENS)
+        await clock.wait_until(start_s(later))
+        await prepare(market)
+        stolen = ClientId(client_id=town.member("bob").client_id)
+        await market.member("registrar").submit("registry:revoke_client", stolen)
+    async with running_ledger(town, clock) as endpoint:
+        assert (await renew_keys(town, endpoint))["ann"] is RenewalResult.LEFT
+
+    async with opened(town, clock) as market:
+        for home in ("ann", "bob"):
+            move(town, market.records, Move(home=home, stays=True), today=later)
+        with monkeypatch.context() as patch:
+            patch.setattr(renewal, "bring_agents", AsyncMock(side_effect=InterruptedError))
+            with suppress(InterruptedError, ExceptionGroup):
+                await prepare(market)
+        await prepare(market)
+        agent = await as_agent(market, "ann", town.agent("ann").key)
+        assert (agent.authorised_by, agent.mandate) == (town.member("ann").client_id, MANDATE)
+        for refused in (old, town.member("bob")):
+            with pytest.raises(Refused, match="PARTY_BOUND"):
+                await authorise(market.utility.acting_as(refused), SigningKey.generate())
