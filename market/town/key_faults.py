@@ -1,9 +1,9 @@
-"""The homes whose key files the service could not read; a note in `run/` names them for the checks.
+"""The homes whose keys the service could not read, or that the ledger refuses; notes in `run/` name them.
 
 Reading all homes' keys takes seconds, so a check reads only those that the note names.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from contextlib import contextmanager
 from typing import Final, Literal
 
@@ -13,7 +13,7 @@ from identity.errors import IdentityError, KeyFileError
 from market.town.folder import Town
 from market.town.heartbeat import file_of, read_note, write_note
 
-NOTE: Final = "key-faults"
+NOTE, REFUSED_NOTE = "key-faults", "refused-homes"
 
 UNREADABLE_KEY: Final = "a key file cannot be read"
 """The journal's reason for leaving such a home out."""
@@ -43,6 +43,17 @@ def note_key_fault(town: Town, home: str) -> None:
 def noted_homes(town: Town) -> frozenset[str]:
     """Return the homes whose keys could not be read at some time."""
     return (read_note(file_of(town, NOTE), _Noted) or _Noted()).homes
+
+
+def note_refused(town: Town, homes: Set[str]) -> None:
+    """Name the homes that cannot be registered on the ledger, in place of those named before."""
+    if homes != refused_homes(town):
+        write_note(file_of(town, REFUSED_NOTE), _Noted(frozenset(homes)))
+
+
+def refused_homes(town: Town) -> frozenset[str]:
+    """Return the homes that the service could not register at its last attempt."""
+    return (read_note(file_of(town, REFUSED_NOTE), _Noted) or _Noted()).homes
 
 
 def key_fault(town: Town, home: str) -> str:

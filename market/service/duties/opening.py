@@ -10,7 +10,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.accounts.errors import IssuingLimitReached
-from chaincode.accounts.records import CreditLimit, Party
+from chaincode.accounts.records import Account, CreditLimit, Party
 from chaincode.api import Int64Array, InvalidArgument
 from chaincode.api.context import Mandate
 from chaincode.api.records import decode
@@ -37,7 +37,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.agenda import AHEAD as AHEAD
 from market.town.folder import KEY_DAYS
-from market.town.key_faults import key_fault, noting_key_fault
+from market.town.key_faults import key_fault, note_refused, noting_key_fault
 from market.town.proofs import read_lineage, sealed_tariff
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused, list_all_async
@@ -295,6 +295,7 @@ async def _match_homes(market: Market) -> None:
     await in_turns(_finish_return(market, each) for each in households if each.home in returned)
     await _allow_own_credit(market, len(present))
     market.on_ledger, market.connections_kw = present.keys() - shut_out, present
+    note_refused(market.town, shut_out - market.without_key)
 
 
 async def _finish_return(market: Market, household: Household) -> None:
@@ -342,8 +343,8 @@ def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandat
 async def _add_home(market: Market, household: Household) -> bool:
     """Give a home an account, credit and an agent with limits; its registration comes last.
 
-    Returns False for a home whose keys cannot be read, whose name the ledger refuses, or that has moved out
-    and that the ledger cannot take back.
+    Returns False for a home whose keys cannot be read, whose name is invalid or another's, or that has moved
+    out and that the ledger cannot take back.
     """
     if not market.town.is_ledger_name(household.home):  # 0.2.0 stored such homes
         log.warning("a home's name is not valid on the ledger", home=household.home)
@@ -358,7 +359,10 @@ async def _add_home(market: Market, household: Household) -> bool:
     market.without_key.discard(household.home)
     party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
     registrar = market.member("registrar")
-    await submit_once(registrar, "accounts:open", Party(party_id=party_id))
+    is_new = await submit_once(registrar, "accounts:open", Party(party_id=party_id))
+    if not is_new and await _is_funded_for_another(market, party_id):
+        log.warning("a home has the name of a grid operator's account", home=household.home)
+        return False
     try:
         await _allow_credit(market, household.home, market.settings.credit * NANO)
     except Refused as refusal:
@@ -397,6 +401,15 @@ async def _add_home(market: Market, household: Household) -> bool:
         log.warning("a home has moved out for good", home=household.home, reason=str(refusal))
         return False
     return True
+
+
+async def _is_funded_for_another(market: Market, party_id: str) -> bool:
+    """Tell whether a party has money and has never acted; 0.2.0 noted no names of grid operators."""
+    account = await market.member("bank").evaluate("accounts:statement", Party(party_id=party_id), Account)
+    if account.total_nano <= account.credit_limit_nano:
+        return False
+    bound = [("registry", registry_keys.party(party_id))]
+    return not (await market.member("registrar").prove_state(bound, read_lineage(market.town))).values
 
 
 async def _allow_credit(market: Market, name: str, limit_nano: int) -> None:

@@ -22,7 +22,7 @@ from market.tariffs.tariff import TariffError
 from market.town.agenda import moment_s
 from market.town.exchange_prices import days_to_correct
 from market.town.folder import OFFICERS, Town
-from market.town.key_faults import key_fault, noted_homes
+from market.town.key_faults import key_fault, noted_homes, refused_homes
 from market.town.last_backup import check_backup
 from market.town.readings.inbox import file_notes
 from market.town.records import Records
@@ -57,6 +57,13 @@ HOME_KEYS: Final = Concern(
     "The homes named: they are left out of sessions and orders. A new one gets its bills later.",
     "Put the file back from a backup, readable by the service's user alone. No restart is needed. "
     "Without a backup, use `wattloom market replace-key`.",
+)
+REFUSED_HOMES: Final = Concern(
+    Part.MARKET,
+    "refused_homes",
+    "The homes named: they get no plans, and no bills on the ledger.",
+    "Each has an invalid name or a grid operator's, or has moved out for good; the log says which. "
+    "Give it a last day, and add it under a new name.",
 )
 TARIFF: Final = Concern(
     Part.MARKET,
@@ -93,6 +100,8 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
     yield KEYS.judge(partial(_keys, moment))
     if faults := list(dict.fromkeys(polled_faults(town).values())):
         yield DAMAGED_FILES.failing(faults[0] + (f"; and {len(faults) - 1} more" if faults[1:] else ""))
+    if homes := sorted(refused_homes(town)):
+        yield REFUSED_HOMES.warning(f"cannot be registered on the ledger: {some_of(homes)}")
     try:
         require_whole(town.invoices)
     except BillingError as lost:
