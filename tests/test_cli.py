@@ -9,6 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from chaincode.installed import RULES
+from tests.market.service.town import make_town
 from wattloom.cli import COMMANDS, SUMMARIES, LazyCommand, app
 from wattloom.processes import STARTERS
 from wattloom.terminal import EXTRAS, show_table
@@ -166,3 +167,16 @@ def test_a_table_that_is_piped_cuts_no_name(capsys):
     long = "stadtwerke-sonnenberg-am-see-observer-17"
     show_table(("node", "reason"), [(long, "x " * 200)])
     assert f"{long}   {'x ' * 200}" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "market add-home {} cid --since 9999-12-31",
+        "market proof {0} --home ann --period 9999-12-31 --to {0}/proof",
+        "tariff show {}/tariff.yaml --at 0001-01-01",
+    ],
+)
+def test_a_day_at_the_edge_of_the_calendar_is_refused_in_one_line(tmp_path, line):
+    result = CliRunner().invoke(app, line.format(make_town(tmp_path / "town").path))
+    assert (result.exit_code, "check the year" in result.output) == (2, True)

@@ -25,6 +25,9 @@ if TYPE_CHECKING:
 
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON instead of text.")]
 
+BEYOND_CALENDAR = re.compile(r"date value out of range|year (-?\d+ is out of range|must be in 1\.\.9999)")
+"""The words of `datetime` for arithmetic that leaves its years; it has no error type for that."""
+
 EXTRAS = {
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
     **dict.fromkeys(("gevent", "hdrh", "locust", "psutil", "requests"), "loadtest"),
@@ -132,6 +135,14 @@ def print_errors() -> Iterator[None]:
             raise
         what = error.strerror or str(error)
         fail(f"{error.filename}: {what}" if error.filename else what)
+    except Exception as error:
+        if isinstance(error, OverflowError | ValueError) and BEYOND_CALENDAR.match(str(error)):
+            fail("a day is too near the year 1 or the year 9999; check the year")
+        sql = sys.modules.get("sqlalchemy.exc")  # slow to import, and only in some extras
+        if sql is not None and isinstance(error, sql.OperationalError):
+            reason = str(error.orig).strip().partition("\n")[0]
+            fail(f"a database fails: {reason}; repeat the command when it works again", exit_code=1)
+        raise
 
 
 def fail(sentence: str, *, exit_code: int = 2) -> NoReturn:

@@ -1,11 +1,12 @@
 import asyncio
 import shutil
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, nullcontext
 from datetime import date
 from decimal import Decimal
 from xml.etree import ElementTree
 
 import pytest
+from sqlalchemy.exc import OperationalError
 from typer.testing import CliRunner
 
 from identity.parsing import parse
@@ -130,3 +131,14 @@ def test_the_bank_takes_nothing_while_one_file_is_no_order(tmp_path, text):
     with pytest.raises(bank.FileRefused, match=r"other\.xml: is no file of debits or payouts"):
         bank.take_files(tmp_path, date(2026, 5, 4))
     assert bank.bookings(tmp_path, []) == []
+
+
+def test_a_database_that_goes_away_ends_a_practice_market_with_one_line(practice, monkeypatch):
+    async def lose_it(*_):
+        raise OperationalError("SELECT secret", {}, OSError("the server closed the connection\nand more"))
+
+    monkeypatch.setattr("market.replay.practice.service._go_on", lose_it)
+    monkeypatch.setattr("market.commands.market.practice.portal_beside", lambda *_: nullcontext())
+    result = CliRunner().invoke(app, ["market", "practice", str(practice.town.path)])
+    assert result.exit_code == 1
+    assert "error: a database fails: the server closed the connection; " in result.stderr
