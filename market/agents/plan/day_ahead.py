@@ -35,6 +35,8 @@ NO_TRADE_KWH = 0.0004
 MOST_STALLS = 3
 """Homes that are left out, one by one, because prices do not converge; each try takes seconds."""
 
+STALLED = "prices do not converge, and it costs most"
+
 
 @dataclasses.dataclass(frozen=True, slots=True, eq=False)
 class Opening:
@@ -130,6 +132,10 @@ def plan_together(
     failed : gets each home that is left out because its solve fails or spoils the prices, with the reason
     mandates : by home, the price limits of its agent
     limited : gets each home that is left out because its trades would pass those limits
+
+    Raises
+    ------
+    NotConverged : prices stall also without the `MOST_STALLS` costliest homes
     """
     taking_part, stalls = list(range(len(homes))), 0
 
@@ -146,7 +152,7 @@ def plan_together(
             if broken := np.flatnonzero(sides.broken).tolist():
                 taking_part = without(broken, "no solver finds its answer to the prices")
             elif (stalls := stalls + 1) <= MOST_STALLS:
-                taking_part = without([_costliest(planning)], "prices do not converge, and it costs most")
+                taking_part = without([_costliest(planning)], STALLED)
             else:
                 raise
             continue

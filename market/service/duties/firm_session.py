@@ -13,8 +13,9 @@ from chaincode.metering.records import Period
 from chaincode.transactive.conduct import KEPT_OUT_S, MOST_FAULTS, REMEMBERED_S
 from chaincode.transactive.records import Bill
 from chaincode.transactive.terms import Terms
-from market.agents.plan.day_ahead import Opening, limited_at_clearing, open_by_admm, plan_together
+from market.agents.plan.day_ahead import STALLED, Opening, limited_at_clearing, open_by_admm, plan_together
 from market.agents.plan.session import HostedHome, HostedSession, read_bills
+from market.coordination.questions import NotConverged
 from market.homes.home import Community, Home
 from market.service.health.moment import some_of
 from market.service.health.work import FELL_OUT, KEPT_OUT
@@ -73,14 +74,16 @@ async def trade_firmly(
         note = await _meet(day, [each for each in homes if each.home_id not in out], attempt)
         if note is not None:
             break
+    bound = await _bound(day, homes)
     causes: dict[str, Collection[str]] = {
         AT_FAULT: _faults(market, start_s),
-        "bound by their trades in a failed session": await _bound(day, homes),
+        "bound by their trades in a failed session": bound,
         f"{KEPT_OUT} after repeated faults": barred,
         "left out by their own price limits": day.limited,
     }
     named = (f"{why}: {some_of(sorted(names))}" for why, names in causes.items() if names)
-    return "; ".join([note or "no trades: every session has failed", *named])
+    failed = "every session has failed" if bound else "no trades: every session has failed"
+    return "; ".join([note or failed, *named])
 
 
 async def require_ended(market: Market, day_start_s: int) -> None:
@@ -122,7 +125,12 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
     homes = [each for each in homes if each.home_id not in day.limited]
     if len(homes) < 2:
         return TOO_FEW
-    opening = _opening(day, homes, by_admm=by_admm)
+    try:
+        opening = _opening(day, homes, by_admm=by_admm)
+    except NotConverged:
+        for home in [home for home, why in day.left_out.items() if why == STALLED]:
+            del day.left_out[home]  # prices stall without it too
+        return "no session: prices do not converge"
     if opening is None:
         return "no session: nobody would gain"
     session_id = market.town.session_of(market.day(start_s), attempt)

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager, suppress
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -13,6 +14,7 @@ from chaincode.transactive.records import Phase
 from market.agents.household import Household
 from market.agents.plan.session import HostedSession
 from market.agents.store import Reading, Source
+from market.coordination.questions import NotConverged
 from market.service.duties.firm_session import kept_out
 from market.service.duties.opening import prepare
 from market.service.health.checks import town_checks
@@ -101,6 +103,16 @@ async def start_falsely(market, name, view):
     await market.member(name).submit("transactive:join", joining)
 
 
+async def trade_5_wh(market, name, view):
+    trades = Int64Array([5 * 10**6 * (1 if name == "ann" else -1)] + [0] * 23)
+    decision = SubmitDecision(
+        session_id=view.session.session_id,
+        iteration=max(view.progress.iteration, 1),
+        trades_nano_kwh=trades,
+    )
+    await market.member(name).submit("transactive:submit_decision", decision)
+
+
 def interfere(monkeypatch, market, move, *names):
     """Let the first of these families that is in a session move before the service does, at every step."""
     step = HostedSession._step
@@ -170,15 +182,6 @@ async def test_homes_that_keep_a_failed_session_going_hold_up_no_other_duty(tmp_
 async def test_two_homes_that_settle_a_failed_session_between_them_bind_only_themselves(
     tmp_path, monkeypatch
 ):
-    async def trade_5_wh(market, name, view):
-        trades = Int64Array([5 * 10**6 * (1 if name == "ann" else -1)] + [0] * 23)
-        decision = SubmitDecision(
-            session_id=view.session.session_id,
-            iteration=max(view.progress.iteration, 1),
-            trades_nano_kwh=trades,
-        )
-        await market.member(name).submit("transactive:submit_decision", decision)
-
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, trade_5_wh, "ann")
         await hold_sessions(market, hours=0)
@@ -268,6 +271,26 @@ async def test_a_day_has_three_sessions_at_most(tmp_path, monkeypatch):
         note = await hold_sessions(market, hours=6)
         assert note.startswith(f"no trades: every session has failed; {FELL_OUT}: ann, bob, cleo")
         assert await traders(market) == set()
+
+
+async def test_the_journal_does_not_deny_the_trades_of_a_failed_last_session(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.service.duties.firm_session.MOST_ATTEMPTS", 1)
+    async with before_noon(tmp_path) as market:
+        interfere(monkeypatch, market, trade_5_wh, "ann")
+        await hold_sessions(market, hours=0)
+        keep_going(monkeypatch, market, trade_5_wh, "ann", "bob")
+        note = await hold_sessions(market)
+        assert (await market.trades(FIRST)).any()
+        assert note.startswith("every session has failed; ")
+        assert "; bound by their trades in a failed session: ann, bob" in note
+
+
+async def test_a_day_goes_on_without_firm_trades_if_prices_never_converge(tmp_path, monkeypatch):
+    stall = Mock(side_effect=NotConverged(problem="3000 iterations did not suffice"))
+    monkeypatch.setattr("market.agents.plan.day_ahead.run_in_process", stall)
+    async with before_noon(tmp_path) as market:
+        assert await hold_sessions(market, hours=0) == "no session: prices do not converge"
+        assert failing_duties(market.town, market.records) == []
 
 
 async def test_a_repeated_offender_stays_out(tmp_path):
