@@ -10,7 +10,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.accounts.errors import IssuingLimitReached
-from chaincode.accounts.records import Account, CreditLimit, Party
+from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import Int64Array, InvalidArgument
 from chaincode.api.context import Mandate
 from chaincode.api.records import decode
@@ -359,10 +359,7 @@ async def _add_home(market: Market, household: Household) -> bool:
     market.without_key.discard(household.home)
     party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
     registrar = market.member("registrar")
-    is_new = await submit_once(registrar, "accounts:open", Party(party_id=party_id))
-    if not is_new and await _is_funded_for_another(market, party_id):
-        log.warning("a home has the name of a grid operator's account", home=household.home)
-        return False
+    await submit_once(registrar, "accounts:open", Party(party_id=party_id))
     try:
         await _allow_credit(market, household.home, market.settings.credit * NANO)
     except Refused as refusal:
@@ -401,15 +398,6 @@ async def _add_home(market: Market, household: Household) -> bool:
         log.warning("a home has moved out for good", home=household.home, reason=str(refusal))
         return False
     return True
-
-
-async def _is_funded_for_another(market: Market, party_id: str) -> bool:
-    """Tell whether a party has money and has never acted; 0.2.0 noted no names of grid operators."""
-    account = await market.member("bank").evaluate("accounts:statement", Party(party_id=party_id), Account)
-    if account.total_nano <= account.credit_limit_nano:
-        return False
-    bound = [("registry", registry_keys.party(party_id))]
-    return not (await market.member("registrar").prove_state(bound, read_lineage(market.town))).values
 
 
 async def _allow_credit(market: Market, name: str, limit_nano: int) -> None:

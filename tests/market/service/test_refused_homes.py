@@ -44,12 +44,10 @@ async def test_no_home_is_named_like_a_purse_or_a_grid_operator_with_its_own_fol
 
 
 async def test_a_stored_home_with_such_a_name_is_left_out_alone_and_named(tmp_path, monkeypatch):
-    town, names = make_town(tmp_path / "town"), (*REFUSED, "west", "east")
+    town, names = make_town(tmp_path / "town"), (*REFUSED, "west")
     async with opened(town) as market:
         west, own = market.utility.acting_as(town.certify_grid_operator("west")), Party(party_id="town.west")
         await west.submit("accounts:open", own)
-        await open_account(market.member("registrar"), "town.east")  # funded, and has never acted
-        await pay_in(market.member("bank"), Amount(party_id="town.east", amount_nano=300, reference="a"))
         with monkeypatch.context() as as_an_earlier_release:
             as_an_earlier_release.setattr(Town, "is_ledger_name", lambda *_: True, raising=False)
             town.add_homes([Household(home=it, meter=f"M{it}") for it in names], now_s=start_s(OPENS))
@@ -58,16 +56,22 @@ async def test_a_stored_home_with_such_a_name_is_left_out_alone_and_named(tmp_pa
         assert all(each in note for each in names)
         assert (await bill_of(market, "ann")).amount_nano > 0
         assert (await west.evaluate("accounts:statement", own, Account)).credit_limit_nano == 0
-        east = market.utility.acting_as(town.certify_grid_operator("east"))
-        assert (
-            await east.evaluate("accounts:statement", Party(party_id="town.east"), Account)
-        ).free_nano == 300
 
         assert all(each in left_out(town) for each in names)
         for name in names:
             market.records.change_household(name, until=OPENS - timedelta(days=1))
         await prepare(market)
         assert not left_out(town)
+
+
+async def test_a_new_home_whose_account_a_program_has_funded_is_registered(tmp_path):
+    town = make_town(tmp_path / "town")
+    async with opened(town) as market:
+        await open_account(market.member("registrar"), "town.east")
+        await pay_in(market.member("bank"), Amount(party_id="town.east", amount_nano=300, reference="a"))
+        town.add_homes([Household(home="east", meter="AT9")], now_s=start_s(OPENS))
+        await prepare(market)
+        assert "east" in market.on_ledger
 
 
 async def test_a_home_whose_certificate_is_revoked_comes_back_and_is_billed(tmp_path):
