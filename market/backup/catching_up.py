@@ -16,8 +16,9 @@ from chaincode.accounts.records import Amount
 from chaincode.api import Page
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from chaincode.registry import keys
-from chaincode.registry.records import Client, FormerHome, Home, PageOfAgents, PageOfHomes
+from chaincode.registry.records import Client, ClientStatus, FormerHome, Home, PageOfAgents, PageOfHomes
 from identity.certificates import Authority
+from identity.digests import agent_id
 from identity.errors import IdentityError
 from market.backup.archive import BackupError, Facts
 from market.backup.lost_invoices import require_at_least
@@ -49,6 +50,7 @@ class Missed:
     new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
     replaced_officers : their keys may have been replaced as stolen, and the old ones act again
     other_agents : hosted homes whose agent has no mandate, while a key that the backup lacks has one
+    ended_agents : homes whose agent at home has a revoked key; the market hosts their agent again
     damaged_keys : homes that could not be compared or renewed, because a key file cannot be read
     billed_days : they were billed by readings that the backup lacks
     dropped_days : the ledger has dropped them, and the backup lacks their copies
@@ -66,6 +68,7 @@ class Missed:
     damaged_keys: list[str] = field(default_factory=list)
     replaced_officers: list[str] = field(default_factory=list)
     other_agents: list[str] = field(default_factory=list)
+    ended_agents: list[str] = field(default_factory=list)
 
 
 async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
@@ -97,6 +100,7 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             missed.replaced_officers = [name for name in officers if await _has_new_key(town, renewal, name)]
             await renewal.renew_members(officers, ())
             await _match_homes(town, records, renewal, missed)
+            missed.ended_agents = await _forget_revoked_agents(town, records, renewal)
             hosted = [each.home for each in homes_with_keys(town, records) if each.is_hosted]
             missed.other_agents = [name for name in hosted if await _has_other_agent(town, renewal, name)]
             utility = renewal.registrar.acting_as(town.member("utility"))
@@ -151,6 +155,18 @@ async def _has_new_key(town: Town, renewal: KeyRenewal, officer: str) -> bool:
         return False
     found = await renewal.read(keys.client(bound), Client)  # the ledger knows no key before it has acted
     return found is None or found.public_key != own.public_key.spki
+
+
+async def _forget_revoked_agents(town: Town, records: Records, renewal: KeyRenewal) -> list[str]:
+    """Forget the revoked keys of agents at home, so that the portal revives none; return their homes."""
+    ended = []
+    for each in (each for each in records.households() if each.own_agent):
+        client_id = agent_id(town.party(each.home), bytes.fromhex(each.own_agent))
+        found = await renewal.read(keys.client(client_id), Client)
+        if found is not None and found.status is ClientStatus.REVOKED:
+            records.change_household(each.home, own_agent="")
+            ended.append(each.home)
+    return ended
 
 
 async def _has_other_agent(town: Town, renewal: KeyRenewal, home: str) -> bool:

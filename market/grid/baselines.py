@@ -6,13 +6,14 @@ earn by drawing more. A habit rises only as the home's whole days do, so moving 
 even with a battery, does not raise a baseline.
 """
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from datetime import date, tzinfo
 from hashlib import sha256
 from statistics import median_low
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from chaincode.api import Record
@@ -59,6 +60,7 @@ class Baseline(Record, frozen=True, kw_only=True):
     ------
     salt : that of its hash, hexadecimal
     day_wh, habit_day_wh : import less export of its mean day, and the same when its habit was taken
+    days : the first and last day that it rests on, with its habit; only in the utility's records
     """
 
     salt: str
@@ -66,6 +68,7 @@ class Baseline(Record, frozen=True, kw_only=True):
     weekend: DayProfile
     day_wh: int = 0
     habit_day_wh: int = 0
+    days: tuple[date, date] | UnsetType = UNSET
 
     @property
     def digest(self) -> str:
@@ -95,6 +98,13 @@ class Baseline(Record, frozen=True, kw_only=True):
 
     def _profile(self, event: GridEvent, zone: tzinfo) -> DayProfile:
         return self.weekend if local_time(event.start_s, zone).weekday() >= SATURDAY else self.workday
+
+
+def own_baseline(baseline: Baseline | None, takes_part: Callable[[date], bool]) -> Baseline | None:
+    """Return a baseline as its home gets it; None if a late move has given its days to another tenant."""
+    if baseline is None or not all(map(takes_part, baseline.days or ())):
+        return None
+    return replace(baseline, days=UNSET)  # agents of 0.2.0 refuse an unknown field
 
 
 def _by_clock(row_wh: Sequence[int], event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
@@ -134,8 +144,10 @@ def make_baseline(
         workday=profile(weekend=False),
         weekend=profile(weekend=True),
         day_wh=sum(recent_wh) // len(recent_wh),
+        days=(whole[-1], whole[0]),
     )
     if before is not None and len(before.workday.habit_wh) * slot_s == DAY_S:
+        made = replace(made, days=(min([whole[-1], *(before.days or ())]), whole[0]))
         return _with_habit(made, before.workday.habit_wh, before.weekend.habit_wh, before.habit_day_wh)
     if len(whole) >= HABIT_DAYS:
         return _with_habit(made, made.workday.usual_wh, made.weekend.usual_wh, made.day_wh)

@@ -8,7 +8,7 @@ from chaincode.services.records import GridEvent, Promise
 from market.agents.grid.services import EventInvitation
 from market.agents.household import Household
 from market.endpoint import LedgerClient
-from market.grid.baselines import Baseline
+from market.grid.baselines import Baseline, own_baseline
 from market.grid.operator import list_promises, read_board
 from market.town.folder import Town
 from market.town.records import Records
@@ -35,7 +35,7 @@ class HostedServices:
     async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
         """Return each home's baseline for a grid event; None for a home without one."""
         found = self.records.baselines(event.baselines.digest)
-        return [found.get(each.home) for each in homes]
+        return [own_baseline(found.get(each.home), each.takes_part) for each in homes]
 
     async def promise(self, home: Household, request: SetPromise, /) -> None:
         """Submit a home's promise for a grid event to the ledger, signed by its agent."""

@@ -188,17 +188,19 @@ class RetryBudget:
 
     The first failure at a gateway leads to the next at once. After a round of them pauses double, each
     shortened by a random part so that many clients do not come back together; a gateway's hint is a lower
-    bound.
+    bound. With several gateways a try takes half of the patience at most, so one that hangs leaves time for
+    the next.
     """
 
     def __init__(self, patience_s: float, *, gateways: int) -> None:
         self._ends_s = monotonic() + patience_s
         self.gateways = gateways
         self._failures = 0
+        self._attempt_s = min(ATTEMPT_S, patience_s / 2) if gateways > 1 else ATTEMPT_S
 
     def attempt_s(self) -> float:
         """Return the time limit of the next try."""
-        return max(min(ATTEMPT_S, self._ends_s - monotonic()), 0.001)
+        return max(min(self._attempt_s, self._ends_s - monotonic()), 0.001)
 
     def is_spent(self) -> bool:
         """Tell whether no time is left for another try."""

@@ -366,6 +366,9 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         if missed.other_agents:
             homes = _all(missed.other_agents)
             yield f"homes with a newer agent; name each to renew-keys --take-back, then replace-key: {homes}"
+        if missed.ended_agents:
+            homes = _all(missed.ended_agents)
+            yield f"agents at home were revoked; tell these homes to pair, or enter their devices: {homes}"
         if missed.damaged_keys:
             homes = _all(missed.damaged_keys)
             yield f"homes with a damaged key file; name each to replace-key: {homes}"

@@ -36,6 +36,7 @@ from market.agents.private import facts as private
 from market.agents.private.desk import AskedOrder
 from market.agents.private.trade import LONGEST_S, MOST_NANO_PER_WH
 from market.agents.store import Source
+from market.grid.baselines import own_baseline
 from market.holds.declarations import countersign
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
@@ -176,7 +177,7 @@ def baseline() -> Response:
     """Tell an agent its home's baseline for an event."""
     household, asked = signed(pairing.AskBaseline)
     found = the_portal().records.baselines(asked.digest, home=household.home)
-    return answer(pairing.OwnBaseline(baseline=found.get(household.home)))
+    return answer(pairing.OwnBaseline(baseline=own_baseline(found.get(household.home), household.takes_part)))
 
 
 @bp.post(pairing.BALANCE)

@@ -15,6 +15,7 @@ from market.agents.store import Source
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Receivables
 from market.billing.letters.reminders import pdf_of, read_reminders
+from market.grid.baselines import own_baseline
 from market.office.change_log import log_erasure
 from market.office.customers import customer_of
 from market.portal.answers import PageResponse, download, show
@@ -146,7 +147,11 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
             version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)
         ],
         "archived": [each.row for each in records.archived_of_home(name)],
-        "baselines": records.baselines_of_home(name, lost_days_s=lost_days_s),
+        "baselines": {
+            digest: own
+            for digest, each in records.baselines_of_home(name, lost_days_s=lost_days_s).items()
+            if (own := own_baseline(each, household.takes_part))
+        },
         "payments": portal.views.movements(party, 0, ALWAYS_S),
         "agents": portal.views.agents(party),
     } | (_of_member(portal, household) if portal.town.settings.is_official else {})

@@ -7,6 +7,7 @@ ledger accepts only one proof of an event.
 import asyncio
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
 
@@ -15,16 +16,18 @@ from chaincode.services.delivery import calls_of
 from chaincode.services.errors import ReadingsAwaited
 from chaincode.services.messages import FixBaselines, Prove
 from chaincode.services.records import BASELINE_AGE_S, GridEvent
+from identity.errors import KeyFileError
+from market.agents.household import Household
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed
 from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
-from market.grid.baselines import OLDEST_DAYS, Baseline, digest_of, make_baseline
+from market.grid.baselines import OLDEST_DAYS, Baseline, digest_of, make_baseline, own_baseline
 from market.grid.operator import GridError, list_events, list_promises, read_board, read_event, read_rules
 from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.market import Market
-from market.town.agenda import INCOMPLETE, DutyResult
+from market.town.agenda import AHEAD, INCOMPLETE, DutyResult
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.settings import MarketSettings
@@ -50,6 +53,37 @@ async def keep_baselines(market: Market) -> None:
             await fix_baselines(market)
     except ClientError as error:
         log.warning("baselines are not up to date", reason=str(error))
+
+
+async def skip_for_absent(market: Market, households: Sequence[Household]) -> None:
+    """Skip the events for which homes have promised, and on whose day they do not take part.
+
+    Their agents may have stopped, and the promise would cut and delay the neighbours' pay. A ledger failure
+    is only logged.
+    """
+    now_s = int(market.clock.seconds())
+    days = market.day(now_s), market.day(now_s) + timedelta(days=AHEAD)
+    absent = {
+        market.town.party(each.home): each for each in households if not all(map(each.takes_part, days))
+    }
+    if not absent:
+        return
+    try:
+        for event in (await read_board(market.reader, market.settings.organisation)).events:
+            for promise in await list_promises(market.reader, event.ref) if now_s < event.gate_s else ():
+                home = absent.get(promise.party_id)
+                if home and promise.power_w and not home.takes_part(market.day(event.start_s)):
+                    await _skip(market, home.home, event)
+    except ClientError as error:
+        log.warning("promises of homes that have left are not checked", reason=str(error))
+
+
+async def _skip(market: Market, home: str, event: GridEvent) -> None:
+    for client_of in (market.member, market.agent):  # a browser may keep the home's own key
+        with suppress(Refused, KeyFileError):
+            await client_of(home).submit("services:skip", event.ref)
+            return
+    log.warning("a home that has left keeps its promise", home=home, programme=event.programme_id)
 
 
 async def serve_grid(market: Market) -> list[DutyResult]:
@@ -95,17 +129,17 @@ def _make_baselines(
                 measured[home][day] = reading.net_wh
     calls = [call for event in events for call in calls_of(event)]
     called = {at_s for call in calls for at_s in range(call.start_s, call.end_s, settings.slot_s)}
-    made = {}
+    made, homes = {}, {each.home: each for each in market.records.households()}
     for home, days in measured.items():
         check_stop()
-        salt = town.secret_of(f"baseline/{home}/{today}")
+        salt, last = town.secret_of(f"baseline/{home}/{today}"), before.get(home)
         if found := make_baseline(
             days,
             called=called,
             zone=settings.zone,
             slot_s=settings.slot_s,
             salt=salt,
-            before=before.get(home),
+            before=last if home in homes and own_baseline(last, homes[home].takes_part) else None,
         ):
             made[home] = found
     return made

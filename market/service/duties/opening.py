@@ -27,6 +27,7 @@ from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
 from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
 from market.service.duties.credit_limits import grant_later
+from market.service.duties.grid_services import skip_for_absent
 from market.service.duties.settlement_mode import change_over, with_community_price, with_gain_cap
 from market.service.market import Market, in_turns, submit_once
 from market.service.renewal import finish_return
@@ -57,6 +58,7 @@ RETURNING: Final = "returning"
 async def prepare(market: Market) -> None:
     """Register new homes on the ledger, and open the coming days; safe to repeat."""
     await submit_once(market.utility, "accounts:open", Party(party_id=market.town.party("utility")))
+    await skip_for_absent(market, market.records.households())  # as in `gather`
     await _match_homes(market)
     if market.settings.market_id == market.settings.organisation:
         await submit_once(market.utility, "auction:open_market", _book(market))
@@ -66,6 +68,7 @@ async def prepare(market: Market) -> None:
 async def gather(market: Market, day: date) -> None:
     """Set `market.homes` to the homes that take part on a day, and register arrivals and departures."""
     households = market.records.households()
+    await skip_for_absent(market, households)  # first, for the ledger refuses the keys of a closed home
     waiting = market.without_key & market.connections_kw.keys()
     is_mended = any(not key_fault(market.town, home) for home in waiting)
     if is_mended or market.connections_kw != _present(market, households):
@@ -373,7 +376,8 @@ async def _add_home(market: Market, household: Household) -> bool:
         until_s=now_s + KEY_DAYS * DAY_S,
     )
     try:
-        await market.utility.acting_as(own).submit("registry:authorise_agent", agent)
+        if household.own_agent in ("", agent.public_key.hex()):  # else it has paired; simulations use our key
+            await market.utility.acting_as(own).submit("registry:authorise_agent", agent)
     except Refused as refusal:
         # A home that has taken its key over authorises agents itself; one without a valid key is only billed.
         invalid = ClientRevoked.code, CertificateNotYetValid.code, CertificateExpired.code

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from contextlib import closing
 from datetime import date, timedelta
 from types import SimpleNamespace
 
@@ -9,13 +10,14 @@ import pytest
 
 from chaincode.api import Page
 from chaincode.api.versions import NEWEST_RULES
-from chaincode.registry.records import Client, PageOfAgents
+from chaincode.registry.records import AgentKey, Client, ClientId, PageOfAgents
+from identity.credentials import SigningKey
 from market.agents.household import Household
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
-from market.service.duties.opening import open_days
+from market.service.duties.opening import open_days, usual_mandate
 from market.service.duties.spot_prices import set_prices
 from market.service.health.checks import town_checks
 from market.service.key_replacement import replace_key
@@ -64,6 +66,24 @@ async def test_a_restore_names_the_keys_that_were_replaced_after_the_backup(tmp_
             agents = await market.member("ann").evaluate("registry:list_agents", PageOfAgents(), Page[Client])
         live = [each.client_id for each in agents.items if each.authorised_by == new.member("ann").client_id]
         assert (replaced.may_act, live) == (True, [replaced.new_id])
+
+
+async def test_a_restore_forgets_the_revoked_key_of_an_agent_at_home(tmp_path):
+    clock, spki = ReplayClock(start_s(OPENS) + 3_600), SigningKey.generate().public_key.spki
+    with town_on_a_network(tmp_path, clock, HOMES) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as market:
+            mandate = usual_mandate(HOMES[0], market.tariff, now_s=start_s(OPENS))
+            key = AgentKey(public_key=spki, mandate=mandate, until_s=start_s(JULY))
+            for home in ("bob", "ann"):
+                agent = (await market.member(home).submit("registry:authorise_agent", key, Client)).result
+                market.records.change_household(home, own_agent=spki.hex())
+            file = back_up(old, tmp_path).file
+            await market.member("ann").submit("registry:revoke_agent", ClientId(client_id=agent.client_id))
+        new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+    with closing(new.records()) as records:
+        assert [each.home for each in records.households() if each.is_hosted] == ["ann"]
+    assert missed.ended_agents == ["ann"]
 
 
 async def take_over(file, folder, clock, **wishes):

@@ -1,6 +1,10 @@
 # ruff: noqa: F811 - fixtures of other files
+import json
+from datetime import date
+
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount, Party
 from chaincode.services.messages import Announce, FixBaselines, OpenProgramme, SetPromise
@@ -12,6 +16,7 @@ from market.grid.baselines import Baseline, DayProfile, digest_of
 from market.portal.people.accounts import Role
 from market.town.folder import GRID_OPERATOR
 from network.client import Client
+from tests.market.portal.test_home_data import exported
 from tests.market.portal.test_keys import confirm, take_over, town  # noqa: F401 - a fixture
 from tests.market.portal.test_orders import portal  # noqa: F401 - a fixture
 from tests.market.portal.test_pairing import Computer
@@ -110,3 +115,15 @@ def test_an_agent_at_home_gets_its_own_baseline_alone(app, sign_in, announce):
     computer.join(sign_in(HOME))
     assert computer.call(pairing.BASELINE, asked).json == {"baseline": msgspec.to_builtins(BASELINES[HOME])}
     assert computer.call(pairing.BASELINE, pairing.AskBaseline(digest="1" * 64)).json == {"baseline": None}
+
+
+@pytest.mark.parametrize("first_day", [1, 2])
+def test_no_baseline_of_another_tenants_days_reaches_agent_or_export(app, portal, sign_in, first_day):
+    made = {HOME: replace(BASELINES[HOME], days=(date(2024, 5, 1), date(2024, 5, 9)))}
+    portal.records.put_baselines(digest := digest_of(made), made, made_s=0)
+    portal.records.change_household(HOME, since=date(2024, 5, first_day))
+    computer, family = Computer(app), sign_in(HOME)
+    computer.join(family)
+    own = msgspec.to_builtins(BASELINES[HOME]) if first_day == 1 else None
+    assert computer.call(pairing.BASELINE, pairing.AskBaseline(digest=digest)).json == {"baseline": own}
+    assert json.loads(exported(family)["baselines.json"]).get(digest) == own

@@ -120,6 +120,11 @@ def test_every_submit_ends_in_committed_refused_not_submitted_or_unknown(answers
             assert outcome == ANSWER.committed
 
 
+def test_a_gateway_that_hangs_leaves_patience_for_the_next():
+    assert [RetryBudget(patience_s, gateways=2).attempt_s() for patience_s in (18, 60)] == [9, 10]
+    assert RetryBudget(18, gateways=1).attempt_s() == 10
+
+
 def test_no_last_try_is_so_short_that_it_would_only_leave_doubt():
     assert RetryBudget(0.09, gateways=2).pause_s(NOT_TAKEN) is None
 

@@ -25,6 +25,8 @@ from market.service.duties.grid_services import (
     keep_baselines,
     serve_grid,
 )
+from market.service.duties.opening import gather
+from market.service.hosted_services import HostedServices
 from market.service.views import keeping_views, open_views
 from market.store.records import MovementKind
 from market.store.views import Views
@@ -266,3 +268,27 @@ async def test_an_event_whose_baselines_are_lost_is_not_proven_by_others(tmp_pat
         assert result.status == INCOMPLETE
         assert "its baselines are not in the records" in result.note
         assert (await read_event(market.utility, EVENT)).phase is Phase.FIRM
+
+
+@pytest.mark.parametrize("days_left", [0, -2])
+async def test_a_home_that_has_left_loses_its_promises_without_its_agent(tmp_path, days_left):
+    async with opened(small_town(tmp_path / "town")) as market:
+        await announce(market)
+        market.records.change_household("bob", until=EVENT_DAY + timedelta(days=days_left))
+        await gather(market, EVENT_DAY)
+        promised_w = [(await read_event(market.utility, ref)).promised_w for ref in (EVENT, WINDOW)]
+        assert promised_w == [2_000 if days_left else 4_000, 2_000]
+
+
+async def test_a_late_move_takes_another_tenants_baseline_and_habit_from_a_home(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.grid.baselines.HABIT_DAYS", 3)
+    monkeypatch.setattr("market.grid.baselines.FEWEST_DAYS", 2)
+    async with opened(small_town(tmp_path / "town")) as market:
+        await announce(market)
+        homes = [market.records.household("ann"), market.records.change_household("bob", since=DAYS[1])]
+        hosted = HostedServices(market.town, market.records, market.utility, market.agent)
+        anns, bobs = await hosted.baselines(homes, await read_event(market.utility, EVENT))
+        assert (bool(anns), bobs) == (True, None)
+        await fix_baselines(market)
+        made = market.records.baselines((await read_board(market.utility, "town")).baselines.digest)
+        assert [bool(made[home].workday.habit_wh) for home in ("ann", "bob")] == [True, False]

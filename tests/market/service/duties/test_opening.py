@@ -6,6 +6,8 @@ from datetime import date, timedelta
 import pytest
 from msgspec.structs import replace
 
+from chaincode.registry.records import AgentIds, Mandates
+from identity.credentials import SigningKey
 from identity.tls import TlsAuthority, TlsIdentity, renew_tls
 from market.service.duties.opening import open_days
 from market.service.run import run
@@ -199,3 +201,11 @@ async def test_the_ledgers_certificate_is_extended_at_the_start_and_at_noon(tmp_
         ending = let_end(in_days=20)
         await run(market, until_s=start_s(OPENS) + 12 * 3_600)
     assert TlsIdentity.load(tls).certificate != ending
+
+
+async def test_a_home_that_has_paired_before_its_registration_gets_no_hosted_agent(tmp_path):
+    paired = replace(HOMES[0], own_agent=SigningKey.generate().public_key.spki.hex())
+    async with opened(make_town(tmp_path / "town", [paired, HOMES[1]])) as market:
+        asked = AgentIds(client_ids=[market.agent_key(home).client_id for home in ("ann", "bob")])
+        found = await market.utility.evaluate("registry:read_mandates", asked, Mandates)
+    assert [each is not None for each in found.mandates] == [False, True]
