@@ -68,6 +68,10 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
         with self._database.reading() as connection:
             yield ChangeLog(connection)
 
+    def require_reachable(self) -> None:
+        """Raise if the database does not answer; call it before work elsewhere that is logged afterwards."""
+        self.household("")
+
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""
         rows = self._database.rows(_HOUSEHOLD, home=home)

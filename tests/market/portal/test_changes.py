@@ -15,6 +15,7 @@ from unittest.mock import patch
 
 import pytest
 from msgspec import structs
+from sqlalchemy.exc import OperationalError
 
 from identity.credentials import ClientIdentity, load_pem, to_pem
 from market.agents.household import FormerMeter
@@ -377,6 +378,26 @@ def test_a_metering_points_new_price_is_logged_and_erased_with_its_member(tmp_pa
     assert point not in str(ask("market changes", town.path))
 
 
+def test_nobody_gains_or_loses_access_while_the_log_is_away(app, portal, staff):
+    carl, now_s = staff("carl"), int(time.time())
+    codes = [portal.accounts.invite(*each, now_s=now_s) for each in ((Role.STAFF, ""), (Role.GUEST, "ann"))]
+    before = carl.get("/office/users.json").json
+    away = OperationalError("", {}, OSError("connection refused"))
+    database = portal.records._database
+    with (
+        patch.object(database._reader, "connect", side_effect=away),
+        patch.object(database, "reading", side_effect=away),
+        patch.object(database, "writing", side_effect=away),
+    ):
+        answers = [
+            app.test_client().post(f"/welcome/{code}", data={"name": f"gus{n}", "password": PASSWORD})
+            for n, code in enumerate(codes)
+        ]
+        answers.append(carl.post("/office/users/withdraw", data={"link": before["links"][0]["link_id"]}))
+    assert [each.status_code for each in answers] == [503] * 3
+    assert carl.get("/office/users.json").json == before
+
+
 def test_a_change_that_cannot_be_logged_is_not_made(portal, town):
     with (
         patch("market.town.records.change_log.ChangeLog.add", side_effect=OSError("the disk is full")),
@@ -434,6 +455,15 @@ def test_a_customer_who_has_moved_gets_one_email_or_a_letter_at_each_address(
         send_notices(town, portal.records, now_s=int(time.time()))
     assert len(inbox) == mails
     assert sorted(each["address"] for each in carl.get(f"{PAGE}.json").json["notices"]) == letters
+
+
+def test_a_warning_that_the_server_declines_becomes_a_letter_at_once(staff, portal, town, tmp_path):
+    carl = staff("carl")
+    with mail_server(town, tmp_path) as inbox:
+        change(carl, "ann", iban=NEW)
+        inbox.answer = "554 Sending is paused"
+        send_notices(town, portal.records, now_s=int(time.time()))
+    assert [each["state"] for each in carl.get(f"{PAGE}.json").json["notices"]] == ["to-post"]
 
 
 @pytest.mark.long
