@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from datetime import date
 
 from msgspec.structs import replace
+from sqlalchemy.exc import OperationalError
 
 from market.billing.bank import planning, renewing
 from market.billing.bank.account_terms import follow_setting
@@ -36,6 +37,8 @@ from market.office.waiting_days import bill_waiting_days
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
 from market.town.records import Records
+from wattloom.health import reason_of
+from wattloom.logs import log
 
 
 async def clerks_run(
@@ -50,7 +53,10 @@ async def clerks_run(
         office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
         run = await (preview_run if is_preview else write_run)(office, progress=progress)
     if not is_preview:
-        note_run(records, run.duty_result())
+        try:
+            note_run(records, run.duty_result())
+        except OperationalError as error:  # the run is written, and no later one names its bank files
+            log.warning("the journal lacks this run", reason=reason_of(error))
     return run
 
 

@@ -5,13 +5,15 @@ import io
 import json
 import re
 import zipfile
-from contextlib import AsyncExitStack, closing
+from contextlib import AsyncExitStack, closing, nullcontext
 from datetime import date
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import psutil
 import pytest
 from msgspec.structs import replace
+from sqlalchemy.exc import OperationalError
 from typer.testing import CliRunner
 
 from chaincode.api.records import encode
@@ -24,7 +26,7 @@ from market.office.invoice_runs import process
 from market.office.invoice_runs.months import NO_READINGS, Office
 from market.office.invoice_runs.progress import latest_job
 from market.office.invoice_runs.report import last_run
-from market.office.invoice_runs.run import preview_run, write_run
+from market.office.invoice_runs.run import clerks_run, preview_run, write_run
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
@@ -146,6 +148,17 @@ async def test_the_bank_file_of_a_run_that_was_cut_at_its_end_is_named_once_by_t
         ):
             await write_run(office_of(market))
         assert [(await write_run(office_of(market))).bank_files for _ in range(2)] == [["debits-1-2.xml"], []]
+
+
+async def test_a_clerk_gets_the_report_of_a_run_during_which_the_database_went_away(tmp_path):
+    async with opened(town_of(tmp_path, june(8), june(12))) as market:
+        await stop_over(market, 8, 9, 10, 11, 12)
+        await market.clock.wait_until(start_s(date(2024, 7, 2)))
+        ledger = SimpleNamespace(clock=market.clock.seconds, client=lambda _: nullcontext(market.utility))
+        away = OperationalError("", {}, OSError("connection refused"))
+        with patch("market.office.invoice_runs.run.note_run", side_effect=away):
+            run = await clerks_run(market.town, market.records, ledger, is_preview=False)
+    assert run.bank_files == ["debits-1-2.xml"]
 
 
 async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_again(tmp_path):
