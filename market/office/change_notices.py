@@ -18,7 +18,7 @@ from market.billing.wording import Wording
 from market.office.customers import customers_in_file
 from market.office.home_table import write_table
 from market.town.folder import Town
-from market.town.mail import MailError, NoMailServer, NotSent, connected, send
+from market.town.mail import MailDeclined, MailError, NoMailServer, NotSent, connected, send
 from market.town.records import Records
 from market.town.records.change_log import (
     ChangeAuthor,
@@ -114,8 +114,8 @@ def _send(town: Town, notice: ChangeNotice, now_s: int) -> NoticeState:
     try:
         with connected(settings, town.path) as server:
             send(server, sender=settings.sender, to=notice.email, subject=subject, text=text)
-    except NotSent:
-        if now_s - notice.at_s > GIVE_UP_S:
+    except NotSent as error:
+        if isinstance(error, MailDeclined) or now_s - notice.at_s > GIVE_UP_S:
             return NoticeState.TO_POST
         raise
     except MailError:

@@ -22,7 +22,7 @@ from market.billing.pdf.invoice_sentences import title_of
 from market.billing.wording import Wording
 from market.office.customers import customers_of
 from market.town.folder import Town
-from market.town.mail import MailError, MailRefused, NoMailServer, NotSent, connected, send
+from market.town.mail import MOST_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.town.records import Records
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom import DAY_S
@@ -91,13 +91,27 @@ class PostRoom:
         if (settings := self.town.settings.mail) is None:
             raise BillingError("there is no mail server; name one under [mail] in market.toml")
         require_resumed(self.town.invoices)
+        unanswered = 0
         with outbox.sending(self.town.invoices):
             for each in self.chosen(documents, again=again):
-                if not each.last_s or abs(self.now_s - each.last_s) >= pause_s:
-                    yield outbox.record(self.town.invoices, self._send(settings, each))
+                if each.last_s and abs(self.now_s - each.last_s) < pause_s:
+                    continue
+                if unanswered == MOST_UNANSWERED:
+                    raise NoMailServer("the mail server has ended the connection")
+                customers = self._customers
+                try:
+                    letter = self._letter(customers, *outbox.split_name(each.document))
+                except BillingError as damage:  # not recorded: the document may be too old to be sent
+                    yield replace(each, reason=str(damage))
+                    continue
+                done = outbox.record(self.town.invoices, self._send(settings, each, letter))
+                unanswered = (
+                    0 if done.state is MailState.SENT else unanswered + (done.state is MailState.UNSURE)
+                )
+                yield done
 
-    def _send(self, settings: MailSettings, before: Mailing) -> Mailing:
-        letter, utility = self._letter(*outbox.split_name(before.document)), self._customers.utility
+    def _send(self, settings: MailSettings, before: Mailing, letter: _Letter) -> Mailing:
+        utility = self._customers.utility
         mailing = replace(before, first_s=before.first_s or self.now_s, last_s=self.now_s, reason="")
         if letter.is_outdated:
             return replace(mailing, state=MailState.OUTDATED)
@@ -136,11 +150,11 @@ class PostRoom:
                 return replace(mailing, state=state, reason=str(error))
         return replace(mailing, state=MailState.SENT)
 
-    def _letter(self, kind: str, number: int) -> _Letter:
+    def _letter(self, customers: Customers, kind: str, number: int) -> _Letter:
         folder = self.town.invoices
         reminder = reminders.read_reminder(folder, number) if kind == "reminder" else None
         [issued] = read_invoices(folder, [reminder.first_number if reminder else number])
-        today = reminders.customer_today(self._customers, issued)
+        today = reminders.customer_today(customers, issued)
         customer, address = today or issued.customer, today.email if today else ""
         words = Wording((reminder or issued).customer.language, issued.invoice.currency)
         if reminder is None:

@@ -63,11 +63,12 @@ async def keep_logging(market: Market, tasks: Supervisor) -> None:
 
 
 def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
-    """Return the check of the e-mails that have failed within the last week."""
+    """Return the check of the e-mails that have failed within a week, or still wait after a failure."""
     failed = [
         each
         for each in mailings
-        if (each.reason or each.state is MailState.UNSURE) and now_s - each.last_s < GIVE_UP_AFTER_S
+        if (each.reason or each.state is MailState.UNSURE)
+        and (each.state is MailState.WAITING or now_s - each.last_s < GIVE_UP_AFTER_S)
     ]
     if not failed:
         return UNSENT.ok("none has failed within a week")

@@ -3,6 +3,7 @@
 MailError         the message may have left: never send it again
   MailRefused     it is refused for good
   NotSent         the server cannot take it now
+    MailDeclined  it refuses the message, but perhaps all others too, as for a suspended account
     NoMailServer  it cannot be reached, is not trusted, or refuses the password
 """
 
@@ -22,7 +23,7 @@ from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
 
 PATIENCE_S: Final = 20.0
-OK, WILL_FORWARD = 250, 251
+OK, WILL_FORWARD, TOO_BIG = 250, 251, 552
 PERMANENT: Final = 500
 """SMTP reply codes from this one on are permanent failures. Source: RFC 5321, 4.2.1."""
 
@@ -31,6 +32,12 @@ NO_MAILBOX: Final = re.compile(rb"5\.1\.(1|2|3|6|10)\b")
 
 OVER_QUOTA: Final = re.compile(rb"5\.(3\.1|4\.5)\b")
 """Those of a full or congested server; providers use them for daily limits. Source: RFC 3463, 3.4-3.5."""
+
+OWN_FAULT: Final = re.compile(rb"5\.(2\.[123]|3\.4|6\.[0-9]+)\b")
+"""Those of one message: its recipient's mailbox, its size or its content. Source: RFC 3463, 3.3-3.7."""
+
+MOST_UNANSWERED: Final = 3
+"""A batch ends after this many handovers in a row without an answer, since none of them may be repeated."""
 
 
 class MailError(WattloomError):
@@ -43,6 +50,10 @@ class MailRefused(MailError):
 
 class NotSent(MailError):
     """The message was certainly not sent, and may be retried."""
+
+
+class MailDeclined(NotSent):
+    """The server refuses the message for a reason that its operator may have to mend."""
 
 
 class NoMailServer(NotSent):
@@ -106,8 +117,15 @@ def send(
     except OSError as error:
         raise MailError("the mail server did not say whether it took the message") from error
     if code != OK:
-        is_final = code >= PERMANENT and not OVER_QUOTA.match(reason)
-        raise (MailRefused if is_final else NotSent)(f"the mail server answers {code}")
+        raise _error_of(code, reason)(f"the mail server answers {code}")
+
+
+def _error_of(code: int, reason: bytes) -> type[MailError]:
+    """Classify the refusal of a message; it is final only if it blames this message or its recipient."""
+    if code < PERMANENT or OVER_QUOTA.match(reason):
+        return NotSent
+    is_final = code == TOO_BIG or OWN_FAULT.match(reason) or NO_MAILBOX.match(reason)
+    return MailRefused if is_final else MailDeclined
 
 
 def _name_parties(server: smtplib.SMTP, sender: str, to: str) -> None:

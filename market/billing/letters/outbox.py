@@ -55,7 +55,7 @@ class Mailing(Record, frozen=True, kw_only=True):
     ------
     document : such as invoice-17
     first_s, last_s : the first and the latest attempt, Unix seconds; 0 before the first
-    reason : the server's answer, if it did not take the message
+    reason : the server's answer if it did not take the message, or the file that cannot be read
     """
 
     format: int = 1
@@ -102,15 +102,19 @@ def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
     for kind, numbers in (("invoice", issued_numbers(folder)), ("reminder", reminder_numbers(folder))):
         for number in sorted(numbers, reverse=True) if since else ():
             if (name := f"{kind}-{number}") not in found:
-                written = (
-                    read_reminder(folder, number)
-                    if kind == "reminder"
-                    else read_invoices(folder, [number])[0]
-                )
-                if written.issued_on < (since or date.max):
-                    break  # lower numbers are older
-                found[name] = Mailing(document=name)
+                try:
+                    if _written_on(folder, kind, number) < (since or date.max):
+                        break  # lower numbers are older
+                    found[name] = Mailing(document=name)
+                except BillingError as damage:
+                    found[name] = Mailing(document=name, reason=str(damage))
     return {name: found[name] for name in sorted(found, key=split_name)}
+
+
+def _written_on(folder: Path, kind: str, number: int) -> date:
+    return (
+        read_reminder(folder, number) if kind == "reminder" else read_invoices(folder, [number])[0]
+    ).issued_on
 
 
 def split_name(document: str) -> tuple[str, int]:

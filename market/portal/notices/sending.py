@@ -8,7 +8,7 @@ from market.portal.context import Portal
 from market.portal.language import gettext
 from market.portal.notices.due import FRESH_S, due_notices
 from market.portal.notices.subscriptions import Subscription
-from market.town.mail import NoMailServer, NotSent, connected, send
+from market.town.mail import MailDeclined, NoMailServer, NotSent, connected, send
 from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State
@@ -66,6 +66,8 @@ def _send_to(wish: Subscription, portal: Portal, mail: MailSettings, url: str, n
                 text = f"{notice.text}\n{url}{notice.path}\n\n{footer}\n"
                 try:
                     send(server, sender=mail.sender, to=wish.address, subject=notice.subject, text=text)
-                except NotSent:
+                except NotSent as error:
                     book.release(wish.account, notice.key)
-                    raise
+                    if not isinstance(error, MailDeclined):  # one taken for spam must not hold up the others
+                        raise
+                    log.warning("a notice fails", home=wish.home, reason=str(error))

@@ -23,7 +23,7 @@ from market.office.homes import HomeState, state_of
 from market.portal.language import PORTAL
 from market.portal.people.accounts import INVITED_S, Accounts
 from market.town.folder import Town
-from market.town.mail import MailError, MailRefused, NoMailServer, NotSent, connected, send
+from market.town.mail import MOST_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
 from market.town.settings import MAIL_ADDRESS, MailSettings
@@ -131,9 +131,13 @@ class Inviting:
             homes = sorted(random.sample(homes, most))
         written = customers_in_file(self._town)
         utility = written.utility.name if written else self._town.settings.organisation
+        unanswered = 0
         for home in homes:
+            if unanswered == MOST_UNANSWERED:
+                return replace(mailed, problem="the mail server has ended the connection")
             try:
                 if self._send(settings, home, utility, by):
+                    unanswered = 0
                     mailed.sent.append(home)
                     progress(len(mailed.sent))
             except NoMailServer as error:
@@ -141,6 +145,7 @@ class Inviting:
             except MailError as error:
                 mailed.failed[home] = str(error)
                 if not isinstance(error, NOT_TAKEN):
+                    unanswered += 1
                     mailed.unsure.append(home)
         return mailed
 

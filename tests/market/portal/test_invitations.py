@@ -52,6 +52,13 @@ def test_a_refused_invitation_leaves_no_link_and_no_entry_but_one_that_may_have_
     assert invited(carl) == [("ann", [("way", "", "mail"), ("email", "", "ann@example.org")])]
 
 
+def test_a_server_that_keeps_hanging_up_leaves_the_other_homes_on_the_list(carl, inbox, monkeypatch):
+    monkeypatch.setattr(inviting, "MOST_UNANSWERED", 1)
+    change(carl, "bob", email="bob@example.org")
+    inbox.answer = None
+    assert (carl.post(PAGE, data=MAIL).status_code, to_mail(carl)) == (503, ["bob"])
+
+
 def test_refused_addresses_do_not_keep_the_others_from_their_turn(carl, inbox, monkeypatch):
     monkeypatch.setattr(invitations, "MOST_MAILS", 1)
     change(carl, "bob", email="bob@example.org")

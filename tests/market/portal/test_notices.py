@@ -163,8 +163,10 @@ def test_a_whole_day_far_from_the_usual_is_told(subscribe, send, inbox, portal, 
     assert [each["Subject"] for each in inbox] == ["Sunday, 9 June was an unusual day"] * notices
 
 
-@pytest.mark.parametrize(("answer", "arrive"), [("451 later", 1), (None, 1), ("550 never", 0)])
-def test_a_notice_is_tried_again_only_if_the_server_has_put_it_off(subscribe, send, inbox, answer, arrive):
+@pytest.mark.parametrize(
+    ("answer", "arrive"), [("451 later", 1), (None, 1), ("554 paused", 1), ("554 5.6.0 bad content", 0)]
+)
+def test_a_notice_is_tried_again_only_if_the_server_may_yet_take_it(subscribe, send, inbox, answer, arrive):
     subscribe("bill")
     for inbox.answer in (answer, "250 OK", "250 OK"):
         send()

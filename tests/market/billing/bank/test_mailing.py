@@ -20,7 +20,7 @@ from market.billing.letters.outbox import MailBusy
 from market.billing.letters.reminders import pdf_of
 from market.office.mailing import RETRY_AFTER_S, PostRoom, mailings_of
 from market.office.reminders import write_reminders
-from market.service.mailing import keep_mailing
+from market.service.mailing import judge_mailings, keep_mailing
 from market.town.mail import NoMailServer
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, issue
 from tests.market.billing.bank.statements import transfer
@@ -100,6 +100,7 @@ async def test_earlier_invoices_leave_only_if_a_clerk_names_them(office, inbox, 
         ("recipient_answer", None, "waiting", 2),
         ("answer", "451 4.3.0 Try again", "waiting", 2),
         ("answer", "550 5.4.5 Daily user sending limit exceeded", "waiting", 2),
+        ("answer", "554 Sending is paused for this account", "waiting", 2),
         ("recipient_answer", "550 5.1.1 No such user", "refused", 0),
         ("answer", "552 5.3.4 Too big", "refused", 0),
         ("answer", None, "unsure", 2),
@@ -143,6 +144,27 @@ async def test_a_damaged_record_of_one_email_holds_up_no_other(office, inbox):
     (office.folder / "mail" / "invoice-1.json").write_text("{")
     send(office)
     assert (states(office), len(inbox)) == (["unsure", "sent"], 2)
+
+
+async def test_a_server_that_keeps_hanging_up_does_not_cost_the_whole_batch(office, inbox, sample):
+    for number in (6, 7):
+        issue(office.folder, sample, number, "tom", 100, 0)
+    inbox.answer = None
+    with pytest.raises(NoMailServer):
+        send(office)
+    inbox.answer = "250 OK"
+    assert [(each.document, each.state) for each in send(office)] == [("invoice-7", "sent")]
+
+
+async def test_a_damaged_document_is_named_and_holds_up_no_other(office, inbox):
+    whole = (file := office.folder / "issued" / "1.json").read_bytes()
+    file.write_bytes(whole[:100])
+    assert "1.json" in send(office)[0].reason
+    assert states(office) == ["waiting", "sent"]
+    assert "invoice-1: " in judge_mailings(mailings_of(office.town), now_s=NOW_S).sentence
+    file.write_bytes(whole)
+    send(office)
+    assert (states(office), len(inbox)) == (["sent"] * 2, 2)
 
 
 async def test_two_senders_do_not_send_at_once(office, inbox):
