@@ -25,6 +25,7 @@ from market.agents.household import Household
 from market.agents.ledger import Exchange, exchange_over, planned_over
 from market.agents.plan.slot_plans import PlanningInputs, no_plan, plain_plans, plans_of, unsteered_plan
 from market.agents.store import AgentFault, Plan, Reading, Source
+from market.homes.isolation import HOME_FAULTS, reason_for
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -188,13 +189,14 @@ def _close_slot(agents: Sequence[Agent], start_s: int) -> None:
     calendar, store, nothing = agents[0].ledger.calendar, agents[0].store, Reading(net_wh=[])
     (midnight, place), slot_s = calendar.place(start_s), calendar.slot_s
     known = last_days(calendar, store, [each.household for each in agents], start_s)
-    lived = {
-        agent.household.home: with_slot(
-            days.get(midnight, nothing), place, energy, state_before(days, start_s, slot_s), slot_s=slot_s
-        )
-        for agent, days in zip(agents, known, strict=True)
-        if (energy := agent.open_slots[start_s]).heard_s
-    }
+    lived = {}
+    for agent, days in zip(agents, known, strict=True):
+        if (energy := agent.open_slots[start_s]).heard_s:
+            home, before = agent.household.home, state_before(days, start_s, slot_s)
+            try:
+                lived[home] = with_slot(days.get(midnight, nothing), place, energy, before, slot_s=slot_s)
+            except HOME_FAULTS as fault:
+                log.warning("a slot's telemetry is dropped", home=home, reason=reason_for(fault))
     store.put_readings(midnight, lived, source=Source.LIVE)
     for agent in agents:
         del agent.open_slots[start_s]

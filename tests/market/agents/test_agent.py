@@ -247,3 +247,20 @@ def test_simulated_devices_together_stay_within_the_connection(points):
     seen = devices.read(at(19))
     assert devices.counted_wh == 14_000
     assert (seen.heat_pump_w, seen.car_w, seen.battery_w) == pytest.approx((13_500, 0, 0))
+
+
+def test_a_slot_that_cannot_be_stored_is_lost_to_its_own_home_alone(ledger):
+    class Endless(SimulatedDevices):
+        def read(self, at_s):
+            return replace(super().read(at_s), stored_wh=float("inf"))
+
+    eve = Household(home="eve", meter="AT2")
+    store = MemoryStore([eve, ANN])
+    agents = [
+        Agent(home, ledger, store, kind(home, AROUND, at_s=at(12)))
+        for home, kind in ((eve, Endless), (ANN, SimulatedDevices))
+    ]
+    live_through(agents, at(12))
+    close_slots(agents, at(13))
+    assert list(store.readings(at(0), at(1), source=Source.LIVE)[at(0)]) == ["ann"]
+    assert not any(at(12) in each.open_slots for each in agents)

@@ -153,6 +153,14 @@ def test_set_points_expire_although_nobody_says_so():
     assert (link.sent[-1], guard.status.set_points) == (None, None)
 
 
+@pytest.mark.parametrize("stored_wh", [float("inf"), 1e300])
+def test_a_level_has_a_bound_also_in_a_home_without_a_battery(stored_wh):
+    home = replace(HOUSEHOLD, battery=None)
+    assert Guard(Link(), home, zone=BERLIN).read(EVENING_S).stored_wh == 5_000
+    with pytest.raises(DeviceError, match="the battery's level reads"):
+        Guard(Link(stored_wh=stored_wh), home, zone=BERLIN).read(EVENING_S)
+
+
 def test_only_changes_and_renewals_are_sent():
     guard = guarded(link := Link())
     for step, power_w in enumerate([1_000, 1_020, 990, 1_010, 1_000, 1_100]):
