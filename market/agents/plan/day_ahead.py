@@ -33,7 +33,7 @@ NO_TRADE_KWH = 0.0004
 """A trade below this is rounded to no watt-hour, so that its price does not matter."""
 
 MOST_STALLS = 3
-"""Homes that are left out, one by one, because prices do not converge; each try takes seconds."""
+"""Homes that are left out, one by one, because prices do not converge; each try can take minutes."""
 
 STALLED = "prices do not converge, and it costs most"
 

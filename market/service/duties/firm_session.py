@@ -1,5 +1,6 @@
 """The day's firm trades. If a home makes the session fail, the others meet again without it."""
 
+import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -121,12 +122,12 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
     """Hold one session, and store who is at fault; return its note, or None if another is worth it."""
     market, start_s = day.market, day.period.slot_start_s
     if by_admm := market.settings.trading.coordination == "admm":
-        day.limited |= limited_at_clearing(homes, day.mandates)
+        day.limited |= await asyncio.to_thread(limited_at_clearing, homes, day.mandates)
     homes = [each for each in homes if each.home_id not in day.limited]
     if len(homes) < 2:
         return TOO_FEW
-    try:
-        opening = _opening(day, homes, by_admm=by_admm)
+    try:  # prices that stall take minutes, and devices are steered meanwhile
+        opening = await asyncio.to_thread(_opening, day, homes, by_admm=by_admm)
     except NotConverged:
         for home in [home for home, why in day.left_out.items() if why == STALLED]:
             del day.left_out[home]  # prices stall without it too

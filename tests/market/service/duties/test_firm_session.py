@@ -1,6 +1,7 @@
 """A session of firm trades in a running market, while one family works against it with its own key."""
 
 import asyncio
+import threading
 from contextlib import asynccontextmanager, suppress
 from unittest.mock import Mock
 
@@ -291,6 +292,22 @@ async def test_a_day_goes_on_without_firm_trades_if_prices_never_converge(tmp_pa
     async with before_noon(tmp_path) as market:
         assert await hold_sessions(market, hours=0) == "no session: prices do not converge"
         assert failing_duties(market.town, market.records) == []
+
+
+@pytest.mark.parametrize("coordination", ["second-order", "admm"])
+async def test_prices_that_stall_keep_no_device_from_being_steered(tmp_path, monkeypatch, coordination):
+    threads = set()
+
+    def stall(_):
+        threads.add(threading.current_thread())
+        raise NotConverged(problem="3000 iterations did not suffice")
+
+    monkeypatch.setattr("market.agents.plan.day_ahead.run_in_process", stall)
+    monkeypatch.setattr("market.service.duties.firm_session.open_by_admm", Mock(return_value=None))
+    async with before_noon(tmp_path, coordination) as market:
+        await hold_sessions(market, hours=0)
+    assert threads
+    assert threading.current_thread() not in threads  # that of the event loop, which also ticks
 
 
 async def test_a_repeated_offender_stays_out(tmp_path):
