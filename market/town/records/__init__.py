@@ -69,8 +69,9 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
             yield ChangeLog(connection)
 
     def require_reachable(self) -> None:
-        """Raise if the database does not answer; call it before work elsewhere that is logged afterwards."""
-        self.household("")
+        """Raise if the database takes no write; call it before work elsewhere that is logged afterwards."""
+        with self._database.writing():
+            pass
 
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""

@@ -398,6 +398,19 @@ def test_nobody_gains_or_loses_access_while_the_log_is_away(app, portal, staff):
     assert carl.get("/office/users.json").json == before
 
 
+@pytest.mark.parametrize("path", ["/office/users/withdraw", "/console/utilities", "/console/grid/limit"])
+def test_staff_can_send_no_form_while_the_log_takes_no_entry(portal, staff, path):
+    carl = staff("carl")
+    portal.accounts.invite(Role.GUEST, "ann", now_s=int(time.time()))
+    links = carl.get("/office/users.json").json["links"]
+    locked = OperationalError("", {}, OSError("database is locked"))
+    with patch.object(portal.records._database, "writing", side_effect=locked):
+        answer = carl.post(path, data={"link": links[0]["link_id"]})
+    assert answer.status_code == 503
+    assert "database is locked" in answer.text
+    assert carl.get("/office/users.json").json["links"] == links
+
+
 def test_a_change_that_cannot_be_logged_is_not_made(portal, town):
     with (
         patch("market.town.records.change_log.ChangeLog.add", side_effect=OSError("the disk is full")),
