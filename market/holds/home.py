@@ -6,7 +6,6 @@ that concerns a single purse goes through a hold node, so the ledger's readers c
 
 import time
 from collections.abc import Callable, Container
-from types import NoneType
 from typing import Final
 
 from chaincode.api import Record
@@ -305,7 +304,7 @@ class PurseOwner:
             until_s=until_s,
             opening=purse.opening,
         )
-        await (await self.nodes()).relay("reclaim", request, NoneType)
+        await (await self.nodes()).relay("reclaim", request, Record)
 
     def find(self, beginning: str) -> KeptPurse:
         """Return the only purse whose name, or hash, begins like this; raise `NoPurse`."""

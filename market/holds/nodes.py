@@ -238,7 +238,10 @@ class HoldNodes:
         await own.call("Declare", wire.DeclareRequest(declaration=encode(said)))
 
     async def relay(self, function: str, argument: Record, result: type[Result]) -> Result:
-        """Call an escrow function through a random hold node; raise `NodeRefused` or `NodeSilent`."""
+        """Call an escrow function through a random hold node; raise `NodeRefused` or `NodeSilent`.
+
+        A function that returns nothing answers with an empty `Record`.
+        """
         nodes = secrets.SystemRandom().sample(self._nodes, len(self._nodes))
         for node in nodes[:-1]:
             try:

@@ -1,9 +1,8 @@
 """How a home gets new purses: it pays out of its account or an old purse, and fills them when signed."""
 
-from types import NoneType
 from typing import Final
 
-from chaincode.api import AlreadyExists, NotFound
+from chaincode.api import AlreadyExists, NotFound, Record
 from chaincode.escrow.purses import SIGN_S
 from chaincode.escrow.records import Exit, Order, Ordered, OrderRef
 from chaincode.escrow.statements import purpose_of
@@ -53,7 +52,7 @@ async def fill_purses(home: PurseOwner) -> list[str]:
             if first.paid_by is None:
                 await home.cancel_order(reference)
             else:  # under the home's name, this would tell whose purse has paid
-                await (await home.nodes()).relay("cancel_order", reference, NoneType)
+                await (await home.nodes()).relay("cancel_order", reference, Record)
             home.wallet.forget(order_id)
     return waiting
 

@@ -6,13 +6,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from types import NoneType
 from typing import Final, Protocol
 
 from msgspec.structs import replace
 
 from chaincode.accounts.errors import InsufficientFunds
-from chaincode.api import NotFound
+from chaincode.api import NotFound, Record
 from chaincode.api.records import organisation_of
 from chaincode.escrow.records import Exit, Order, OrderRef, Paid, PaidRef, PurseRef, PurseView, Series, Term
 from chaincode.escrow.statements import commitment_id, purpose_of
@@ -111,7 +110,7 @@ class AgentPurses(PurseOwner):
 
     async def cancel_order(self, order: OrderRef) -> None:
         """Have a hold node cancel an order, as an agent's key may only trade."""
-        await (await self.nodes()).relay("cancel_order", order, NoneType)
+        await (await self.nodes()).relay("cancel_order", order, Record)
 
     async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
         """Get the home's signature for a declaration."""

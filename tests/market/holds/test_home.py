@@ -97,6 +97,15 @@ async def test_money_leaves_a_purse_for_the_account_or_for_new_purses(town):
     assert refusal.value.code == "TERM_OVER"
 
 
+async def test_a_purse_is_reclaimed_after_its_term(town, monkeypatch):
+    async with town.home("ann") as ann:
+        await fill(ann)
+        before_nano = town.free_nano("north.ann")
+        monkeypatch.setattr("chaincode.escrow.payments.load_term", lambda *_: replace(town.term, ends_at_s=0))
+        await ann.reclaim(ann.wallet.purses()[-1].name)
+    assert town.free_nano("north.ann") == before_nano + UNIT
+
+
 async def test_an_order_that_was_never_sent_is_placed_later(town):
     async with town.home("ann") as ann:
         ann.wallet.order(await ann.series(town.term.number, UNIT), 1)  # killed before it was sent
