@@ -108,7 +108,7 @@ def _require_account() -> ResponseReturnValue | None:
     if request.method not in READING and not _may_change(g.account) and not hasattr(view, "is_for_guests"):
         abort(403)
     if request.method not in READING and not {"office", "console"}.isdisjoint(request.blueprints):
-        the_portal().records.require_reachable()  # else a clerk's work would be done, but not logged
+        the_portal().records.require_writable()  # else a clerk's work would be done, but not logged
     if request.endpoint in {"today.show", "trading.show", "money.show", "home.show"} and not g.account.home:
         return redirect(url_for("homes.show"), code=303)
     return None

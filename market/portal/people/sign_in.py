@@ -133,7 +133,7 @@ def accept(code: str) -> ResponseReturnValue:
     name, password = (request.form.get(field, "") for field in ("name", "password"))
     used = _invitation(code, now_s=now_s)
     if used and not used.account:
-        the_portal().records.require_reachable()  # else the new account would be neither logged nor told
+        the_portal().records.require_writable()  # else the new account would be neither logged nor told
     try:
         account = accounts.accept(code, name, password, now_s=now_s)
     except AccountError as error:

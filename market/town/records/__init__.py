@@ -68,7 +68,7 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
         with self._database.reading() as connection:
             yield ChangeLog(connection)
 
-    def require_reachable(self) -> None:
+    def require_writable(self) -> None:
         """Raise if the database takes no write; call it before work elsewhere that is logged afterwards."""
         with self._database.writing():
             pass
