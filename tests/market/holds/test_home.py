@@ -11,6 +11,7 @@ from market.holds.ordering import fill_purses, renew_purse
 from market.holds.payee import check_payment, prove_payment
 from market.holds.wallet import SECRET_FILE, Wallet
 from tests.market.holds.town import UNIT, deal, fill, running_nodes, running_town, soon
+from wattloom import DAY_S
 
 
 @pytest.fixture(scope="module")
@@ -104,6 +105,20 @@ async def test_a_purse_is_reclaimed_after_its_term(town, monkeypatch):
         monkeypatch.setattr("chaincode.escrow.payments.load_term", lambda *_: replace(town.term, ends_at_s=0))
         await ann.reclaim(ann.wallet.purses()[-1].name)
     assert town.free_nano("north.ann") == before_nano + UNIT
+
+
+async def test_an_order_out_of_a_purse_that_nobody_signs_is_cancelled(town, monkeypatch):
+    async with town.home("ann") as ann:
+        await fill(ann)
+        purse = ann.wallet.purses()[-1].name
+        monkeypatch.setattr("market.holds.duties.IN_TIME_S", -DAY_S)
+        await renew_purse(ann, purse, UNIT)
+        assert (await ann.look(purse)).view.balance_nano == 0
+        for module in ("chaincode.escrow.purses", "market.holds.ordering"):
+            monkeypatch.setattr(f"{module}.SIGN_S", -DAY_S)
+        await fill_purses(ann)
+        assert not ann.wallet.unsigned()
+        assert (await ann.look(purse)).view.balance_nano == UNIT
 
 
 async def test_an_order_that_was_never_sent_is_placed_later(town):
