@@ -3,6 +3,8 @@
 from datetime import date
 from functools import partial
 
+from msgspec.structs import replace
+
 from market.billing.invoicing.numbering import InvoicesBusy
 from market.office.customers import CUSTOMERS
 from market.office.invoice_runs.months import Office
@@ -35,7 +37,7 @@ async def _start_or_write(market: Market, event: Event) -> DutyResult:
 
 async def _write_and_note(market: Market, event: Event) -> None:
     try:
-        result = await _write(market, market.day(event.subject_s))
+        result = await _write(market, market.day(event.subject_s), due_on=market.day(event.at_s))
     except (WattloomError, OSError) as error:
         log.warning("duty fails", duty="invoices", reason=str(error))
         result = DutyResult(str(error), WAITS)
@@ -79,10 +81,12 @@ def _has_customers(market: Market) -> bool:
     return (market.town.path / CUSTOMERS).is_file()
 
 
-async def _write(market: Market, through: date) -> DutyResult:
+async def _write(market: Market, through: date, *, due_on: date = date.max) -> DutyResult:
+    """Write a run. If it finds nothing new, count the invoices of one since `due_on`: its entry was lost."""
     if not _has_customers(market):
         return DutyResult(f"no invoices: there is no {CUSTOMERS}")
     now_s = int(market.clock.seconds())  # not the duty's time: payment terms run from the real date
+    earlier = last_run(market.town)
     if market.invoicing is None:
         office = Office(market.town, market.records, market.utility, market.member("bank"), now_s)
         run = await write_run(office, through=through)
@@ -90,4 +94,6 @@ async def _write(market: Market, through: date) -> DutyResult:
         run = await market.invoicing.write_run(through, now_s)
     for warning in run.warnings:
         log.warning(warning)
+    if earlier and earlier.through == through and earlier.today >= due_on and not run.invoices:
+        run = replace(run, invoices=earlier.invoices)
     return run.duty_result()

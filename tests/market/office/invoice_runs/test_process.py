@@ -6,6 +6,7 @@ from datetime import date
 
 import psutil
 import pytest
+from sqlalchemy.exc import OperationalError
 
 from market.agents.household import Household
 from market.billing.invoicing.documents import read_issued
@@ -95,6 +96,24 @@ async def test_slots_and_the_session_go_on_while_invoices_are_written_and_only_b
         await agenda
         await invoicing.ended()
         assert (done[-1], journal_of(market)) == (Duty.BILL, ("done", WRITTEN))
+
+
+@pytest.mark.long
+async def test_a_run_whose_entry_an_outage_has_cost_is_still_in_the_journal(tmp_path, monkeypatch):
+    def away(*_):
+        raise OperationalError("UPDATE", (), OSError("the server has gone"))
+
+    async with before_invoices(tmp_path) as market:
+        market.invoicing = invoicing = Gated(market)
+        await run(market, until_s=DUE_S)
+        with monkeypatch.context() as outage:
+            outage.setattr(type(market.records), "note", away)
+            invoicing.gate.set()
+            await invoicing.ended()
+        assert journal_of(market) == (WAITS, UNDER_WAY)
+        await run(market, until_s=DUE_S + HOUR_S)
+        await invoicing.ended()
+        assert (journal_of(market), invoicing.runs) == (("done", WRITTEN), 2)
 
 
 @pytest.mark.long
