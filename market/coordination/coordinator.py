@@ -47,9 +47,9 @@ class Round:
     barrier: float | None = None
     dual: float | None = None
 
-    def meets(self, tolerance: float) -> bool:
+    def meets(self, tolerance: float, *, leftover_kwh: float = 0.0) -> bool:
         """Tell whether this is a round of exchange ADMM with both residuals within the tolerance."""
-        return self.dual is not None and max(self.imbalance_kwh, self.dual) <= tolerance
+        return self.dual is not None and max(self.imbalance_kwh - leftover_kwh, self.dual) <= tolerance
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -150,7 +150,7 @@ class Conversation:
         imbalance = float(np.linalg.norm(sums["trade"]))
         moved = max(0.0, float(sums["moved"][0]) - imbalance**2 / self.homes)
         self.rounds.append(Round(kind, imbalance, dual=rho * relaxation * moved**0.5))
-        return self.rounds[-1].meets(self.settings.tolerance)
+        return self.rounds[-1].meets(self.settings.tolerance, leftover_kwh=self.settings.leftover_kwh)
 
     def outcome(self, price: FloatArray, *, rho: float, fell_back: bool) -> CoordinationResult:
         """Return the outcome with the last round's prices."""

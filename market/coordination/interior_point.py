@@ -123,8 +123,8 @@ class InteriorPoint:
         return self._kkt.multiply(np.zeros_like(self.u), v)
 
 
-MOST_CENTRING = 80
-"""Largest number of Newton steps in `move_to_central_path`."""
+MOST_CENTRING = 400
+"""Largest number of Newton steps in `move_to_central_path`; a heat pump that is too weak needs over 100."""
 CENTRED, FEASIBLE = 0.5, 1e-8
 """Largest relative distance of s y from the barrier, and largest residual, of a centred home."""
 HELPFUL = 0.95

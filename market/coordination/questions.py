@@ -75,6 +75,7 @@ class CoordinationSettings:
     rho : $/kWh^2, of those rounds; the dual residual is measured with it
     tolerance : of both residuals, kWh and $
     most_rounds : number of rounds after which over-relaxed exchange ADMM takes over
+    leftover_kwh : an imbalance up to this counts as cleared, too
     """
 
     start_price_per_kwh: float = 0.1
@@ -87,6 +88,7 @@ class CoordinationSettings:
     rho: float = 0.01
     tolerance: float = 1e-6
     most_rounds: int = 40
+    leftover_kwh: float = 0.0
 
 
 DEFAULT_SETTINGS = CoordinationSettings()

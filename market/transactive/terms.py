@@ -1,10 +1,13 @@
 """Session terms: a coordinator's offer, a home's check of it, and the bound on the cost of rounding."""
 
+from collections.abc import Iterable
+
 import numpy as np
 
 from chaincode.api import Int64Array
 from chaincode.transactive.terms import Billing, Form, RhoSchedule, Terms
 from market.homes.home import Community, Home, SlotTariff
+from market.homes.own_sun import SLACK_KWH
 from market.units import NANO, WH_PER_KWH, Array, to_nano, to_pico
 from wattloom.errors import WattloomError
 
@@ -73,6 +76,14 @@ def _objection(terms: Terms, home: Home) -> str | None:
     return None
 
 
+def leftover_kwh(homes: Iterable[Home]) -> float:
+    """Return the imbalance that counts as cleared: the 0.1 Wh that each battery may sell beyond its own sun.
+
+    Where nothing else is for sale, so small an offer needs thousands of rounds to bring the price down to it.
+    """
+    return SLACK_KWH * sum(home.own_sun is not None for home in homes)
+
+
 def offered_terms(
     community: Community,
     *,
@@ -102,7 +113,7 @@ def offered_terms(
         rho_schedule=rho_schedule,
         rho_nano=to_nano(rho),
         relaxation_fifths=5 if rho_schedule is RhoSchedule.PAPER else 8,
-        primal_tolerance_nano_kwh=to_nano(TOLERANCE),
+        primal_tolerance_nano_kwh=to_nano(TOLERANCE + leftover_kwh(community.homes)),
         dual_tolerance_nano_per_kwh=to_nano(TOLERANCE),
         max_iterations=max_iterations,
         join_s=round_s,

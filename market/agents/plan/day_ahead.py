@@ -15,12 +15,12 @@ from chaincode.api import Int64Array, Mandate
 from chaincode.transactive.terms import Billing, Terms
 from market.agents.plan.meter_prices import SPREAD_PER_KWH
 from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import BoolArray, NotConverged
+from market.coordination.questions import BoolArray, CoordinationSettings, NotConverged
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Community, Home
 from market.transactive.sessions import PLAIN_FIFTHS
-from market.transactive.terms import offered_terms
+from market.transactive.terms import leftover_kwh, offered_terms
 from market.units import NANO, WH_PER_KWH, to_nano, to_pico
 
 ROUND_S = 300
@@ -76,7 +76,7 @@ def limited_at_clearing(homes: Sequence[Home], mandates: Mapping[str, Mandate]) 
     limited = set[str]()
     while len(others := [each for each in homes if each.home_id not in limited]) > 1:
         try:
-            cleared = run_in_process(others)
+            cleared = run_in_process(others, CoordinationSettings(leftover_kwh=leftover_kwh(others)))
         except NotConverged:  # the session's agents still keep to their mandates
             break
         prices = np.rint(cleared.outcome.price_per_kwh * NANO / WH_PER_KWH).tolist()
@@ -147,7 +147,7 @@ def plan_together(
     while len(taking_part) > 1:
         sides = Homes(planning := [homes[at] for at in taking_part])
         try:
-            outcome = run_in_process(sides).outcome
+            outcome = run_in_process(sides, CoordinationSettings(leftover_kwh=leftover_kwh(planning))).outcome
         except NotConverged:
             if broken := np.flatnonzero(sides.broken).tolist():
                 taking_part = without(broken, "no solver finds its answer to the prices")

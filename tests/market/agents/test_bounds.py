@@ -232,6 +232,11 @@ def beside_two_neighbours(other, *, peak_per_kw=0.0):
 HOT = HeatPump(low_c=30, high_c=30, power_kw=100)
 
 
+def test_a_heat_pump_that_is_too_weak_slows_nobodys_prices():
+    weak = bob(heat_pump=HeatPump(power_kw=0.5))
+    assert not run_in_process(beside_two_neighbours(weak)).outcome.fell_back
+
+
 @pytest.mark.long
 def test_a_home_buys_no_grid_energy_from_neighbours_to_pass_its_connection():
     opening = planned_together(beside_two_neighbours(bob(heat_pump=HOT)), {})
@@ -247,10 +252,10 @@ def test_firm_trades_are_found_without_a_home_that_lifts_the_price_above_the_cap
 
 @pytest.mark.long
 def test_firm_trades_are_found_without_the_costliest_home_if_the_prices_do_not_converge(monkeypatch):
-    def stall_beside_bob(sides):
+    def stall_beside_bob(sides, settings):
         if sides.count == 3:
             raise NotConverged(problem="3000 iterations of exchange ADMM did not suffice")
-        return run_in_process(sides)
+        return run_in_process(sides, settings)
 
     monkeypatch.setattr(day_ahead, "run_in_process", stall_beside_bob)
     homes, failed = beside_two_neighbours(bob(heat_pump=HOT)), {}

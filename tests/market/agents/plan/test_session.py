@@ -1,14 +1,16 @@
 """Homes that one service hosts in a session, on a solo ledger."""
 
 import numpy as np
+import pytest
+from msgspec.structs import replace
 
 from chaincode.registry.records import ClientId
 from chaincode.transactive.messages import Join
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, build_home_problem
-from market.agents.plan.day_ahead import plan_together
+from market.agents.household import HomeBattery, Household, build_home_problem
+from market.agents.plan.day_ahead import open_by_admm, plan_together
 from market.agents.plan.session import HostedHome, HostedSession
-from market.homes.home import Community
+from market.homes.home import Community, SlotTariff
 from market.service.duties.opening import gather
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.terms import registered_limit_wh
@@ -18,22 +20,23 @@ from tests.market.service.town import FIRST, make_town, opened
 HOMES = tuple(Household(home=name, meter=name) for name in ("ann", "bob", "eve"))
 HOURS = np.arange(24)
 SUN_KWH = 3.0 * np.maximum(np.sin((HOURS - 6) / 12 * np.pi), 0.0)
+TARIFF = SlotTariff(0.2, 0.0, 0.06, 14.0, neighbour_charge_per_kwh=0.04, peak_at_meter=True)
 
 
-async def begin(market):
+async def begin(market, *, battery=None, tariffs=(), by_admm=False):
     """Open a session in which Ann has sun to sell; return its id and the hosted homes."""
     await gather(market, FIRST)
     slots = market.slots_of(FIRST)
     homes = [
         build_home_problem(
-            household,
+            replace(household, battery=battery if household.home == "ann" else None),
             tariff,
             Outlook(slots, market.settings.zone),
             load_kwh=np.full(24, 0.5),
             sun_kwh=SUN_KWH if household.home == "ann" else np.zeros(24),
-            state=DeviceState(),
+            state=DeviceState(stored_wh=10_000),
         )
-        for household, tariff in zip(HOMES, market.tariffs(slots), strict=True)
+        for household, tariff in zip(HOMES, tariffs or market.tariffs(slots), strict=True)
     ]
     community = Community(
         name="town",
@@ -45,10 +48,16 @@ async def begin(market):
         description="",
         zone=market.settings.zone,
     )
-    plan = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=np.full(24, 0.15))
+    if by_admm:
+        plan = open_by_admm(community, slot_start_s=slots.start)
+    else:
+        plan = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=np.full(24, 0.15))
+    assert plan.homes == [0, 1, 2]
     hosted = [
         HostedHome(market.town.party(each.home), home, market.agent(each.home), start_kwh)
-        for each, home, start_kwh in zip(HOMES, homes, plan.anchors_kwh, strict=True)
+        for each, home, start_kwh in zip(
+            HOMES, homes, [None] * 3 if by_admm else plan.anchors_kwh, strict=True
+        )
     ]
     session_id = market.town.session_of(FIRST)
     parties = [each.party_id for each in hosted]
@@ -66,6 +75,19 @@ async def test_a_home_that_joins_and_then_ends_its_agent_stops_no_other(tmp_path
         bills = await HostedSession(session_id, hosted, market.member("coordinator"), market.clock).run()
         traded_wh = {bill.party_id: sum(map(abs, bill.trades_wh)) for bill in bills}
         assert min(traded_wh["town.ann"], traded_wh["town.bob"]) > 1_000
+
+
+@pytest.mark.parametrize(("by_admm", "most_iterations"), [(False, 1), (True, 200)])
+async def test_a_battery_full_of_bought_energy_stalls_no_session(tmp_path, by_admm, most_iterations):
+    async with opened(make_town(tmp_path / "town", HOMES)) as market:
+        battery, coordinator = HomeBattery(capacity_kwh=10, power_kw=5), market.member("coordinator")
+        session_id, hosted = await begin(market, battery=battery, tariffs=[TARIFF] * 3, by_admm=by_admm)
+        bills = await HostedSession(session_id, hosted, coordinator, market.clock).run()
+        assert (await SessionCoordinator(coordinator).read(session_id)).progress.iteration <= most_iterations
+    trades_wh = np.array([list(bill.trades_wh) for bill in bills])
+    assert trades_wh[0].sum() < -1_000
+    assert not trades_wh.sum(axis=0).any()
+    assert not trades_wh[:, :7].any()  # before sunrise, it has nothing of its own to sell
 
 
 def test_nobody_else_can_name_a_days_session_before_it_opens(tmp_path):

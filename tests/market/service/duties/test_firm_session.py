@@ -298,7 +298,7 @@ async def test_a_day_goes_on_without_firm_trades_if_prices_never_converge(tmp_pa
 async def test_prices_that_stall_keep_no_device_from_being_steered(tmp_path, monkeypatch, coordination):
     threads = set()
 
-    def stall(_):
+    def stall(*_):
         threads.add(threading.current_thread())
         raise NotConverged(problem="3000 iterations did not suffice")
 
