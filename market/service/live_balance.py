@@ -4,7 +4,9 @@ The portal is another process. It leaves the reports of agents at home in the re
 there; each is overwritten by the next, and deleted when it is stale.
 """
 
+import threading
 from collections.abc import Sequence
+from concurrent.futures import Future, wait
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +18,7 @@ from market.agents.batch import signal_in
 from market.agents.control.balance import FRESH_S, BalanceAggregator, MeteredLimit, Signal
 from market.agents.grid.envelopes import envelopes_of
 from market.agents.household import Household
-from market.agents.ports import Devices
+from market.agents.ports import DeviceError, Devices
 from market.town.records import Records
 from market.town.settings import MarketSettings
 from wattloom.health import Part, State
@@ -27,6 +29,9 @@ TRANSFORMER: Final = Household(home="grid.transformer", meter="transformer", con
 
 UNLIMITED_W: Final = 1e12
 """Stands for no limit; infinity would make NaN of a meter's weight of zero."""
+
+METER_WITHIN_S: Final = 30
+"""Longest wait for a reading, s. A link's own timeouts miss a server that answers byte by byte."""
 
 METERING: Final = Task(
     Part.MARKET,
@@ -61,6 +66,7 @@ class LiveBalance:
         self._at_home: dict[str, Household] = {}
         self._groups: dict[str, int] = {}
         self._may_have_rows, self._tasks = True, tasks or Supervisor()
+        self._reading: Future[float] | None = None
 
     def expect(self, homes: Sequence[Household]) -> None:
         """Set the homes whose reports are accepted: those of `homes` that run their own agent."""
@@ -92,7 +98,7 @@ class LiveBalance:
         signal = signal_in(self._balance, agents, at_s)
         if self.meter is not None:
             with self._tasks.attempt(METERING):
-                grid_w = self.meter.read(at_s).grid_w
+                grid_w = self._read(self.meter, at_s)
                 if signal is not None:  # else nobody answers a correction, and it would wind up
                     self._balance.meter(grid_w, at_s=at_s)
             signal = self._balance.signal(at_s)
@@ -101,9 +107,29 @@ class LiveBalance:
         return signal
 
     def close(self) -> None:
-        """Close the link to the meter."""
-        if self.meter is not None:
+        """Close the link to the meter, unless a reading hangs: closing would wait for that."""
+        if self.meter is not None and not self._is_reading():
             self.meter.close()
+
+    def _is_reading(self) -> bool:
+        return self._reading is not None and not self._reading.done()
+
+    def _read(self, meter: Devices, at_s: int) -> float:
+        """Return the meter's power. All homes' ticks wait for it, so a hung reading is left behind."""
+        reading = Future[float]()
+
+        def read() -> None:
+            try:
+                reading.set_result(meter.read(at_s).grid_w)
+            except Exception as error:  # noqa: BLE001 - `result` raises it
+                reading.set_exception(error)
+
+        if not self._is_reading():
+            self._reading = reading
+            threading.Thread(target=read, name=METERING.name, daemon=True).start()
+            if wait([reading], METER_WITHIN_S).done:
+                return reading.result()
+        raise DeviceError(f"a reading has not ended within {METER_WITHIN_S} seconds")
 
 
 def _limit_of_all(day: DayLimits, place: int, slot_s: int, *, trusts_plan: bool) -> MeteredLimit | None:

@@ -1,6 +1,7 @@
 """The running market checks reports of agents at home against the groups and limits on its ledger."""
 
 import asyncio
+import threading
 from contextlib import closing
 from types import SimpleNamespace
 
@@ -12,8 +13,10 @@ from market.agents.control.balance import BalanceReport, Room
 from market.agents.household import Household
 from market.agents.ports import Telemetry
 from market.grid.limits import set_group, state_limits
-from market.service.live_balance import LiveBalance
+from market.service import live_balance
+from market.service.live_balance import METERING, LiveBalance
 from tests.market.service.town import FIRST, make_town, opened, start_s
+from wattloom.supervision import Supervisor
 
 NAMES = ["ann", "bob", "cem", "liar"]
 HOMES = [Household(home=each, meter=each, own_agent="00") for each in NAMES]
@@ -142,3 +145,31 @@ def test_the_meter_corrects_nothing_while_too_few_report_for_a_signal(tmp_path):
             assert balance.signal([], at_s) is None
         records.put_reports({"liar": (at_s, BalanceReport(draw_w=0))})
         assert balance.signal([], at_s).share == -0.3
+
+
+def test_the_balance_goes_on_by_reports_while_the_meter_hangs(tmp_path, monkeypatch):
+    monkeypatch.setattr(live_balance, "METER_WITHIN_S", 0.01, raising=False)
+    answers, tasks, calls = threading.Event(), Supervisor(), []
+
+    def read(at_s):
+        calls.append(threading.current_thread())
+        answers.wait(5 if calls[-1] is threading.main_thread() else None)
+        return Telemetry(at_s=at_s, grid_w=0)
+
+    with closing(make_town(tmp_path / "town", []).records()) as records:
+        balance = LiveBalance(records, tasks)
+        balance.meter = SimpleNamespace(read=read, close=lambda: pytest.fail("this would hang as well"))
+        balance.expect(HOMES)
+        records.put_reports(dict.fromkeys(NAMES, (0, BalanceReport(draw_w=3_000, less_w=10_000))))
+        for at_s in (0, 15):
+            signal = balance.signal([], at_s)
+            assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.3, False, True)
+        balance.close()
+        answers.set()
+        for each in threading.enumerate():
+            if each.name == METERING.name:
+                each.join()
+        assert len(calls) == 1
+        monkeypatch.undo()
+        assert balance.signal([], 30).is_metered
+        assert not tasks.is_failing(METERING)
