@@ -24,7 +24,7 @@ from market.holds.declarations import PrivateTrade
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late
 from market.service.duties.opening import AHEAD, admit_late
-from market.service.duties.private_trades import trades_of_day
+from market.service.duties.private_trades import split_void
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
@@ -96,7 +96,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
             f"no bills: no home's readings are complete{warning}", INCOMPLETE if warning else DONE
         )
     parties = [market.town.party(home) for home in known]
-    private = trades_of_day(market, private, day)
+    private, void = split_void(market, private, day)
     statements = make_statements(
         PeriodRef(organisation=market.settings.organisation, slot_start_s=slots.start),
         parties,
@@ -127,6 +127,9 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     }
     ways = "".join(f", {count} {way}" for way, count in counts.items() if count)
     note = f"{len(known)} homes billed{ways}, {sum(amounts.values()) / NANO:.2f} in all{warning}"
+    if buyers := sorted({each.party_id for each in void if each.energy_wh > 0}):
+        sellers = sorted({each.party_id for each in void if each.energy_wh < 0})
+        note += f"; private purchases of {_some(buyers)} do not count, because {_some(sellers)} has left"
     return DutyResult(note, INCOMPLETE if warning else DONE)
 
 

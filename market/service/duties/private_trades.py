@@ -36,13 +36,23 @@ def trades_of_day(market: Market, trades: Sequence[PrivateTrade], day: date) -> 
 
     Else a home that has left could sell to a neighbour what the utility delivers, and nobody would pay.
     """
+    return split_void(market, trades, day)[0]
+
+
+def split_void(
+    market: Market, trades: Sequence[PrivateTrade], day: date
+) -> tuple[list[PrivateTrade], list[PrivateTrade]]:
+    """Return a day's private trades that count, and both sides of those whose seller is not billed."""
     slots = market.slots_of(day)
     found = [each for each in trades if each.starts_at_s < slots.stop and each.ends_at_s > slots.start]
     if not found:
-        return []
+        return [], []
     billed = {market.town.party(each.home) for each in market.records.households() if each.takes_part(day)}
     void = {each.commitment_id for each in found if each.energy_wh < 0 and each.party_id not in billed}
-    return [each for each in found if each.commitment_id not in void]
+    return (
+        [each for each in found if each.commitment_id not in void],
+        [each for each in found if each.commitment_id in void],
+    )
 
 
 def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> Iterator[int]:
