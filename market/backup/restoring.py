@@ -228,7 +228,7 @@ def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:
     """Repeat the erasures that are known to have been made since the backup; return their messages."""
     with closing(town.records()) as records:
         for home in filter(None, map(records.household, asked)):
-            ask_for_erasure(town, records, home, today)
+            ask_for_erasure(records, home, today)
         if (town.path / "accounts.db").exists():
             with closing(Accounts(town.accounts_url)) as accounts:
                 for home in records.households():

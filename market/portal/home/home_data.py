@@ -98,7 +98,7 @@ def erase() -> ResponseReturnValue:
         problem = gettext("Type %(name)s to show that you mean it", name=household.home)
         return render_template("erasure.html", figures=figures, problem=problem), 422
     log_erasure(portal.town, portal.records, household, figures.last_day)  # first: no crash may hide it
-    ask_for_erasure(portal.town, portal.records, household, portal.today())
+    ask_for_erasure(portal.records, household, portal.today())
     portal.accounts.erase(household.home)
     session.clear()
     g.account = None
@@ -109,7 +109,7 @@ def erase() -> ResponseReturnValue:
 
 def _erasure(portal: Portal, household: Household) -> Erasure:
     today = portal.today()
-    last = last_day(portal.town, household, today)
+    last = last_day(household, today)
     people = sign_in_names(household.home)
     erased_on = max(erasure_day(last), today + timedelta(days=1))
     return Erasure(home=household.home, people=people, last_day=last, erased_on=erased_on)

@@ -1,7 +1,7 @@
 """Bill one day: turn its readings into statements, and settle them on the ledger."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import date
 from typing import Final
 
@@ -23,8 +23,8 @@ from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late
-from market.service.duties.opening import AHEAD, admit_late
-from market.service.duties.private_trades import split_void
+from market.service.duties.opening import AHEAD, admit_late, was_registered
+from market.service.duties.private_trades import delivered_in, trades_of_day
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
@@ -76,7 +76,8 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
     warning = f"; no readings of {_some(['/'.join(each.meters) for each in missing])}" if missing else ""
     households, before = market.records.households(), await bills_on_ledger(market, day)
-    absent = await _absent_but_billed(market, households, period, before)
+    declared = delivered_in(slots, private)
+    absent = await _absent_but_billed(market, households, period, before, declared)
     no_energy = Reading(net_wh=[0] * len(slots), quality=[Quality.PROVISIONAL] * len(slots))
     known |= dict.fromkeys(absent, no_energy)
     new = [each for each in households if each.home in known and market.town.party(each.home) not in before]
@@ -96,7 +97,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
             f"no bills: no home's readings are complete{warning}", INCOMPLETE if warning else DONE
         )
     parties = [market.town.party(home) for home in known]
-    private, void = split_void(market, private, day)
+    private = trades_of_day(market, declared, day, also_billed=parties)
     statements = make_statements(
         PeriodRef(organisation=market.settings.organisation, slot_start_s=slots.start),
         parties,
@@ -127,19 +128,29 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     }
     ways = "".join(f", {count} {way}" for way, count in counts.items() if count)
     note = f"{len(known)} homes billed{ways}, {sum(amounts.values()) / NANO:.2f} in all{warning}"
-    if buyers := sorted({each.party_id for each in void if each.energy_wh > 0}):
-        sellers = sorted({each.party_id for each in void if each.energy_wh < 0})
-        note += f"; private purchases of {_some(buyers)} do not count, because {_some(sellers)} has left"
-    return DutyResult(note, INCOMPLETE if warning else DONE)
+    return DutyResult(note + _void_note(set(declared) - set(private)), INCOMPLETE if warning else DONE)
+
+
+def _void_note(void: Collection[PrivateTrade]) -> str:
+    buyers = sorted({each.party_id for each in void if each.energy_wh > 0})
+    if not buyers:
+        return ""
+    sellers = sorted({each.party_id for each in void if each.energy_wh < 0})
+    return f"; private purchases of {_some(buyers)} do not count, because {_some(sellers)} has left"
 
 
 async def _absent_but_billed(
-    market: Market, households: Sequence[Household], period: Period, bills: Mapping[str, HomeBill]
+    market: Market,
+    households: Sequence[Household],
+    period: Period,
+    bills: Mapping[str, HomeBill],
+    private: Sequence[PrivateTrade],
 ) -> list[str]:
-    """Return the homes that do not take part on a day, but have a bill of it, or firm trades for it.
+    """Return the homes that do not take part on a day, but have a bill of it, or trades for it.
 
     They are billed for no energy. That takes a bill back, and reverses trades as not kept: else a home that
-    reports its move late would keep what its agent has sold.
+    reports its move late would keep what its agent has sold. Private sales count only until the ledger closes
+    the home, as nothing else ends them.
     """
     day = market.day(period.slot_start_s)
     absent = {market.town.party(each.home): each for each in households if not each.takes_part(day)}
@@ -150,6 +161,8 @@ async def _absent_but_billed(
     ]
     trades = await read_trades_of(market.utility, period, recent) if recent else {}
     traded = {each for each in recent if any(trades[each].energy_wh) or any(trades[each].paid_nano)}
+    sellers = absent.keys() & {each.party_id for each in private if each.energy_wh < 0}
+    traded |= {each for each in sellers if await was_registered(market, absent[each].home, day)}
     return [each.home for party_id, each in absent.items() if party_id in bills or party_id in traded]
 
 

@@ -7,7 +7,6 @@ so do the meter files, which hold many homes. Source: GDPR, articles 17(1) and 1
 import re
 import shutil
 from collections.abc import Iterator
-from contextlib import suppress
 from datetime import date, timedelta
 from pathlib import Path
 
@@ -19,8 +18,6 @@ from market.agents.household import Household
 from market.billing.bank.items import open_items
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
-from market.negotiation.errors import Unreadable
-from market.negotiation.terms import Side
 from market.office.customers import CUSTOMERS
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import last_run
@@ -35,19 +32,9 @@ from wattloom.processes import check_stop
 from wattloom.yaml_form import parse_texts
 
 
-def last_day(town: Town, household: Household, today: date) -> date:
-    """Return a home's last day if it leaves now: tomorrow is traded today.
-
-    It stays for the private sales that it has offered or agreed to, or their buyers would pay twice.
-    """
-    days = [today + timedelta(days=1)]
-    with suppress(Unreadable):  # a damaged file must not keep a family from leaving
-        days += [
-            town.settings.calendar.day(each.delivery[-1])
-            for each in desk_of(town, household.home).trades()
-            if each.side is Side.SELLER and each.left is None and not each.negotiation.my_turn
-        ]
-    return min(household.until or date.max, max(days))
+def last_day(household: Household, today: date) -> date:
+    """Return a home's last day if it leaves now: tomorrow is traded today."""
+    return min(household.until or date.max, today + timedelta(days=1))
 
 
 def erasure_day(last: date) -> date:
@@ -56,9 +43,9 @@ def erasure_day(last: date) -> date:
     return date(last.year + years, month + 1, 1)
 
 
-def ask_for_erasure(town: Town, records: Records, household: Household, today: date) -> None:
+def ask_for_erasure(records: Records, household: Household, today: date) -> None:
     """Set a home's last day, and mark it to be erased when its bills are final."""
-    records.change_household(household.home, until=last_day(town, household, today), wants_erasure=True)
+    records.change_household(household.home, until=last_day(household, today), wants_erasure=True)
 
 
 def erase_due(town: Town, records: Records, today: date) -> list[str]:

@@ -77,18 +77,24 @@ async def gather(market: Market, day: date) -> None:
     market.homes = [each for each in households if each.takes_part(day) and each.home not in shut_out]
 
 
+async def was_registered(market: Market, home: str, day: date) -> bool:
+    """Tell whether the ledger has a home, or has closed it only after a day had begun."""
+    if home in market.on_ledger:
+        return True
+    key, start_s = registry_keys.former_home(market.town.party(home)), market.slots_of(day).start
+    proof = await market.member("registrar").prove_state([("registry", key)], read_lineage(market.town))
+    return any(decode(found.value.encode(), FormerHome).until_s > start_s for found in proof.values)
+
+
 async def admit_late(market: Market, homes: Sequence[Household], day: date) -> list[str]:
     """Make homes billable on a day on which the ledger has them as closed, or does not know them.
 
     Such a home is registered, and closed again if it has left. Returns those that the ledger refuses, and
     those that `market.without_key` now names.
     """
-    registrar, start_s = market.member("registrar"), market.slots_of(day).start
     refused, is_changed = [], False
-    for each in (each for each in homes if each.home not in market.on_ledger):
-        key = registry_keys.former_home(market.town.party(each.home))
-        proof = await registrar.prove_state([("registry", key)], read_lineage(market.town))
-        if not any(decode(found.value.encode(), FormerHome).until_s > start_s for found in proof.values):
+    for each in homes:
+        if not await was_registered(market, each.home, day):
             is_changed, market.connections_kw = True, {}  # after a failure, too, homes are matched again
             if not await _add_home(market, each):
                 refused.append(each.home)

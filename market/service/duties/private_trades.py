@@ -1,6 +1,6 @@
 """Private trades that homes have declared to the utility's hold node: bills count their energy as paid."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from datetime import date, timedelta
 
@@ -31,37 +31,37 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
         raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error
 
 
-def trades_of_day(market: Market, trades: Sequence[PrivateTrade], day: date) -> list[PrivateTrade]:
+def delivered_in(slots: range, trades: Sequence[PrivateTrade]) -> list[PrivateTrade]:
+    """Return the trades whose delivery overlaps some slots."""
+    return [each for each in trades if each.starts_at_s < slots.stop and each.ends_at_s > slots.start]
+
+
+def trades_of_day(
+    market: Market, trades: Sequence[PrivateTrade], day: date, *, also_billed: Collection[str] = ()
+) -> list[PrivateTrade]:
     """Return a day's private trades, except those sold by a home that this utility does not bill that day.
 
     Else a home that has left could sell to a neighbour what the utility delivers, and nobody would pay.
+    `also_billed` are party IDs that get a bill even if they do not take part.
     """
-    return split_void(market, trades, day)[0]
-
-
-def split_void(
-    market: Market, trades: Sequence[PrivateTrade], day: date
-) -> tuple[list[PrivateTrade], list[PrivateTrade]]:
-    """Return a day's private trades that count, and both sides of those whose seller is not billed."""
-    slots = market.slots_of(day)
-    found = [each for each in trades if each.starts_at_s < slots.stop and each.ends_at_s > slots.start]
-    if not found:
-        return [], []
+    if not (found := delivered_in(market.slots_of(day), trades)):
+        return []
     billed = {market.town.party(each.home) for each in market.records.households() if each.takes_part(day)}
+    billed.update(also_billed)
     void = {each.commitment_id for each in found if each.energy_wh < 0 and each.party_id not in billed}
-    return (
-        [each for each in found if each.commitment_id not in void],
-        [each for each in found if each.commitment_id in void],
-    )
+    return [each for each in found if each.commitment_id not in void]
 
 
 def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> Iterator[int]:
     """Yield the start of each day whose statements do not match these private trades."""
     for back in range(1, LATE_DAYS + 1):
         day = market.day(at_s) - timedelta(days=back)
-        if own := trades_of_day(market, trades, day):
-            slots = market.slots_of(day)
-            statements = market.records.statements(slots.start, slots.start + 1)
-            billed = [list(each.private_wh) or [0] * len(slots) for each in statements]
-            if billed != per_slot(own, [each.party_id for each in statements], slots).tolist():
-                yield slots.start
+        if not delivered_in(slots := market.slots_of(day), trades):
+            continue
+        statements = market.records.statements(slots.start, slots.start + 1)
+        parties, eve = [each.party_id for each in statements], day - timedelta(days=1)
+        leaving = [market.town.party(each.home) for each in market.records.households() if each.until == eve]
+        own = trades_of_day(market, trades, day, also_billed=[*parties, *leaving])  # the ledger has those
+        billed = [list(each.private_wh) or [0] * len(slots) for each in statements]
+        if own and billed != per_slot(own, parties, slots).tolist():
+            yield slots.start

@@ -11,18 +11,14 @@ import yaml
 from msgspec import structs
 
 from market.agents.household import Household
-from market.agents.private.codes import code_of
 from market.agents.store import Source
 from market.billing.customers import Customer
 from market.grid.baselines import Baseline, DayProfile
-from market.negotiation.sealing import NegotiationKey
-from market.negotiation.terms import Side
 from market.office.moves import Move, move
 from market.portal.people.accounts import Role
 from market.replay.run import replay
 from market.replay.town import open_town
 from market.service.duties.erasure import erase_due, erasure_day
-from market.service.private_trading import desk_of
 from market.town.settings import SettingsError
 from tests.market.portal.conftest import PASSWORD, copy_of
 from tests.market.replay.days import write_days
@@ -100,18 +96,6 @@ def test_erasure_needs_the_home_its_password_and_its_name(sign_in, portal):
     assert home.post("/home/erasure", data=ERASE | {"home": "home0002"}).status_code == 422
     assert not portal.records.household("home0001").wants_erasure
     assert len(portal.accounts.of_home("home0001")) == 2
-
-
-@pytest.mark.parametrize(("side", "days"), [(Side.SELLER, 2), (Side.BUYER, 1)])
-def test_a_home_stays_until_its_private_sales_are_billed(sign_in, portal, town, side, days):
-    home, now_s, today = sign_in("home0001"), int(portal.now_s()), portal.today()
-    start_s = town.settings.calendar.slots_of(today + timedelta(days=2)).start
-    hour, code = range(start_s, start_s + 3_600), code_of(NegotiationKey.generate().public_key)
-    desk_of(town, "home0001").offer(code, side, energy_wh=1, price_nano_per_wh=1, delivery=hour, at_s=now_s)
-    last = today + timedelta(days=days)
-    assert home.get("/home/erasure.json").json["last_day"] == str(last)
-    home.post("/home/erasure", data=ERASE)
-    assert portal.records.household("home0001").until == last
 
 
 def test_accounts_go_at_once_and_records_on_the_day_that_the_page_names(sign_in, portal, town, tmp_path):

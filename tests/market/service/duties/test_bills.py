@@ -1,4 +1,3 @@
-from contextlib import closing
 from datetime import timedelta
 
 import pytest
@@ -9,8 +8,6 @@ from chaincode.registry.records import Home, PageOfHomes
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.billing.bills.statement import audit
-from market.holds.declarations import PrivateTrade
-from market.service.duties.bills import bill_day
 from market.service.duties.morning import run_morning
 from market.town.agenda import Duty, Event
 from network.client import AsyncClient, Refused
@@ -147,19 +144,6 @@ async def test_a_home_is_billed_for_the_days_on_which_it_takes_part_also_after_i
         there = await market.member("registrar").evaluate("registry:list_homes", asked, Page[Home])
         assert [home.party_id for home in there.items] == ["town.ann"]
         assert await _amounts(market) == [BILLED_NANO, 2 * BILLED_NANO]
-
-
-async def test_the_journal_names_who_has_bought_in_private_from_a_home_that_has_left(town):
-    with closing(town.records()) as records:
-        records.change_household("bob", until=FIRST - timedelta(days=1))
-    deal = {"commitment_id": "c", "purse": "p", "partner": "town", "term": 1}
-    deal |= {"starts_at_s": start_s(FIRST), "ends_at_s": start_s(FIRST) + 3_600}
-    trades = [PrivateTrade(party_id=f"town.{h}", energy_wh=wh, **deal) for h, wh in (("ann", 5), ("bob", -5))]
-    async with opened(town) as market:
-        write_readings(town.path / "readings" / "day.csv")
-        await morning_after(market, FIRST)
-        result = await bill_day(market, start_s(FIRST), trades)
-    assert "private purchases of town.ann do not count, because town.bob has left" in result.note
 
 
 async def test_a_home_with_a_meter_for_each_direction_is_billed_by_both(tmp_path):

@@ -1,8 +1,11 @@
+from datetime import timedelta
+
 import pytest
 from msgspec.structs import replace
 
 from market.holds.declarations import PrivateTrade
 from market.service.duties.bills import bill_day
+from market.service.duties.opening import gather
 from market.service.duties.private_trades import billed_otherwise
 from tests.market.service.duties.test_settlement_mode import changed
 from tests.market.service.town import (
@@ -32,17 +35,37 @@ BOB_SELLS_ALL_THAT_ANN_USES = [
 ]
 
 
-@pytest.mark.parametrize(("last_day", "pays"), [(FIRST, False), (OPENS, True)])
+@pytest.mark.parametrize(("last_day", "pays"), [(FIRST, False), (OPENS - timedelta(days=2), True)])
 async def test_a_private_purchase_leaves_the_bill_only_while_its_seller_is_billed(tmp_path, last_day, pays):
     trades = BOB_SELLS_ALL_THAT_ANN_USES
     async with opened(make_town(tmp_path / "town")) as market:
         market.records.change_household("bob", until=last_day, feed_in_meter="AT9")
+        await gather(market, OPENS)  # closes a home that has left
         write_readings(market.town.inbox / "day.csv", meters=["AT1", "AT9"])
         write_readings(market.town.inbox / "idle.csv", meters=["AT2"], kwh="0")
         await morning_after(market, FIRST)
-        await bill_day(market, start_s(FIRST), trades)
+        result = await bill_day(market, start_s(FIRST), trades)
         assert ((await bill_of(market, "ann")).amount_nano > 0) == pays
+        assert (
+            "private purchases of town.ann do not count, because town.bob has left" in result.note
+        ) == pays
         assert not list(billed_otherwise(market, trades, at_s=int(market.clock.seconds())))
+
+
+async def test_a_seller_that_has_moved_out_pays_back_what_it_has_sold_for_the_next_day(tmp_path):
+    trades = [replace(each, price_nano_per_wh=100_000) for each in BOB_SELLS_ALL_THAT_ANN_USES]
+    async with opened(make_town(tmp_path / "town")) as market:
+        market.records.change_household("bob", until=OPENS)
+        write_readings(market.town.inbox / "day.csv")
+        await morning_after(market, FIRST)
+        now_s = int(market.clock.seconds())
+        assert list(billed_otherwise(market, trades, at_s=now_s)) == [start_s(FIRST)]
+        await bill_day(market, start_s(FIRST), trades)
+        assert not list(billed_otherwise(market, trades, at_s=now_s))
+        ann, bob = [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")]
+    purses_nano, tariff_nano = 12_000 * 100_000, 500 * (19 * 200_000 + 5 * 350_000)
+    assert ann + purses_nano == tariff_nano
+    assert bob >= purses_nano
 
 
 @pytest.mark.parametrize("price_nano_per_wh", [10_000, 900_000])
