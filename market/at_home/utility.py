@@ -8,7 +8,7 @@ from http.client import HTTPException
 from pathlib import Path
 from typing import Final, TypeVar
 from urllib.error import URLError
-from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler, Request
+from urllib.request import OpenerDirector, ProxyHandler, Request
 
 import msgspec
 
@@ -18,6 +18,7 @@ from market.at_home.settings import HomeError
 from market.tariffs.spot import is_loopback
 from network.client.release import UPGRADE
 from wattloom.errors import WattloomError
+from wattloom.timely_http import TimelyHTTPHandler, TimelyHTTPSHandler
 from wattloom.unknown_fields import known_part
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)
@@ -68,10 +69,12 @@ class PortalClient:
         self._opener = OpenerDirector()  # which follows no redirect: a code goes to the named server alone
         self._opener.add_handler(ProxyHandler({} if is_loopback(url) else None))
         try:
-            secure = url.startswith("https:") and HTTPSHandler(context=ssl.create_default_context(cafile=ca))
+            secure = url.startswith("https:") and TimelyHTTPSHandler(
+                context=ssl.create_default_context(cafile=ca)
+            )
         except OSError as error:
             raise HomeError(f"{ca}: cannot be read as certificates in PEM ({error.strerror})") from error
-        self._opener.add_handler(secure or HTTPHandler())
+        self._opener.add_handler(secure or TimelyHTTPHandler())
 
     def call(
         self, path: str, record: msgspec.Struct, result_type: type[RecordT], *, timeout_s: float = TIMEOUT_S

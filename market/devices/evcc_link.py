@@ -18,6 +18,7 @@ import msgspec
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.devices.links import BATTERY, TIMEOUT_S, DeviceFaults, DeviceTraits, LinkDown, tls_context
 from market.devices.settings import EvccSettings
+from wattloom.timely_http import timely
 
 if TYPE_CHECKING:
     from market.agents.household import Household
@@ -95,7 +96,7 @@ class Evcc:
 
     def _request(self, method: str, path: str, kind: type[T]) -> T:
         address = urlsplit(self._url).netloc
-        connection = (
+        connection = timely(
             HTTPConnection(address, timeout=TIMEOUT_S)
             if self._tls is None
             else HTTPSConnection(address, timeout=TIMEOUT_S, context=self._tls)

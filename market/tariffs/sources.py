@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.error import URLError
 from urllib.parse import urlsplit
-from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler
+from urllib.request import OpenerDirector, ProxyHandler
 
 import numpy as np
 
@@ -28,6 +28,7 @@ from market.tariffs.price_json import read_json
 from market.tariffs.price_table import read_table
 from market.tariffs.series import COUPLED, MAX_PRICES, PriceSeries, Wanted, put
 from market.tariffs.spot import QUARTER_S, Spot, block_means, is_loopback, quarters_of
+from wattloom.timely_http import TimelyHTTPHandler, TimelyHTTPSHandler
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 """Of one file or answer, also unpacked. A year of quarter hours takes 1 MB as CSV, and 5 MB as XML."""
@@ -283,7 +284,11 @@ def _read_part(name: Path, part: FilePart, wanted: Wanted, found: LoadedPrices) 
 def _get(url: str, name: Path) -> bytes:
     """Return the content at a URL. No redirect is followed: the token goes to the named server alone."""
     opener = OpenerDirector()
-    for handler in (ProxyHandler({} if is_loopback(url) else None), HTTPHandler(), HTTPSHandler()):
+    for handler in (
+        ProxyHandler({} if is_loopback(url) else None),
+        TimelyHTTPHandler(),
+        TimelyHTTPSHandler(),
+    ):
         opener.add_handler(handler)
     try:
         with closing(opener.open(url, timeout=TIMEOUT_S)) as answer:

@@ -23,6 +23,7 @@ import websocket
 from market.agents.ports import DeviceError
 from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
 from market.devices.settings import url_mistake
+from wattloom.timely_http import timely
 
 T = TypeVar("T")
 
@@ -239,8 +240,8 @@ class HomeAssistant:
     def _new_connection(self) -> HTTPConnection:
         address = urlsplit(self._url).netloc
         if self._tls is None:
-            return HTTPConnection(address, timeout=2 * TIMEOUT_S)
-        return HTTPSConnection(address, timeout=2 * TIMEOUT_S, context=self._tls)
+            return timely(HTTPConnection(address, timeout=2 * TIMEOUT_S))
+        return timely(HTTPSConnection(address, timeout=2 * TIMEOUT_S, context=self._tls))
 
     def _usable_token(self) -> str:
         if self._refused_at is not None:

@@ -11,13 +11,14 @@ from pathlib import Path
 from typing import Annotated, Final, TypeVar
 from urllib.error import URLError
 from urllib.parse import urlencode, urlsplit
-from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler, Request
+from urllib.request import OpenerDirector, ProxyHandler, Request
 
 import msgspec
 from msgspec import Meta
 
 from market.grid.operator import GridError
 from market.tariffs.spot import is_loopback
+from wattloom.timely_http import TimelyHTTPHandler, TimelyHTTPSHandler
 
 T = TypeVar("T")
 
@@ -70,7 +71,7 @@ class VtnClient:
         except OSError as error:
             raise GridError(f"{ca}: is no readable root certificate (PEM)") from error
         self._opener = OpenerDirector()
-        for handler in (ProxyHandler({}), HTTPHandler(), HTTPSHandler(context=context)):
+        for handler in (ProxyHandler({}), TimelyHTTPHandler(), TimelyHTTPSHandler(context=context)):
             self._opener.add_handler(handler)
 
     def all_of(self, collection: str, kind: type[T]) -> list[T]:

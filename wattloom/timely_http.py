@@ -1,0 +1,58 @@
+"""HTTP clients whose answers end in time.
+
+A socket's timeout holds for each read, so a server that answers byte by byte could keep its caller for ever.
+"""
+
+import io
+import socket
+import time
+from http.client import HTTPConnection, HTTPResponse
+from typing import Any
+from urllib.request import AbstractHTTPHandler, HTTPHandler, HTTPSHandler
+
+
+def longest_s(timeout_s: float) -> float:
+    """Return how long a whole answer may take, if its server may be silent for `timeout_s`."""
+    return timeout_s + 20
+
+
+def timely(connection: HTTPConnection) -> HTTPConnection:
+    """Return the connection, whose answers now raise `TimeoutError` at the first read after `longest_s`."""
+    connection.response_class = _Response
+    return connection
+
+
+class _Response(HTTPResponse):
+    def __init__(self, sock: socket.socket, *given: Any, **named: Any) -> None:  # noqa: ANN401 - passed on
+        super().__init__(sock, *given, **named)
+        self.fp = io.BufferedReader(_Limited(self.fp.detach(), longest_s(sock.gettimeout() or 0)))
+
+
+class _Limited(io.RawIOBase):
+    def __init__(self, raw: io.RawIOBase, within_s: float) -> None:
+        self._raw, self._until_s = raw, time.monotonic() + within_s
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int | None:  # noqa: ANN401 - any writable buffer
+        if time.monotonic() > self._until_s:
+            raise TimeoutError("its answer is too slow")
+        return self._raw.readinto(buffer)
+
+    def close(self) -> None:
+        self._raw.close()
+        super().close()
+
+
+class _Handler(AbstractHTTPHandler):
+    def do_open(self, http_class: Any, req: Any, **options: Any) -> HTTPResponse:  # noqa: ANN401 - passed on
+        return super().do_open(lambda *given, **named: timely(http_class(*given, **named)), req, **options)
+
+
+class TimelyHTTPHandler(_Handler, HTTPHandler):
+    """urllib's handler of `http://`, with `timely` connections."""
+
+
+class TimelyHTTPSHandler(_Handler, HTTPSHandler):
+    """urllib's handler of `https://`, with `timely` connections."""
