@@ -142,7 +142,8 @@ class PriceSource:
     def _read_files(self, quarters: range | None, wanted: Wanted) -> LoadedPrices:
         path, whole = self._folder / self._spot.prices, LoadedPrices({}, [], [])
         for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
-            if file != path and (file.suffix.lower() not in SUFFIXES or file.is_dir()):
+            is_no_file = file.exists() and not file.is_file()  # reading a pipe could wait for ever
+            if file != path and (file.suffix.lower() not in SUFFIXES or is_no_file):
                 whole.passed_over.append(
                     f"{file}: is passed over; only files named *{', *'.join(SUFFIXES)} are read"
                 )

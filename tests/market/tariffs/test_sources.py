@@ -1,6 +1,7 @@
 """Files, folders, and a server of the test's own on loopback."""
 
 import json
+import os
 import threading
 import zipfile
 from datetime import datetime, timedelta
@@ -199,6 +200,12 @@ def test_other_files_beside_the_prices_are_no_fault(tmp_path):
         (tmp_path / name).write_text(text)
     series, problems, passed_over = source(tmp_path, ".").read_files()
     assert (list(series.values()), problems, len(passed_over)) == (PRICES, [], 2)
+
+
+def test_a_pipe_among_the_prices_is_not_waited_for(tmp_path):
+    (tmp_path / "day.xml").write_text(XML)
+    os.mkfifo(tmp_path / "next.csv")
+    assert source(tmp_path, ".").of_day(JUNE).tolist() == PRICES
 
 
 YEAR = document(time_series({1: 1}, curve="A03").replace("2026-06-01T", "2027-05-31T"))
