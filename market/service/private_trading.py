@@ -104,7 +104,11 @@ class HostedHome:
         return await (await self._meter()).can_sign()
 
     async def receipt(self, subject: str, most_wh: int, delivery: range) -> Spend | None:
-        """Return the meter's receipt, once it has signed."""
+        """Return the meter's receipt, once it has signed; none for a time when it is another tenant's."""
+        household = self.market.records.household(self.home)
+        days = map(self.market.day, (delivery.start, delivery.stop - 1))
+        if household is None or not all(map(household.takes_part, days)):
+            return None
         return await (await self._meter()).sign(subject, most_wh, delivery)
 
     async def _meter(self) -> MeterReceipts:

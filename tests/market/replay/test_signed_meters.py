@@ -1,4 +1,5 @@
 import asyncio
+from datetime import timedelta
 from hashlib import sha256
 
 import pytest
@@ -9,6 +10,7 @@ from market.meter.running import open_meter
 from market.replay.run import simulating
 from market.replay.town import open_town
 from market.service.duties.bills import bills_on_ledger
+from market.service.private_trading import HostedHome
 from market.town.meters import relayer
 from tests.market.replay.days import write_days
 
@@ -30,6 +32,11 @@ async def test_simulated_meters_sign_their_days_and_get_keys_for_receipts_beside
         with open_meter(await market.meters.reach(homes[2])) as meter:
             subject, evening = sha256(b"a trade").digest(), range(slots[19], slots[20])
             receipt = meter.receipt(epoch=epoch.number, subject=subject, energy_wh=900, received=evening)
+        buyer, name = HostedHome(market, homes[2].home), sha256(b"another").hexdigest()
+        market.records.change_household(buyer.home, until=made.first - timedelta(days=1))
+        assert await buyer.receipt(name, 1, evening) is None, "that is the next tenant's energy"
+        market.records.change_household(buyer.home, until=homes[2].until)
+        assert await buyer.receipt(name, 1, evening) is not None
         await market.utility.acting_as(relayer(made.town)).submit("existence:spend", receipt)
 
         await simulation.run_until(made.end_s, lambda *_: None)
