@@ -180,12 +180,16 @@ def fall_back_to_admm(conversation: Conversation) -> Generator[Question, Totals,
 def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, CoordinationResult]:
     yield from conversation.start()
     price, shift, relaxation = conversation.price, np.zeros(conversation.slots), 0.0
-    for _ in range(ADMM_MOST_ITERATIONS):
+    settings = conversation.settings
+    for left in reversed(range(ADMM_MOST_ITERATIONS)):
         sums = yield from conversation.ask(
             QuestionKind.ITERATE, price=price, shift=shift, relaxation=relaxation, rho=ADMM_RHO
         )
         if conversation.record_iteration(
             QuestionKind.ITERATE, sums, rho=ADMM_RHO, relaxation=ADMM_RELAXATION
+        ) or (
+            not left
+            and conversation.rounds[-1].meets(settings.last_tolerance, leftover_kwh=settings.leftover_kwh)
         ):
             return conversation.outcome(price, rho=ADMM_RHO, fell_back=True)
         relaxation, shift = ADMM_RELAXATION, ADMM_RELAXATION * sums["trade"] / conversation.homes

@@ -76,6 +76,7 @@ class CoordinationSettings:
     tolerance : of both residuals, kWh and $
     most_rounds : number of rounds after which over-relaxed exchange ADMM takes over
     leftover_kwh : an imbalance up to this counts as cleared, too
+    last_tolerance : of both residuals in the last round that exchange ADMM may take
     """
 
     start_price_per_kwh: float = 0.1
@@ -89,6 +90,7 @@ class CoordinationSettings:
     tolerance: float = 1e-6
     most_rounds: int = 40
     leftover_kwh: float = 0.0
+    last_tolerance: float = 0.0
 
 
 DEFAULT_SETTINGS = CoordinationSettings()

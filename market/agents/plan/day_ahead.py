@@ -32,6 +32,9 @@ LOSES = 1e-3
 NO_TRADE_KWH = 0.0004
 """A trade below this is rounded to no watt-hour, so that its price does not matter."""
 
+NEAR_ENOUGH = 1e-4
+"""Tolerance for prices that still creep after all rounds: 0.1 Wh, and a hundredth of a cent per kWh."""
+
 MOST_STALLS = 3
 """Homes that are left out, one by one, because prices do not converge; each try can take minutes."""
 
@@ -146,8 +149,9 @@ def plan_together(
 
     while len(taking_part) > 1:
         sides = Homes(planning := [homes[at] for at in taking_part])
+        settings = CoordinationSettings(leftover_kwh=leftover_kwh(planning), last_tolerance=NEAR_ENOUGH)
         try:
-            outcome = run_in_process(sides, CoordinationSettings(leftover_kwh=leftover_kwh(planning))).outcome
+            outcome = run_in_process(sides, settings).outcome
         except NotConverged:
             if broken := np.flatnonzero(sides.broken).tolist():
                 taking_part = without(broken, "no solver finds its answer to the prices")
@@ -158,6 +162,12 @@ def plan_together(
             continue
         money = _money_prices(outcome.price_per_kwh, inside_per_kwh)
         terms = _terms(community, slot_start_s, outcome.price_per_kwh, outcome.rho, money)
+        if not outcome.rounds[-1].meets(settings.tolerance, leftover_kwh=settings.leftover_kwh):
+            terms = replace(  # else the ledger would iterate on in vain
+                terms,
+                primal_tolerance_nano_kwh=terms.primal_tolerance_nano_kwh + to_nano(NEAR_ENOUGH),
+                dual_tolerance_nano_per_kwh=to_nano(NEAR_ENOUGH),
+            )
         if max(map(abs, money)) > terms.price_cap_nano_per_wh:
             taking_part = without([_costliest(planning)], "prices pass the session's cap, and it costs most")
             continue

@@ -10,6 +10,8 @@ from market.agents.devices import DeviceState, Outlook
 from market.agents.household import HomeBattery, Household, build_home_problem
 from market.agents.plan.day_ahead import open_by_admm, plan_together
 from market.agents.plan.session import HostedHome, HostedSession
+from market.coordination import coordinator as pricing
+from market.homes.community_solver import CommunitySolver
 from market.homes.home import Community, SlotTariff
 from market.service.duties.opening import gather
 from market.transactive.sessions import SessionCoordinator
@@ -88,6 +90,19 @@ async def test_a_battery_full_of_bought_energy_stalls_no_session(tmp_path, by_ad
     assert trades_wh[0].sum() < -1_000
     assert not trades_wh.sum(axis=0).any()
     assert not trades_wh[:, :7].any()  # before sunrise, it has nothing of its own to sell
+
+
+async def test_prices_that_creep_after_one_homes_breakdown_leave_nobody_out(tmp_path, monkeypatch):
+    monkeypatch.setattr(CommunitySolver, "sensitivity", lambda it: np.full((*it.shape, 24), np.nan))
+    monkeypatch.setattr(pricing, "ADMM_MOST_ITERATIONS", 77)  # 81 would meet the tolerance
+    async with opened(make_town(tmp_path / "town", HOMES)) as market:
+        battery, coordinator = HomeBattery(capacity_kwh=10, power_kw=5), market.member("coordinator")
+        session_id, hosted = await begin(market, battery=battery, tariffs=[TARIFF] * 3)
+        bills = await HostedSession(session_id, hosted, coordinator, market.clock).run()
+        assert (await SessionCoordinator(coordinator).read(session_id)).progress.iteration == 1
+    trades_wh = np.array([list(bill.trades_wh) for bill in bills])
+    assert trades_wh[0].sum() < -1_000
+    assert not trades_wh.sum(axis=0).any()
 
 
 def test_nobody_else_can_name_a_days_session_before_it_opens(tmp_path):
