@@ -9,8 +9,10 @@ import sys
 import threading
 import time
 from collections.abc import Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -132,16 +134,7 @@ def run_until_stopped(work: Coroutine[object, None, object], *, within_s: float 
             signal.signal(signal.SIGINT, on_signal)
         await task
 
-    def watch() -> None:
-        stop.asked.wait()
-        if not ended.wait(within_s):
-            with contextlib.suppress(OSError, ValueError):  # nobody may be reading
-                sys.stderr.write(f"still busy {within_s:g} s after the stop, so it ends now; it was at:\n")
-                sys.stderr.flush()
-                faulthandler.dump_traceback()
-            os._exit(1)
-
-    threading.Thread(target=watch, name="stop", daemon=True).start()
+    _watch(stop.asked, ended, within_s)
     try:
         asyncio.run(main())
     except asyncio.CancelledError:
@@ -151,6 +144,44 @@ def run_until_stopped(work: Coroutine[object, None, object], *, within_s: float 
             signal.signal(number, handler)
         ended.set()
         stop.asked.set()
+
+
+class StoppableThreads(ThreadPoolExecutor):
+    """Worker threads outside of `run_until_stopped`, in which `check_stop` raises once `stop` is called."""
+
+    def __init__(self, count: int) -> None:
+        self._stop = _Stop()
+        super().__init__(count, initializer=partial(_stop.set, self._stop))
+
+    def stop(self) -> None:
+        """Drop the work that waits, ask the rest to break off, and wait for it."""
+        self._stop.asked.set()
+        self.shutdown(cancel_futures=True)
+
+
+@contextlib.contextmanager
+def stopping_within(within_s: float) -> Iterator[None]:
+    """End the process at once, with code 1, if the context lasts longer than `within_s`."""
+    asked, ended = threading.Event(), threading.Event()
+    asked.set()
+    _watch(asked, ended, within_s)
+    try:
+        yield
+    finally:
+        ended.set()
+
+
+def _watch(asked: threading.Event, ended: threading.Event, within_s: float) -> None:
+    def watch() -> None:
+        asked.wait()
+        if not ended.wait(within_s):
+            with contextlib.suppress(OSError, ValueError):  # nobody may be reading
+                sys.stderr.write(f"still busy {within_s:g} s after the stop, so it ends now; it was at:\n")
+                sys.stderr.flush()
+                faulthandler.dump_traceback()
+            os._exit(1)
+
+    threading.Thread(target=watch, name="stop", daemon=True).start()
 
 
 _TIE = """

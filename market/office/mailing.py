@@ -26,6 +26,7 @@ from market.town.mail import MOST_UNANSWERED, MailError, MailRefused, NoMailServ
 from market.town.records import Records
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom import DAY_S
+from wattloom.processes import check_stop
 
 RETRY_AFTER_S: Final = 1_800
 """Pause before the service offers a deferred message again. Source: RFC 5321, 4.5.4.1."""
@@ -94,6 +95,7 @@ class PostRoom:
         unanswered = 0
         with outbox.sending(self.town.invoices):
             for each in self.chosen(documents, again=again):
+                check_stop()
                 if each.last_s and abs(self.now_s - each.last_s) < pause_s:
                     continue
                 if unanswered == MOST_UNANSWERED:

@@ -4,7 +4,6 @@ import asyncio
 import socket
 import time
 from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import Final, cast
 
 import uvicorn
@@ -20,6 +19,7 @@ from market.portal.people.accounts import Account, Role
 from market.portal.proxies import THIS_MACHINE
 from market.portal.today.page_cache import KEPT_S
 from wattloom.health import Part, State
+from wattloom.processes import STOP_S, StoppableThreads, stopping_within
 from wattloom.rpc.server import allow_many_connections
 from wattloom.supervision import Task
 
@@ -56,9 +56,9 @@ class PortalServer:
 
     def __init__(self, app: Flask, news: Callable[[], int]) -> None:
         self._app, self._news = app, news
-        self._threads = ThreadPoolExecutor(THREADS)
+        self._threads = StoppableThreads(THREADS)
         # The Today page is CPU-bound. Threads would contend for the GIL, or wait behind ledger calls.
-        self._today_thread = ThreadPoolExecutor(1)
+        self._today_thread = StoppableThreads(1)
         self._listeners: dict[asyncio.Queue[int], asyncio.Future[None]] = {}
         self._untold: dict[asyncio.Queue[int], None] = {}
         self._newest: int | None = None
@@ -91,6 +91,14 @@ class PortalServer:
         self._is_ending = True
         for gone in self._listeners.values():
             gone.cancel()
+
+    async def end_pages(self) -> None:
+        """Break off the pages that are still at work, and wait for all threads."""
+        if self._watch is not None:
+            self._watch.cancel()
+        for threads in (self._threads, self._today_thread):
+            await asyncio.to_thread(threads.stop)
+        await asyncio.get_running_loop().shutdown_default_executor()
 
     async def _stream(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
         status = 200
@@ -161,8 +169,11 @@ async def _gone(receive: Receive) -> None:
 
 class _Uvicorn(uvicorn.Server):
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        cast("PortalServer", self.config.app).end_streams()
-        await super().shutdown(sockets)
+        portal = cast("PortalServer", self.config.app)
+        with stopping_within(STOP_S):
+            portal.end_streams()
+            await super().shutdown(sockets)
+            await portal.end_pages()
 
 
 def serve(

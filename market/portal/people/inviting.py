@@ -28,6 +28,7 @@ from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from market.translation import translate
+from wattloom.processes import check_stop
 
 LETTER_COLUMNS = (
     "home",
@@ -133,6 +134,7 @@ class Inviting:
         utility = written.utility.name if written else self._town.settings.organisation
         unanswered = 0
         for home in homes:
+            check_stop()
             if unanswered == MOST_UNANSWERED:
                 return replace(mailed, problem="the mail server has ended the connection")
             try:

@@ -1,14 +1,22 @@
 # ruff: noqa: F811 - fixtures of other files
 """Invitations by e-mail: what is logged has left, and a link holds only for the customer's address."""
 
+import asyncio
+import os
+import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 
 import pytest
 
+from market.portal import server
 from market.portal.office import invitations
 from market.portal.people import inviting
+from tests.market.portal.browsers import running_portal
 from tests.market.portal.test_changes import change, edit, logged, portal, staff, town  # noqa: F401 - fixtures
 from tests.market.portal.test_notices import mail_server
+from wattloom.processes import check_stop
 
 PAGE = "/office/invitations"
 MAIL = {"way": "mail"}
@@ -57,6 +65,41 @@ def test_a_server_that_keeps_hanging_up_leaves_the_other_homes_on_the_list(carl,
     change(carl, "bob", email="bob@example.org")
     inbox.answer = None
     assert (carl.post(PAGE, data=MAIL).status_code, to_mail(carl)) == (503, ["bob"])
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+def test_a_portal_that_stops_ends_after_the_message_in_hand_or_by_force(
+    carl, inbox, portal, monkeypatch, hangs
+):
+    begun, killed, send = threading.Event(), threading.Event(), inviting.send
+
+    def slowly(*args, **message):
+        begun.set()
+        with suppress(asyncio.CancelledError):
+            while not killed.wait(0.01):
+                if not hangs:
+                    check_stop()
+        send(*args, **message)
+
+    monkeypatch.setattr(inviting, "send", slowly)
+    monkeypatch.setattr(os, "_exit", lambda _: killed.set())
+    monkeypatch.setattr(server, "CLOSING_S", 0)
+    monkeypatch.setattr(server, "STOP_S", 0 if hangs else 3_600)
+    change(carl, "bob", email="bob@example.org")
+    headers = {
+        "Cookie": f"session={carl.get_cookie('session').value}",
+        "Content-Type": "application/x-www-form-urlencoded",
+    }
+    try:
+        with running_portal(portal, lambda: 0) as address:
+            (browser := HTTPConnection(address.removeprefix("http://"))).request(
+                "POST", PAGE, "way=mail", headers
+            )
+            assert begun.wait(60)
+        with closing(browser):
+            assert killed.is_set() if hangs else (len(inbox), len(to_mail(carl))) == (1, 1)
+    finally:
+        killed.set()
 
 
 def test_refused_addresses_do_not_keep_the_others_from_their_turn(carl, inbox, monkeypatch):
