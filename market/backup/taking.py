@@ -63,11 +63,15 @@ Listing = dict[str, tuple[int, int, int] | None]
 
 
 class BackupResult(NamedTuple):
-    """A new backup; `problems` lists damage that the market already had."""
+    """A new backup; `problems` lists damage that the market already had.
+
+    `left_out` names each entry of the inbox that cannot be read, with the reason.
+    """
 
     file: Path
     facts: Facts
     problems: list[str]
+    left_out: Sequence[str] = ()
 
 
 def back_up(
@@ -91,7 +95,7 @@ def back_up(
         copy, packed = plain / "town", scratch / "packed"
         copy.mkdir(mode=0o700)
         tell("files and databases are copied")
-        made_at_s = _copy_at_one_moment(town, copy)
+        made_at_s = _copy_at_one_moment(town, copy, left_out := set[str]())
         tell("the ledger is copied")
         _copy_ledger(town, copy)
         tell("the copy is checked")
@@ -110,7 +114,7 @@ def back_up(
         files.sync_folder(folder)
         if not problems:
             note_backup(town, made_at_s=made_at_s, last_invoice=facts.last_invoice)
-    return BackupResult(file, facts, problems)
+    return BackupResult(file, facts, problems, sorted(left_out))
 
 
 def prune(newest: BackupResult, keep: int) -> list[Path]:
@@ -222,12 +226,12 @@ def _scratch(path: Path) -> Iterator[Path]:
         shutil.rmtree(path, ignore_errors=True)
 
 
-def _copy_at_one_moment(town: Town, copy: Path) -> int:
+def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
     """Copy files and databases consistently; return the time of the snapshot, Unix seconds."""
     own = [databases.file_of(url) for url in databases.urls_of(town).values()]
     apart = {file for file in own if file is not None}
     apart |= {town.path.resolve() / f"{name}.db" for name in databases.MIGRATIONS}
-    listed = _list(town.path, apart)
+    listed = _list(town.path, apart, left_out)
     stores = (*apart, town.ledger().data_path / "data.mdb")
     size = sum(each[1] for each in listed.values() if each) + sum(map(_used_bytes, stores))
     archive.require_room(copy, 2 * size)  # the copy, and the archive
@@ -236,7 +240,7 @@ def _copy_at_one_moment(town: Town, copy: Path) -> int:
     while time.monotonic() < until_s:
         _bring_up_to_date(town.path, copy, listed, copied)
         with databases.snapshots(town) as snapshots:
-            at_s, listed = int(time.time()), _list(town.path, apart)
+            at_s, listed = int(time.time()), _list(town.path, apart, left_out)
             if _coupled(listed) == _coupled(copied) and not _is_being_written(listed):
                 for each in snapshots:
                     each.copy_to(copy)
@@ -252,8 +256,11 @@ def _used_bytes(file: Path) -> int:
     return file.stat().st_blocks * 512 if file.exists() else 0
 
 
-def _list(root: Path, apart: set[Path]) -> Listing:
-    """List what is to be copied, parents first; links are followed, as keys may lie elsewhere."""
+def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
+    """List what is to be copied, parents first; links are followed, as keys may lie elsewhere.
+
+    Others write into the inbox, so an entry there that cannot be read goes to `left_out`.
+    """
     found: Listing = {}
     skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm")}
 
@@ -261,6 +268,9 @@ def _list(root: Path, apart: set[Path]) -> Listing:
         for entry in sorted(os.scandir(folder), key=lambda each: each.name):
             name = prefix + entry.name
             if LEFT_OUT.fullmatch(name) or entry.path in skipped:
+                continue
+            if name.startswith("readings/") and (reason := _why_unreadable(entry.path)):
+                left_out.add(f"{name}: {reason}")
                 continue
             with suppress(FileNotFoundError):  # it has gone meanwhile
                 status = entry.stat()
@@ -272,6 +282,14 @@ def _list(root: Path, apart: set[Path]) -> Listing:
 
     walk(str(root.resolve()), "", ((root.stat().st_dev, root.stat().st_ino),))
     return found
+
+
+def _why_unreadable(path: str) -> str:
+    try:
+        is_folder = stat.S_ISDIR(Path(path).stat().st_mode)
+    except OSError as fault:
+        return "" if isinstance(fault, FileNotFoundError) else str(fault.strerror)
+    return "" if os.access(path, os.R_OK | os.X_OK if is_folder else os.R_OK) else "Permission denied"
 
 
 def _bring_up_to_date(root: Path, copy: Path, listed: Listing, copied: Listing) -> None:

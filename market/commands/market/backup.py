@@ -96,6 +96,8 @@ def backup(
         tell("it holds private keys and all homes' data: encrypt it, and keep it on another machine")
     for each in taking.named_elsewhere(town):
         warn(f"{each} is outside the market's folder, and not in the backup")
+    for each in taken.left_out:
+        warn(f"{each}; it is not in the backup")
     if taken.problems:
         fail(f"the market is damaged, and so is its backup: {'; '.join(taken.problems)}", exit_code=1)
 

@@ -172,3 +172,15 @@ def test_old_backups_are_deleted_but_not_another_markets_nor_for_a_damaged_one(t
     [damaged] = set(map(str, folder.iterdir())) - {str(theirs), newest}
     assert len(list(folder.iterdir())) == 3
     assert attempt("market verify-backup", damaged).exit_code == 1
+
+
+def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
+    town = june_town(tmp_path / "town")
+    (own := town.inbox / "homes" / "ann").mkdir(parents=True)
+    (own / "loop.csv").symlink_to("loop.csv")
+    taken = back_up(town, tmp_path)
+    assert (taken.file.is_file(), taken.problems) == (True, [])
+    assert [name.partition(":")[0] for name in taken.left_out] == ["readings/homes/ann/loop.csv"]
+    (town.keys / "loop.key").symlink_to("loop.key")
+    with pytest.raises(OSError, match=r"loop\.key"):
+        back_up(town, tmp_path)
