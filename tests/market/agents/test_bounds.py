@@ -26,6 +26,7 @@ from market.agents.store import MemoryStore, Reading, Source
 from market.coordination.homes import run_in_process
 from market.coordination.questions import NotConverged
 from market.homes.checks import SolveFailed
+from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun
 from market.homes.home import Community, SlotTariff
 from market.homes.many_homes import ManyHomes
@@ -230,6 +231,16 @@ def beside_two_neighbours(other, *, peak_per_kw=0.0):
 
 
 HOT = HeatPump(low_c=30, high_c=30, power_kw=100)
+
+
+def test_a_home_without_a_finite_sensitivity_slows_nobodys_prices(monkeypatch):
+    sensitivity = CommunitySolver.sensitivity
+
+    def broken_for_bob(solver):
+        return sensitivity(solver) * (np.nan if solver.homes[0].home_id == "bob" else 1.0)
+
+    monkeypatch.setattr(CommunitySolver, "sensitivity", broken_for_bob)
+    assert not run_in_process(beside_two_neighbours(bob(heat_pump=HeatPump()))).outcome.fell_back
 
 
 def test_a_heat_pump_that_is_too_weak_slows_nobodys_prices():

@@ -1,5 +1,7 @@
 """Homes that one service hosts in a session, on a solo ledger."""
 
+from unittest.mock import Mock
+
 import numpy as np
 import pytest
 from msgspec.structs import replace
@@ -11,7 +13,6 @@ from market.agents.household import HomeBattery, Household, build_home_problem
 from market.agents.plan.day_ahead import open_by_admm, plan_together
 from market.agents.plan.session import HostedHome, HostedSession
 from market.coordination import coordinator as pricing
-from market.homes.community_solver import CommunitySolver
 from market.homes.home import Community, SlotTariff
 from market.service.duties.opening import gather
 from market.transactive.sessions import SessionCoordinator
@@ -93,7 +94,7 @@ async def test_a_battery_full_of_bought_energy_stalls_no_session(tmp_path, by_ad
 
 
 async def test_prices_that_creep_after_one_homes_breakdown_leave_nobody_out(tmp_path, monkeypatch):
-    monkeypatch.setattr(CommunitySolver, "sensitivity", lambda it: np.full((*it.shape, 24), np.nan))
+    monkeypatch.setattr(pricing, "_follow_the_path", Mock(side_effect=pricing.Breakdown))
     monkeypatch.setattr(pricing, "ADMM_MOST_ITERATIONS", 77)  # 81 would meet the tolerance
     async with opened(make_town(tmp_path / "town", HOMES)) as market:
         battery, coordinator = HomeBattery(capacity_kwh=10, power_kw=5), market.member("coordinator")
