@@ -18,7 +18,7 @@ from market.at_home.settings import HomeError
 from market.tariffs.spot import is_loopback
 from network.client.release import UPGRADE
 from wattloom.errors import WattloomError
-from wattloom.timely_http import TimelyHTTPHandler, TimelyHTTPSHandler
+from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
 from wattloom.unknown_fields import known_part
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)

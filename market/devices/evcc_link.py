@@ -18,7 +18,7 @@ import msgspec
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.devices.links import BATTERY, TIMEOUT_S, DeviceFaults, DeviceTraits, LinkDown, tls_context
 from market.devices.settings import EvccSettings
-from wattloom.timely_http import timely
+from wattloom.timely import timely
 
 if TYPE_CHECKING:
     from market.agents.household import Household

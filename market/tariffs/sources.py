@@ -28,7 +28,7 @@ from market.tariffs.price_json import read_json
 from market.tariffs.price_table import read_table
 from market.tariffs.series import COUPLED, MAX_PRICES, PriceSeries, Wanted, put
 from market.tariffs.spot import QUARTER_S, Spot, block_means, is_loopback, quarters_of
-from wattloom.timely_http import TimelyHTTPHandler, TimelyHTTPSHandler
+from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 """Of one file or answer, also unpacked. A year of quarter hours takes 1 MB as CSV, and 5 MB as XML."""

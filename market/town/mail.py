@@ -9,6 +9,7 @@ MailError         the message may have left: never send it again
 
 import re
 import smtplib
+import socket
 import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -16,11 +17,12 @@ from email.message import EmailMessage
 from email.policy import SMTP
 from email.utils import formatdate, make_msgid
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
 from identity import files
 from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
+from wattloom.timely import answer_in_time
 
 PATIENCE_S: Final = 20.0
 OK, WILL_FORWARD, TOO_BIG = 250, 251, 552
@@ -60,6 +62,21 @@ class NoMailServer(NotSent):
     """The mail server cannot be used now."""
 
 
+class _Server(smtplib.SMTP):
+    def getreply(self) -> tuple[int, bytes]:
+        """Read a reply; one that takes too long ends the connection, as silence does."""
+        try:
+            with answer_in_time(cast("socket.socket", self.sock)):
+                return super().getreply()
+        except TimeoutError:
+            self.close()
+            raise
+
+
+class _TlsServer(_Server, smtplib.SMTP_SSL):
+    pass
+
+
 @contextmanager
 def connected(settings: MailSettings, folder: Path) -> Iterator[smtplib.SMTP]:
     """Connect to the mail server, with file paths relative to `folder`; raise `NoMailServer`."""
@@ -68,9 +85,9 @@ def connected(settings: MailSettings, folder: Path) -> Iterator[smtplib.SMTP]:
         try:
             trust = ssl.create_default_context(cafile=folder / settings.ca if settings.ca else None)
             server = (
-                smtplib.SMTP_SSL(host, port, timeout=PATIENCE_S, context=trust)
+                _TlsServer(host, port, timeout=PATIENCE_S, context=trust)
                 if settings.security == "tls"
-                else smtplib.SMTP(host, port, timeout=PATIENCE_S)
+                else _Server(host, port, timeout=PATIENCE_S)
             )
             stack.enter_context(closing(server))
             if settings.security == "starttls":

@@ -23,7 +23,7 @@ import websocket
 from market.agents.ports import DeviceError
 from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
 from market.devices.settings import url_mistake
-from wattloom.timely_http import timely
+from wattloom.timely import answer_in_time, timely
 
 T = TypeVar("T")
 
@@ -156,7 +156,8 @@ class HomeAssistant:
 
         def ask(command: str, **fields: object) -> Any:  # noqa: ANN401 - JSON
             socket.send(msgspec.json.encode({"id": next(numbers), "type": command, **fields}).decode())
-            answer = msgspec.json.decode(socket.recv(), type=dict[str, Any])
+            with answer_in_time(transport):
+                answer = msgspec.json.decode(socket.recv(), type=dict[str, Any])
             if not answer.get("success"):
                 code = answer.get("error", {}).get("code")
                 remedy = "use an administrator's token" if code == "unauthorized" else "see its log"
@@ -166,15 +167,20 @@ class HomeAssistant:
         token = self._usable_token()
         with self._translated(), closing(self._new_connection()) as connection:
             connection.connect()
-            url = f"ws{self._url[4:]}/api/websocket"
-            socket = websocket.create_connection(url, 3 * TIMEOUT_S, socket=connection.sock, redirect_limit=0)
-            with closing(socket):
+            url, transport = f"ws{self._url[4:]}/api/websocket", connection.sock
+            with answer_in_time(transport):
+                socket = websocket.create_connection(url, 3 * TIMEOUT_S, socket=transport, redirect_limit=0)
                 socket.recv()
                 socket.send(msgspec.json.encode({"type": "auth", "access_token": token}).decode())
-                if msgspec.json.decode(socket.recv(), type=dict[str, Any]).get("type") != "auth_ok":
+                verdict = msgspec.json.decode(socket.recv(), type=dict[str, Any]).get("type")
+            try:
+                if verdict != "auth_ok":
                     self._refused_at = time.monotonic()
                     raise self._refusal()
                 yield ask
+            finally:
+                with suppress(TimeoutError), answer_in_time(transport):
+                    socket.close()
 
     def close(self) -> None:
         """End the connection."""

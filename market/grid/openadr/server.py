@@ -18,7 +18,7 @@ from msgspec import Meta
 
 from market.grid.operator import GridError
 from market.tariffs.spot import is_loopback
-from wattloom.timely_http import TimelyHTTPHandler, TimelyHTTPSHandler
+from wattloom.timely import TimelyHTTPHandler, TimelyHTTPSHandler
 
 T = TypeVar("T")
 

@@ -1,11 +1,14 @@
-"""HTTP clients whose answers end in time.
+"""Deadlines for a server's whole answer.
 
 A socket's timeout holds for each read, so a server that answers byte by byte could keep its caller for ever.
 """
 
 import io
 import socket
+import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from http.client import HTTPConnection, HTTPResponse
 from typing import Any
 from urllib.request import AbstractHTTPHandler, HTTPHandler, HTTPSHandler
@@ -14,6 +17,27 @@ from urllib.request import AbstractHTTPHandler, HTTPHandler, HTTPSHandler
 def longest_s(timeout_s: float) -> float:
     """Return how long a whole answer may take, if its server may be silent for `timeout_s`."""
     return timeout_s + 20
+
+
+@contextmanager
+def answer_in_time(sock: socket.socket) -> Iterator[None]:
+    """Shut the socket down and raise `TimeoutError`, if the block takes longer than `longest_s`."""
+    is_late = threading.Event()
+
+    def cut() -> None:
+        is_late.set()
+        with suppress(OSError):
+            socket.socket.shutdown(sock, socket.SHUT_RDWR)  # a TLS socket's own would unwrap it in mid-read
+
+    timer = threading.Timer(longest_s(sock.gettimeout() or 0), cut)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        if is_late.is_set():  # what was read is cut off, even if it looks whole
+            raise TimeoutError("its answer is too slow")
 
 
 def timely(connection: HTTPConnection) -> HTTPConnection:
