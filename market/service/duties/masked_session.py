@@ -171,6 +171,8 @@ def _describe(view: MaskedView, seats: Sequence[CircleSeat] = ()) -> list[str]:
             notes += [
                 f"{agents} of them by masked decisions of their own, in {progress.iteration} iterations"
             ]
+        if agents and not progress.converged:
+            notes += ["plans have not converged, so their price may be poor"]
     too_few = [each.party_id for each in seats if each.fate is Fate.TOO_FEW]
     if host in too_few:
         notes += [f"fewer than {MIN_AGENTS} hosted homes cannot hide each other: they only follow the price"]

@@ -201,6 +201,15 @@ async def test_the_ledger_finds_the_plan_that_hosted_homes_do_not_find_among_the
         assert np.abs(plans_wh.sum(axis=0)).max() < 20 < 2_000 < np.abs(plans_wh).sum(axis=1).min()
 
 
+@pytest.mark.parametrize("in_circles", [False, True])
+@pytest.mark.parametrize("iterations", [2, 100])
+async def test_the_journal_says_if_plans_have_not_converged(tmp_path, monkeypatch, in_circles, iterations):
+    monkeypatch.setattr("market.transactive.terms.MASKED_ITERATIONS", iterations)
+    async with overheard(tmp_path, monkeypatch, in_circles=in_circles) as (market, _):
+        _, note = await noon(market, {name: await move_home(market, name) for name in NAMES[:3]})
+    assert ("plans have not converged" in note) == (iterations == 2), note
+
+
 async def test_a_town_beyond_the_limits_of_its_session_is_told_so(tmp_path, monkeypatch):
     monkeypatch.setattr(masked_session, "MAX_MASKED_HOMES", 4)
     monkeypatch.setattr(sessions, "MAX_HOMES", 4)
