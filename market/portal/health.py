@@ -8,16 +8,16 @@ import msgspec
 from flask import Blueprint, abort, current_app, g, jsonify, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
-from sqlalchemy.exc import OperationalError, SQLAlchemyError
+from sqlalchemy.exc import InternalError, OperationalError, SQLAlchemyError
 from werkzeug.exceptions import ServiceUnavailable
 
 from identity.errors import IdentityError
 from market.portal.context import the_portal
-from market.portal.people.access import public
+from market.portal.people.access import public, sees_customer
 from market.portal.people.accounts import OFFICE
 from market.service.health.checks import START_DATABASE
 from market.town.key_faults import key_fault, note_key_fault
-from wattloom.health import Part, State, reason_of, worst
+from wattloom.health import Check, Part, State, reason_of, worst
 from wattloom.logs import log
 from wattloom.monitoring import HEALTHZ, http_status
 
@@ -27,8 +27,19 @@ LAG_KEPT_S: Final = 5
 
 STAFF_PAGES: Final = frozenset({"console", "office", "homes"})
 AWAY: Final = "the database does not answer"
+FOR_STAFF: Final = "only staff see the details, which may quote a customer's data"
 
 bp = Blueprint("health", __name__)
+
+
+def shown_checks() -> list[Check]:
+    """Return the checks; an auditor gets no sentence that may quote a file or a mail server."""
+    return [
+        each
+        if sees_customer() or each.state is State.OK or each.part not in (Part.MARKET, Part.PORTAL)
+        else replace(each, sentence=FOR_STAFF)
+        for each in the_portal().health.checks()
+    ]
 
 
 @bp.get(HEALTHZ)
@@ -57,6 +68,7 @@ def _key_damaged(error: IdentityError) -> ResponseReturnValue:
     return current_app.handle_http_exception(ServiceUnavailable(retry_after=RETRY_S))
 
 
+@bp.app_errorhandler(InternalError)  # such as a standby, which only reads
 @bp.app_errorhandler(OperationalError)
 def _database_away(error: SQLAlchemyError) -> ResponseReturnValue:
     """Tell families to wait, and staff which database is away and what to do."""
@@ -64,7 +76,8 @@ def _database_away(error: SQLAlchemyError) -> ResponseReturnValue:
     is_staff = (account := g.get("account")) is not None and account.role in OFFICE
     if not (is_staff or _asks_for_console()):
         return current_app.handle_http_exception(ServiceUnavailable(retry_after=RETRY_S))
-    checks = [each for each in the_portal().health.checks() if each.state is State.FAILING]
+    known = shown_checks() if is_staff else the_portal().health.checks()
+    checks = [each for each in known if each.state is State.FAILING]
     if not is_staff:  # without the accounts anybody may be asking, and sentences name hosts and homes
         checks = [replace(each, sentence=AWAY) for each in checks if each.remedy == START_DATABASE]
     status, headers = HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": str(RETRY_S)}

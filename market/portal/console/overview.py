@@ -17,6 +17,7 @@ from market.portal.console.market_day import MarketDay, market_day, with_ledger
 from market.portal.console.proposals import ShownProposal, awaiting_vote
 from market.portal.console.words import day_of_text
 from market.portal.context import the_portal
+from market.portal.health import shown_checks
 from market.portal.language import gettext
 from network.client import ClientError
 from wattloom.health import Check, State, reason_of, worst
@@ -58,7 +59,7 @@ class LogChart(NamedTuple):
 def overview() -> PageResponse[Overview]:
     """Show what needs attention, and today's market or that of `day`."""
     portal, day = the_portal(), day_of_text(request.args.get("day", ""))
-    checks = portal.health.checks()
+    checks = shown_checks()
     at_s, market, proposals, problem = None, None, [], ""
     try:
         at_s = int(portal.now_s())

@@ -32,12 +32,14 @@ from market.store.database import ViewDatabase
 from market.store.views import Views
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
 from tests.market.portal.consortium import HOSTILE, OWED_NANO, make_consortium
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS
 
 
-def signed_in(app, portal, role, home=""):
-    portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), role.value, PASSWORD, now_s=0)
+def signed_in(app, portal, role, home="", name=None):
+    name = name or role.value
+    portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), name, PASSWORD, now_s=0)
     browser = app.test_client()
-    first = browser.post("/sign-in", data={"name": role.value, "password": PASSWORD}).location
+    first = browser.post("/sign-in", data={"name": name, "password": PASSWORD}).location
     assert first == ("/today" if home else "/console")
     return browser
 
@@ -131,8 +133,8 @@ def test_the_overview_begins_with_the_checks_that_fail(console):
     refused.mkdir(exist_ok=True)
     for name in ("<b>meters.csv", "<b>meters.csv.txt"):
         (refused / name).write_text("is no meter file")
-    browser = create_app(replace(console.portal)).test_client()  # with no remembered checks
-    browser.set_cookie("session", console.auditor.get_cookie("session").value)
+    app = create_app(replace(console.portal))  # with no remembered checks
+    browser = signed_in(app, console.portal, Role.STAFF, name="clerk")
     page, figures = browser.get("/console").text, browser.get("/console.json").json
     [check] = [each for each in figures["checks"] if each["name"] == "meter_files"]
     assert check["state"] != "ok" != figures["state"]
@@ -412,3 +414,13 @@ def test_pages_say_so_while_the_ledger_or_a_database_is_away(sign_in, portal, tm
     assert page.status_code == 200
     assert 'id="market.views"' in page.text
     assert "The market cannot be shown" in page.text
+
+
+def test_no_check_quotes_a_customer_to_an_auditor(sign_in, portal):
+    customers = CUSTOMERS.replace("name: Ann Miller,", "name: Ann Miller, address: Mill Lane 1,")
+    (portal.town.path / "customers.yaml").write_text(customers)
+    staff, auditor = sign_in("", Role.STAFF), sign_in("", Role.AUDITOR)
+    for path in ("/console", "/console.json"):
+        assert "Mill Lane" in staff.get(path).text
+        assert "Mill Lane" not in auditor.get(path).text
+    assert 'id="market.customers"' in auditor.get("/console").text
