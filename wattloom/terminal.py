@@ -139,7 +139,7 @@ def print_errors() -> Iterator[None]:
         if isinstance(error, OverflowError | ValueError) and BEYOND_CALENDAR.match(str(error)):
             fail("a day is too near the year 1 or the year 9999; check the year")
         sql = sys.modules.get("sqlalchemy.exc")  # slow to import, and only in some extras
-        if sql is not None and isinstance(error, sql.OperationalError):
+        if sql is not None and isinstance(error, sql.OperationalError | sql.InternalError):
             reason = str(error.orig).strip().partition("\n")[0]
             fail(f"a database fails: {reason}; repeat the command when it works again", exit_code=1)
         raise

@@ -207,6 +207,7 @@ class BankDesk:
         if not will_write:
             yield Receivables(self.folder)
             return
+        self.records.require_writable()  # for the log
         with writing(self.folder, patience_s=PATIENCE_S):
             books = Receivables(self.folder)
             await posting.learn(books, self.client, self.today)

@@ -64,6 +64,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
     """
     officers = [each for each in (*OFFICERS, GRID_OPERATOR) if (town.keys / each).is_dir()]
     with closing(town.records()) as records:
+        records.require_writable()  # for the log
         home = next((each for each in homes_with_keys(town, records) if each.home == name), None)
         if home is None and name not in officers:
             raise RenewalRefused(f"{name}: is no home, and none of the officers {', '.join(officers)}")

@@ -196,6 +196,11 @@ class Town:
         """Open the utility's records; raise `DatabaseUnusable`, also if they are lost."""
         return Records(self.records_url, must_exist=self.has_served_homes())
 
+    def require_log(self) -> None:
+        """Raise if the log of changes takes no entry; for work that is logged after it is done."""
+        with closing(self.records()) as records:
+            records.require_writable()
+
     def has_served_homes(self) -> bool:
         """Tell by the folder alone whether the market has homes and has opened a day."""
         has_opened = any(self.tariffs.path.glob("*.yaml")) or inventory.entered(self.tariffs.path, "*.yaml")

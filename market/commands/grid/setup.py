@@ -53,6 +53,7 @@ def enrol(
 ) -> None:
     """Give a grid operator a key, with which it buys services and states limits."""
     town = Town(folder)
+    town.require_log()
     if to is None:
         if name != GRID_OPERATOR:
             fail(f"--name {name}: needs --to; the market keeps only the key of {GRID_OPERATOR}")

@@ -78,6 +78,8 @@ def join_accounts(
 ) -> None:
     """Give a customer's homes one account, with all their invoices so far."""
     town = Town(folder)
+    if book:
+        town.require_log()
     with closing(town.records()) as records:
         found = join(town, records, homes, separate=separate, anyway=anyway, save=book)
     (show_json if as_json else _show_balances)(found)

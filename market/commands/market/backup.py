@@ -255,6 +255,7 @@ def renew_keys(
     from market.town.ledger import resting_clock, running_ledger
 
     town, issuer = Town(folder), None if authority is None else Authority.load(authority)
+    town.require_log()
 
     async def main() -> "dict[str, RenewalResult]":
         async with running_ledger(town, resting_clock(town)) as endpoint:

@@ -80,6 +80,8 @@ def bank_files(
         except ClientError as error:
             fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
 
+    if release or write or not_handed_in:
+        town.require_log()
     with closing(town.records()) as records:
         today = bank_today(town, records, endpoint_of(town).clock)
         if renew is not None:

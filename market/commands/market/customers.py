@@ -235,6 +235,8 @@ def invite_homes(
 
     town, now_s, written, mailed = Town(folder), int(time.time()), list[str](), Mailed([], {})
     url = origin_of(url) if url else last_url(town)
+    if apply:
+        town.require_log()
     with closing(town.records()) as records, closing(Accounts.of(town)) as accounts:
         if unknown := [name for name in names or () if records.household(name) is None]:
             fail(f"{unknown[0]}: is not a home of this market; see wattloom market homes {folder}")

@@ -48,6 +48,8 @@ def book_deposit(town: Town, home: str, cents: int, reference: str, *, save: boo
             await client.submit("accounts:mint", paid, Account)
         return to_cents(before.balance_nano + amount_nano)
 
+    if save:
+        town.require_log()
     balance_cents = as_bank(town, endpoint_of(town), book)
     if save:
         with closing(town.records()) as records:

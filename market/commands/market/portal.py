@@ -151,6 +151,7 @@ def invite(
         fail(f"{home or 'HOME'}: is not a home of this market; see `wattloom market add-home`")
     elif household.wants_erasure:
         fail(f"{home}: has asked for erasure; add the home under a new name")
+    town.require_log()
     code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
     with closing(town.records()) as records:
         log_invitations(records, command_user(), [home], "command", role=becomes.value, lost_account=lost)

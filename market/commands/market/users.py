@@ -65,6 +65,8 @@ def remove_user(
     from market.portal.people.users import keeps_keys, log_removal
 
     with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+        if not dry_run:
+            records.require_writable()
         try:
             removal = accounts.remove(name, now_s=int(time.time()), save=not dry_run)
         except AccountError:
@@ -100,6 +102,7 @@ def withdraw_link(
     from market.portal.people.users import log_withdrawal
 
     with _accounts(town := Town(folder)) as accounts, closing(town.records()) as records:
+        records.require_writable()
         if (ended := accounts.withdraw_link(link)) is None:
             fail(f"{link[:40]!r}: no open link has this ID; see `wattloom market users {folder}`")
         log_withdrawal(records, command_user(), ended)

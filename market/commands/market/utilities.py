@@ -62,6 +62,7 @@ def utilities(
             if first is not None and book is not None and amount is not None:
                 cents = parse_cents(amount)
                 with closing(town.records()) as records:
+                    records.require_writable()
                     book_payment(client, own, first, book, cents)
                     log_statement(records, command_user(), first, book, cents)
             found = read_month(client, own, first)

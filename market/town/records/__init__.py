@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import bindparam, delete, select
+from sqlalchemy import bindparam, delete, false, select
 
 from market.agents.bounds import decode_household
 from market.agents.household import Household
@@ -70,8 +70,8 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
 
     def require_writable(self) -> None:
         """Raise if the database takes no write; call it before work elsewhere that is logged afterwards."""
-        with self._database.writing():
-            pass
+        with self._database.writing() as connection:
+            connection.execute(delete(households).where(false()))  # a standby would grant the lock alone
 
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""

@@ -8,12 +8,14 @@ from datetime import date
 
 import psycopg
 import pytest
+from sqlalchemy.exc import InternalError
 
 from market.agents.household import Household
 from market.backup import databases
 from market.backup.taking import back_up
 from market.portal.people.accounts import Accounts, Role
 from market.town.folder import Town
+from market.town.records import Records
 from tests.market.backup.towns import restored
 from tests.market.service.duties.test_monthly_invoices import invoices_of
 from tests.market.service.town import opened
@@ -89,3 +91,12 @@ def test_a_running_market_is_backed_up_as_of_one_moment_and_not_restored_beside_
         homes = {each.home for each in records.households()}
     invited = {row[0] for row in databases.ask(new.path / "accounts.db", "SELECT home FROM invitations")}
     assert set() < invited <= homes <= {each.name for each in new.keys.iterdir()}
+
+
+def test_records_on_a_standby_are_not_taken_for_writable(postgres):
+    url = postgres.new_database()
+    with closing(Records(url)) as records:
+        records.require_writable()
+    standby = f"{url}?options=-c%20default_transaction_read_only%3Don"
+    with closing(Records(standby)) as records, pytest.raises(InternalError, match="read-only"):
+        records.require_writable()

@@ -5,9 +5,11 @@ import re
 import time
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from sqlalchemy import insert
+from sqlalchemy.exc import InternalError
 from typer.testing import CliRunner
 
 from market.agents.household import Household
@@ -21,10 +23,12 @@ from market.portal.people import codes
 from market.portal.people.accounts import AccountError, Accounts, Role
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.records import Records
 from network.client import NotAnswered
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
 from tests.market.portal.browsers import PHONE, running_chromium
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS as ANN_AND_BOB
 from tests.market.service.town import make_town
 
 
@@ -64,6 +68,33 @@ def ended(office):
     """Return way, home and text of the logged ends of access, the newest first."""
     logged = json.loads(office.run("changes", "--json").stdout)["changes"]
     return [(e["by"]["way"], e["home"], e["fields"][0]["before"]) for e in logged if e["subject"] == "access"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "remove-user carl",
+        "withdraw-link any",
+        "invite --role staff",
+        "invite-homes --apply --url https://energy.example.org",
+        "credit ann 70 --text Goodwill --write",
+        "deposit ann 20 --reference one --book",
+        "join-accounts ann bob --book",
+        "bank-files --release 1",
+    ],
+)
+def test_no_command_acts_while_the_log_takes_no_entry(office, monkeypatch, line):
+    def state():
+        files = {each: each.read_bytes() for each in office.town.invoices.rglob("*.json")}
+        return office.run("users", "--json").stdout, files
+
+    office.person("carl", Role.STAFF)
+    (office.town.path / "customers.yaml").write_text(ANN_AND_BOB)
+    before, standby = state(), InternalError("", {}, OSError("a read-only transaction"))
+    monkeypatch.setattr(Records, "require_writable", Mock(side_effect=standby))
+    result = office.run(*line.split())
+    assert (result.exit_code, state()) == (1, before)
+    assert "a database fails: a read-only transaction" in result.output
 
 
 def test_only_the_newest_recovery_link_works(office):
