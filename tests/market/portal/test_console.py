@@ -416,9 +416,11 @@ def test_pages_say_so_while_the_ledger_or_a_database_is_away(sign_in, portal, tm
     assert "The market cannot be shown" in page.text
 
 
-def test_no_check_quotes_a_customer_to_an_auditor(sign_in, portal):
+def test_no_check_quotes_a_customer_to_an_auditor(sign_in, portal, request):
     customers = CUSTOMERS.replace("name: Ann Miller,", "name: Ann Miller, address: Mill Lane 1,")
-    (portal.town.path / "customers.yaml").write_text(customers)
+    with (file := portal.town.path / "customers.yaml").open("x") as written:
+        written.write(customers)
+    request.addfinalizer(file.unlink)  # other tests share the town
     staff, auditor = sign_in("", Role.STAFF), sign_in("", Role.AUDITOR)
     for path in ("/console", "/console.json"):
         assert "Mill Lane" in staff.get(path).text
