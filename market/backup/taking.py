@@ -57,6 +57,9 @@ PATIENCE_S, LOOK_AGAIN_S = 900, 0.25
 BEING_WRITTEN_S: Final = 5
 """An empty key or invoice file younger than this is still being written, s."""
 
+DEEPEST_INBOX: Final = 100
+"""Levels of folders that are copied from the inbox; a thousand would exhaust Python's stack."""
+
 Tell = Callable[[str], None]
 Listing = dict[str, tuple[int, int, int] | None]
 """By name: a file's inode, size in bytes and time of change in nanoseconds; None for a folder."""
@@ -269,7 +272,7 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
             name = prefix + entry.name
             if LEFT_OUT.fullmatch(name) or entry.path in skipped:
                 continue
-            if name.startswith("readings/") and (reason := _why_unreadable(entry.path)):
+            if name.startswith("readings/") and (reason := _why_unreadable(entry.path, depth=len(above))):
                 left_out.add(f"{name}: {reason}")
                 continue
             with suppress(FileNotFoundError):  # it has gone meanwhile
@@ -284,7 +287,9 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
     return found
 
 
-def _why_unreadable(path: str) -> str:
+def _why_unreadable(path: str, *, depth: int) -> str:
+    if depth > DEEPEST_INBOX:
+        return "lies too deep"
     try:
         is_folder = stat.S_ISDIR(Path(path).stat().st_mode)
     except OSError as fault:

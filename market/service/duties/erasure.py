@@ -92,8 +92,11 @@ def _erase(town: Town, records: Records, home: str) -> None:
     _remove_customer(town.path / CUSTOMERS, home)
     inventory.strike(desk_of(town, home).path)
     for folder in (town.inbox / HOMES / home, desk_of(town, home).path, town.keys / home):
-        if folder.exists():
-            shutil.rmtree(folder)
+        try:
+            if folder.exists():
+                shutil.rmtree(folder)
+        except RecursionError:  # a home can write into its inbox
+            raise OSError(f"{folder}: has too deep folders; delete it with `rm -r`") from None
     files.make_folder(town.keys / home)  # the pseudonym stays taken
     with declared_trades(town) as declared:
         if declared:

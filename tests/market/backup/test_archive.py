@@ -5,7 +5,10 @@ import io
 import json
 import os
 import stat
+import subprocess
 import tarfile
+from contextlib import closing
+from datetime import date
 
 import pytest
 
@@ -14,6 +17,7 @@ from market.backup.archive import BackupDamaged, BackupError
 from market.backup.taking import back_up
 from market.backup.verifying import verify
 from market.holds.wallet import Wallet
+from market.service.duties.erasure import erase_due
 from market.service.private_trading import desk_of
 from tests.market.backup.towns import june_town, restored
 from tests.market.service.town import FIRST, OPENS, start_s
@@ -172,6 +176,21 @@ def test_old_backups_are_deleted_but_not_another_markets_nor_for_a_damaged_one(t
     [damaged] = set(map(str, folder.iterdir())) - {str(theirs), newest}
     assert len(list(folder.iterdir())) == 3
     assert attempt("market verify-backup", damaged).exit_code == 1
+
+
+def test_a_very_deep_folder_in_a_homes_inbox_stops_no_backup_and_no_morning(tmp_path):
+    town = june_town(tmp_path / "town")
+    own = town.inbox / "homes" / "ann"
+    subprocess.run(["mkdir", "-p", own / ("d/" * 1_200)], check=True)
+    try:
+        [left_out] = back_up(town, tmp_path).left_out
+        assert left_out.endswith("/d: lies too deep")
+        with closing(town.records()) as records:
+            records.change_household("ann", until=date(2024, 6, 2), wants_erasure=True)
+            [note] = erase_due(town, records, date.max)
+        assert note == f"ann is not erased yet: {own}: has too deep folders; delete it with `rm -r`"
+    finally:
+        subprocess.run(["rm", "-r", own], check=True)  # pytest could not
 
 
 def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
