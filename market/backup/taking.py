@@ -272,7 +272,7 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
             name = prefix + entry.name
             if LEFT_OUT.fullmatch(name) or entry.path in skipped:
                 continue
-            if name.startswith("readings/") and (reason := _why_unreadable(entry.path, depth=len(above))):
+            if name.startswith("readings/") and (reason := _why_left_out(entry.path, name)):
                 left_out.add(f"{name}: {reason}")
                 continue
             with suppress(FileNotFoundError):  # it has gone meanwhile
@@ -287,13 +287,15 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
     return found
 
 
-def _why_unreadable(path: str, *, depth: int) -> str:
-    if depth > DEEPEST_INBOX:
+def _why_left_out(path: str, name: str) -> str:
+    if name.count("/") >= DEEPEST_INBOX:
         return "lies too deep"
     try:
         is_folder = stat.S_ISDIR(Path(path).stat().st_mode)
     except OSError as fault:
         return "" if isinstance(fault, FileNotFoundError) else str(fault.strerror)
+    if is_folder and re.match("readings/homes/[^/]+/", name) and Path(path).is_symlink():
+        return "is a home's link to a folder"  # it could lead anywhere, or branch without end
     return "" if os.access(path, os.R_OK | os.X_OK if is_folder else os.R_OK) else "Permission denied"
 
 

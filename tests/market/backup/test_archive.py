@@ -197,9 +197,11 @@ def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
     town = june_town(tmp_path / "town")
     (own := town.inbox / "homes" / "ann").mkdir(parents=True)
     (own / "loop.csv").symlink_to("loop.csv")
+    (own / "other").symlink_to(town.keys)
     taken = back_up(town, tmp_path)
     assert (taken.file.is_file(), taken.problems) == (True, [])
-    assert [name.partition(":")[0] for name in taken.left_out] == ["readings/homes/ann/loop.csv"]
+    left_out = [name.partition(":")[0] for name in taken.left_out]
+    assert left_out == ["readings/homes/ann/loop.csv", "readings/homes/ann/other"]
     (town.keys / "loop.key").symlink_to("loop.key")
     with pytest.raises(OSError, match=r"loop\.key"):
         back_up(town, tmp_path)
