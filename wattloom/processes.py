@@ -160,10 +160,11 @@ class StoppableThreads(ThreadPoolExecutor):
 
 
 @contextlib.contextmanager
-def stopping_within(within_s: float) -> Iterator[None]:
-    """End the process at once, with code 1, if the context lasts longer than `within_s`."""
-    asked, ended = threading.Event(), threading.Event()
-    asked.set()
+def stopping_within(within_s: float, *, asked: threading.Event | None = None) -> Iterator[None]:
+    """End the process at once, with code 1, if the context lasts `within_s` from now, or from `asked`."""
+    ended = threading.Event()
+    if asked is None:
+        (asked := threading.Event()).set()
     _watch(asked, ended, within_s)
     try:
         yield

@@ -112,10 +112,10 @@ class HomeProcess:
                     jobs += [self._jobs.repeat("statistics", self._record_bills, BILLS_S)]
                 await until_first(*jobs)
         finally:
-            await self._trading.close()
             if self.check is not None:
                 await asyncio.to_thread(self.check.cancel)
             await asyncio.to_thread(self._agent.stop)
+            await self._trading.close()  # last: the devices must not wait for a backbone
         tell(STOPPED if self._devices is None or self._devices.is_released else NOT_RELEASED)
 
     async def _ask_portal(self) -> None:
@@ -362,12 +362,23 @@ class HomeProcess:
         )
 
 
-async def run_home(folder: HomeFolder, *, dry_run: bool, tell: Callable[[str], None]) -> None:
-    """Run a home's agent until SIGINT, SIGTERM or SIGHUP."""
+async def run_home(
+    folder: HomeFolder,
+    *,
+    dry_run: bool,
+    tell: Callable[[str], None],
+    on_stop: Callable[[], None] = lambda: None,
+) -> None:
+    """Run a home's agent until SIGINT, SIGTERM or SIGHUP, at which it calls `on_stop`."""
     stop = asyncio.Event()
+
+    def on_signal() -> None:
+        stop.set()
+        on_stop()
+
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
-            asyncio.get_running_loop().add_signal_handler(number, stop.set)
+            asyncio.get_running_loop().add_signal_handler(number, on_signal)
     await run_until(stop, folder, dry_run=dry_run, tell=tell)
 
 

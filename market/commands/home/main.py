@@ -4,6 +4,7 @@ import asyncio
 import getpass
 import os
 import sys
+import threading
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -12,6 +13,7 @@ import typer
 
 from identity import files
 from wattloom import logs
+from wattloom.processes import STOP_S, stopping_within
 from wattloom.systemd import Unit
 from wattloom.terminal import AsJson, Commands, fail, is_address, require_file, show_facts, tell, warn
 
@@ -158,7 +160,8 @@ def run(
     with home.lock():
         from market.at_home.run import run_home
 
-        asyncio.run(run_home(home, dry_run=dry_run, tell=tell))
+        with stopping_within(STOP_S, asked=(asked := threading.Event())):
+            asyncio.run(run_home(home, dry_run=dry_run, tell=tell, on_stop=asked.set))
 
 
 @app.command()

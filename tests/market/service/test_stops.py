@@ -228,8 +228,26 @@ run_until_stopped(asyncio.to_thread(never_answered), within_s=0.1)
 """
 
 
-def test_a_process_whose_thread_hangs_ends_by_itself_and_says_where():
-    ended = subprocess.run([sys.executable, "-c", STUCK], capture_output=True, text=True, check=False)
+STUCK_AT_HOME = """
+import asyncio, pathlib, signal, sys, threading, types
+from market.at_home import folder, run, status
+from market.commands.home import main
+
+def never_answered():
+    signal.pthread_kill(threading.main_thread().ident, signal.SIGTERM)
+    threading.Event().wait()
+
+run.run_until = lambda *_, **__: asyncio.to_thread(never_answered)
+status.status_of = lambda _: types.SimpleNamespace(has_left=False)
+main.STOP_S = 0.1
+main.run(folder.HomeFolder.create(pathlib.Path(sys.argv[1])).path)
+"""
+
+
+@pytest.mark.parametrize("program", [STUCK, STUCK_AT_HOME], ids=["market", "home"])
+def test_a_process_whose_thread_hangs_ends_by_itself_and_says_where(program, tmp_path):
+    command = [sys.executable, "-c", program, tmp_path]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
     assert ended.returncode == 1
     assert "still busy 0.1 s after the stop" in ended.stderr
     assert "never_answered" in ended.stderr
