@@ -232,6 +232,14 @@ def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
         engine.dispose()
 
 
+def require_primary(url: str) -> None:
+    """Raise `DatabaseUnusable` if a PostgreSQL database only reads, as a standby does; it takes no lock."""
+    if not _normal(url).startswith("sqlite") and read_once(url, text("SHOW transaction_read_only")) == [
+        ("on",)
+    ]:
+        raise DatabaseUnusable(url=url, reason="only reads; name the primary server, or let it write again")
+
+
 def _connect_args(url: str) -> dict[str, int]:
     stated = make_url(url).query
     unstated = {name: value for name, value in _NOTICE_LOSS.items() if name not in stated}

@@ -8,8 +8,8 @@ import msgspec
 from flask import Blueprint, abort, current_app, g, jsonify, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
-from sqlalchemy.exc import InternalError, OperationalError, SQLAlchemyError
-from werkzeug.exceptions import ServiceUnavailable
+from sqlalchemy.exc import DataError, InternalError, OperationalError, SQLAlchemyError
+from werkzeug.exceptions import BadRequest, ServiceUnavailable
 
 from identity.errors import IdentityError
 from market.portal.context import the_portal
@@ -66,6 +66,13 @@ def _key_damaged(error: IdentityError) -> ResponseReturnValue:
     if account is not None and account.home and key_fault(town, account.home):
         note_key_fault(town, account.home)
     return current_app.handle_http_exception(ServiceUnavailable(retry_after=RETRY_S))
+
+
+@bp.app_errorhandler(DataError)
+def _value_refused(error: DataError) -> ResponseReturnValue:
+    """Refuse a request with a value that PostgreSQL cannot hold, such as a NUL."""
+    log.warning("the database refuses a request's value", reason=reason_of(error))
+    return current_app.handle_http_exception(BadRequest())
 
 
 @bp.app_errorhandler(InternalError)  # such as a standby, which only reads

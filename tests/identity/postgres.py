@@ -37,16 +37,24 @@ class Postgres:
     @contextmanager
     def closed(self, url: str) -> Iterator[None]:
         """End all connections to one database, and take no new one meanwhile."""
+        yield from self._altered(url, "ALLOW_CONNECTIONS false", "ALLOW_CONNECTIONS true")
+
+    @contextmanager
+    def read_only(self, url: str) -> Iterator[None]:
+        """Let one database refuse writes, as a standby does."""
+        yield from self._altered(url, "SET default_transaction_read_only = on", "RESET ALL")
+
+    def _altered(self, url: str, change: str, back: str) -> Iterator[None]:
         name = url.rpartition("/")[2]
+        end_all = "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = %s"
         with psycopg.connect(f"postgresql://{self._address}/postgres", autocommit=True) as connection:
-            connection.execute(f"ALTER DATABASE {name} ALLOW_CONNECTIONS false")
-            connection.execute(
-                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = %s", [name]
-            )
+            connection.execute(f"ALTER DATABASE {name} {change}")
+            connection.execute(end_all, [name])
             try:
                 yield
             finally:
-                connection.execute(f"ALTER DATABASE {name} ALLOW_CONNECTIONS true")
+                connection.execute(f"ALTER DATABASE {name} {back}")
+                connection.execute(end_all, [name])
 
     def new_database(self) -> str:
         """Make an empty database and return its URL."""

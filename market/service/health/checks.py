@@ -20,7 +20,7 @@ from market.town.folder import Town
 from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
 from market.town.records import Records
 from market.town.records.journal import Entry
-from wattloom.databases import DatabaseUnusable
+from wattloom.databases import DatabaseUnusable, require_primary
 from wattloom.health import Check, Concern, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log
 
@@ -113,7 +113,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
     last: Entry | None = None
     try:
         last = (records := open_records()).last_entry()
-        found = [RECORDS.ok("the database answers")]
+        found = [RECORDS.judge(partial(_records, town))]
     except (SQLAlchemyError, DatabaseUnusable) as error:
         records, found = None, [RECORDS.failing(reason_of(error))]
     try:
@@ -138,8 +138,14 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
     return sorted(_dated(moment, found), key=lambda each: (-each.state.level, order.index(each.part)))
 
 
+def _records(town: Town) -> Check:
+    require_primary(town.records_url)
+    return RECORDS.ok("the database answers")
+
+
 def _accounts(town: Town) -> Check:
     town.require_accounts()
+    require_primary(town.accounts_url)
     return ACCOUNTS.ok("the database answers")
 
 

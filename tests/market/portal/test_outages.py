@@ -54,6 +54,12 @@ def test_staff_learn_which_database_is_away_and_what_to_do(portal, tmp_path, mon
             assert "not currently accepting connections" in page.text
             assert family.get("/homes").status_code == 404
 
+        for name, url in (("records", town.records_url), ("accounts", town.accounts_url)):
+            with postgres.read_only(url):
+                [check] = [each for each in staff.get("/console.json").json["checks"] if each["name"] == name]
+                assert (check["state"], "only reads" in check["sentence"]) == ("failing", True)
+        assert staff.post("/homes", data={"home": "a\0b"}).status_code == 400
+
         with postgres.away():
             signing_in = app.test_client().post("/sign-in?next=/console", data={"name": "a", "password": "b"})
             for page in (*map(staff.get, ("/console", "/console/members", "/homes")), signing_in):
