@@ -131,7 +131,7 @@ async def make_plan(
         run.notes.extend(f"{first:%Y-%m}, {home}: {LOST}" for home in sorted(in_doubt & no_first - others))
         plan.tariffs[first] = found.month.tariff
         run.held.extend(Held(home=home, month=first, reasons=reasons) for home, reasons in made.wrong.items())
-        if first >= oldest:  # older statements may be erased
+        if first >= max(oldest, months_later(office.today, -MONTHS)):  # older statements may be erased
             run.notes.extend(f"{day}: {reasons[0]}" for day, reasons in made.imbalances.items())
         if lost:
             run.notes.append(

@@ -61,7 +61,8 @@ def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: in
         statements = market.records.statements(slots.start, slots.start + 1)
         parties, eve = [each.party_id for each in statements], day - timedelta(days=1)
         leaving = [market.town.party(each.home) for each in market.records.households() if each.until == eve]
-        own = trades_of_day(market, trades, day, also_billed=[*parties, *leaving])  # the ledger has those
+        # The ledger's period still has a home whose last day was the day before, so its sale can be billed.
+        own = trades_of_day(market, trades, day, also_billed=[*parties, *leaving])
         billed = [list(each.private_wh) or [0] * len(slots) for each in statements]
         if own and billed != per_slot(own, parties, slots).tolist():
             yield slots.start

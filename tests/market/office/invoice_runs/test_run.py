@@ -1,6 +1,7 @@
 """Runs of invoices on a town: each day is billed once, held invoices follow, a preview changes nothing."""
 
 import asyncio
+import dataclasses
 import io
 import json
 import re
@@ -22,14 +23,17 @@ from market.billing.invoicing import documents
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesBusy, writing
 from market.commands.market.main import app
+from market.office.customers import customers_of
 from market.office.invoice_runs import process
 from market.office.invoice_runs.months import NO_READINGS, Office
+from market.office.invoice_runs.plan import make_plan
 from market.office.invoice_runs.progress import latest_job
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import clerks_run, preview_run, write_run
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
+from market.service.duties.erasure import erasure_day
 from market.service.duties.monthly_invoices import write_held_back
 from market.service.duties.opening import prepare
 from market.service.duties.text_results import result_of
@@ -148,6 +152,18 @@ async def test_the_bank_file_of_a_run_that_was_cut_at_its_end_is_named_once_by_t
         ):
             await write_run(office_of(market))
         assert [(await write_run(office_of(market))).bank_files for _ in range(2)] == [["debits-1-2.xml"], []]
+
+
+async def test_a_run_misses_no_statements_of_a_month_whose_homes_may_be_erased(tmp_path):
+    async with opened(town_of(tmp_path, june(30), june(30))) as market:
+        await open_on(market, 28)
+        await bill(market, 30)
+        market.records.erase("bob")
+        customers = customers_of(market.town, market.records)
+        for today, is_missed in ((date(2024, 9, 30), True), (erasure_day(june(30)), False)):
+            office = dataclasses.replace(office_of(market), now_s=start_s(today))
+            run = (await make_plan(office, customers, date(2024, 8, 1), lambda *_: None)).run
+            assert any("settle again" in note for note in run.notes) == is_missed
 
 
 async def test_a_clerk_gets_the_report_of_a_run_during_which_the_database_went_away(tmp_path):
