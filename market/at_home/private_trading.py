@@ -125,7 +125,10 @@ class OwnTrading:
         return await self._receipts().can_sign()
 
     async def receipt(self, subject: str, most_wh: int, delivery: range) -> Spend | None:
-        """Return the meter's receipt, once it has signed."""
+        """Return the meter's receipt, once it has signed; none for a time when it is another tenant's."""
+        days = map(self._link.facts.calendar.day, (delivery.start, delivery.stop - 1))
+        if not all(map(self._link.store.known.takes_part, days)):
+            return None
         return await self._receipts().sign(subject, most_wh, delivery)
 
     @property

@@ -132,6 +132,7 @@ class HomeProcess:
         await self._trading.ask_portal()
 
     async def _trade(self) -> None:
+        await self._portal_asked.wait()  # the home may have moved out while its agent was off
         while True:
             await self._jobs.attempt("private trades", self._trading.step)
             await asyncio.sleep(STEP_S)
