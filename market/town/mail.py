@@ -94,9 +94,10 @@ def connected(settings: MailSettings, folder: Path) -> Iterator[smtplib.SMTP]:
                 server.starttls(context=trust)
             server.ehlo_or_helo_if_needed()
             if settings.user:
-                server.login(
-                    settings.user, files.read_private(folder / settings.password_file).decode().strip()
-                )
+                password = files.read_private(folder / settings.password_file).strip()
+                if not (settings.user.isascii() and password.isascii()):
+                    raise WattloomError("user and password must be ASCII; choose others at the mail server")
+                server.login(settings.user, password.decode())
         except (OSError, UnicodeError, WattloomError) as error:
             raise NoMailServer(f"{host}:{port}: {error}; see [mail] in market.toml") from error
         yield server

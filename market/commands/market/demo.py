@@ -124,6 +124,7 @@ def demo(
                     is_open=invite,
                 )
             )
+        tell("the example's last day is billed, so the demo ends")
 
 
 def _in_memory() -> Path | None:

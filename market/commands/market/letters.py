@@ -113,7 +113,7 @@ def mail(
             found = [known.get(each.document, each) for each in named]
     if as_json:
         show_json(found)
-    else:
+    elif found or not problem:
         _show_mailings(found, is_named=bool(documents))
     if problem:
         fail(f"the rest is not sent: {problem}", exit_code=1)

@@ -21,6 +21,7 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.portal.notices.sending import send_due
 from market.portal.people.accounts import Role
+from market.town.mail import NoMailServer, connected
 from market.town.settings import MailSettings, SettingsError, parse_settings
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.test_home_data import exported, files_with
@@ -257,6 +258,16 @@ def test_mail_leaves_only_over_tls_that_is_trusted(sign_in, portal, tmp_path, se
     with mail_server(portal.town, tmp_path, **server) as inbox:
         assert sign_in("home0001").post(PAGE, data=KNOWN | {"address": "a@example.org"}).status_code == status
     assert len(inbox) == (status == 303)
+
+
+def test_a_password_that_smtp_cannot_carry_is_named(portal, tmp_path):
+    with mail_server(portal.town, tmp_path):
+        (tmp_path / "word").write_text("Größe")
+        with (
+            pytest.raises(NoMailServer, match="must be ASCII"),
+            connected(portal.town.settings.mail, tmp_path),
+        ):
+            pass
 
 
 def test_settings_refuse_plain_mail_to_another_machine(town):
