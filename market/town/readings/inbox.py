@@ -197,7 +197,8 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
         found = [
             each for each in file_notes(town, sys.maxsize)[0] if _awaits(town, each, known, has_new_meters)
         ]
-        waiting = [each.path.with_suffix("") for each in found]
+        kept = (each.path.with_suffix("") for each in found)
+        waiting = list(filter(Path.is_file, kept))  # a link may lead nowhere by now
         for file in reversed(_oldest_first(_ages(waiting))):
             check_stop()
             try:
@@ -242,8 +243,9 @@ def _take_waiting(
 ) -> ImportedFile:
     """Import a meter file, and move it to `done/` or `refused/` with its note."""
     origin = town.inbox if is_old else file.parent
+    uploaded_by = "" if origin == town.inbox else origin.name
+    move = partial(_move, file, keeps_link=not uploaded_by)
     try:
-        uploaded_by = "" if origin == town.inbox else origin.name
         imported = take_file(town, records, file, uploaded_by=uploaded_by, replaces=not is_old)
     except DataError as fault:
         imported = ImportedFile("", left_out=[str(fault)])
@@ -253,10 +255,10 @@ def _take_waiting(
         imported = ImportedFile("", left_out=[f"{file}: {problem}; keep the file, and report this"])
     again = [f"When this is mended, put the file into {origin} again."] if imported.left_out else []
     if imported.is_taken:
-        _move(file, town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
+        move(town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
         log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
     elif keeps_faulty or any(UNKNOWN in each for each in imported.left_out):
-        _move(file, town.inbox / REFUSED, [*imported.left_out, *again])
+        move(town.inbox / REFUSED, [*imported.left_out, *again])
     else:
         file.unlink()
     if is_old and not file.exists():
@@ -279,6 +281,7 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
     for folder in filter(Path.is_dir, (town.inbox / REFUSED, town.inbox / DONE)):
         names = {each.name for each in folder.iterdir()}
         notes = [folder / f"{name}{NOTE}" for name in names if f"{name}{NOTE}" in names]
+        notes = [each for each in notes if not each.is_symlink()]  # somebody's file, and not our note
         found += sorted(notes, key=lambda each: (-each.stat().st_mtime_ns, each.name))
     texts = ((each, each.read_text(encoding="utf-8", errors="replace")) for each in found[:most])
     return [FileNote(each, each.parent.name == REFUSED, text.splitlines()) for each, text in texts], len(
@@ -286,8 +289,11 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
     )
 
 
-def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
-    """Move a file into a folder, and write its note beside it."""
+def _move(file: Path, folder: Path, sentences: Sequence[str], *, keeps_link: bool) -> None:
+    """Move a file into a folder, and write its note beside it.
+
+    Without `keeps_link`, a link becomes a file that names its target, which its owner could still change.
+    """
     to = file if file.parent == folder else _free_place(folder, file.name)
     note = to.with_name(f"{to.name}{NOTE}")
     text = "\n".join(map(shortened, sentences)).replace(str(file), str(to))
@@ -299,13 +305,17 @@ def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
     else:
         note.unlink(missing_ok=True)
     file.rename(to)
+    if to.is_symlink() and not keeps_link:
+        target = to.readlink()
+        to.unlink()
+        to.write_bytes(os.fsencode(f"This was a link to {target}\n"))
 
 
 def _free_place(folder: Path, name: str) -> Path:
     """Return a free path for a file: one that overwrites nothing, and is not mistaken for a note."""
     place, number = folder / name, 1
     while any(
-        (folder / each).exists()
+        os.path.lexists(folder / each)
         for each in (place.name, place.name + NOTE, place.name.removesuffix(NOTE) or NOTE)
     ):
         number += 1

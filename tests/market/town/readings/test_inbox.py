@@ -261,3 +261,32 @@ def test_a_home_that_has_used_its_time_has_no_further_file_opened_for_its_date(t
         write_days(town.inbox / name, [FIRST])
     assert take_inbox(town, records)[-1] == "2 files stay in the inbox (the files of ann took too long)"
     assert opened == ["a.csv", "b.csv", "c.csv"]
+
+
+def test_a_homes_link_is_not_kept_so_that_the_home_can_change_no_note(town, records):
+    (own := town.inbox / "homes" / "ann").mkdir(parents=True)
+    (target := own / "x.part").write_text("hello")
+    (own / "a.txt").symlink_to(target)
+    write_readings(own / "good.part", meters=["AT1"])
+    (own / "good.csv").symlink_to("good.part")
+    assert take_inbox(town, records) == ["a.txt is refused"]
+    assert list(readings_of(town, records, FIRST).known) == ["ann"]
+    assert not [each for each in town.inbox.glob("*/*") if each.is_symlink()]
+    target.unlink()
+    (own / "a").write_text("hello")
+    assert take_inbox(town, records) == ["a is refused"]
+    assert not target.exists()
+
+
+def test_a_kept_link_that_leads_nowhere_stops_no_morning(town, records, tmp_path):
+    target = write_readings(tmp_path / "far.csv", meters=["AT1", "AT9"])
+    (town.inbox / "far.csv").symlink_to(target)
+    assert take_inbox(town, records) == ["far.csv is used in part"]
+    target.unlink()
+    records.change_household("bob", meter="AT9")
+    (town.inbox / "refused" / "a").touch()
+    for name in ("a.txt", "b.txt"):
+        (town.inbox / "refused" / name).symlink_to(target)
+    (town.inbox / "b").write_text("hello")
+    assert take_inbox(town, records) == ["b is refused"]
+    assert not target.exists()
