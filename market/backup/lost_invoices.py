@@ -30,7 +30,7 @@ from market.town.folder import Town
 class Resumed(NamedTuple):
     """The result of `resume`: `copied` invoices were recovered from a copy, `lost` numbers stay unused.
 
-    The `unbanked` invoices exist, and get no bank file.
+    The `unbanked` invoices exist, and get no bank file. The payments of the `held` ones wait for a release.
     """
 
     next_number: int
@@ -38,6 +38,7 @@ class Resumed(NamedTuple):
     lost: range
     lost_months: tuple[str, ...]
     unbanked: range
+    held: range = range(0)
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
@@ -83,6 +84,9 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         months = tuple(sorted({*gap.months_in_doubt, *_months(restored_on)}))  # a clerk may run on any day
     # A backup between invoices and their bank files: the old machine may have gone on to write those.
     unbanked = range(numbering.last_banked(folder) + 1, known + 1 if lost or gap.months_in_doubt else 0)
+    # No run was due, but a clerk's charge or credit goes into a file on any morning.
+    held = range(numbering.last_banked(folder) + 1, 0 if unbanked else known + 1)
+    doubt_waiting(folder, also=set(held))
     resumed = Gap(
         last_number=last_invoice if lost or unbanked else gap.last_number,
         lost_months=tuple(sorted({*gap.lost_months, *months})),
@@ -90,7 +94,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     )
     doubt_unsent(folder, town.settings.mail.invoices_from if town.settings.mail else None)
     numbering.write_gap(folder, resumed)
-    return Resumed(last_invoice + 1, len(found), lost, months, unbanked)
+    return Resumed(last_invoice + 1, len(found), lost, months, unbanked, held)
 
 
 def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
@@ -141,7 +145,10 @@ def _invoices_in(copy: Path, town: Town, *, after: int) -> list[IssuedInvoice]:
             raise BackupError(f"--copy {copy}: lacks invoice {number}; {remedy}")
         if not each.party_id.startswith(town.party("")):
             raise BackupError(f"--copy {copy}: invoice {number} is for {each.party_id}; {remedy}")
-    if found and numbering.last_banked(copy) < found[-1].number:
+    banked = numbering.last_banked(
+        copy
+    )  # a clerk's documents move nothing on the ledger, and get theirs later
+    if any(each.number > banked and each.payment.ledger_nano for each in found):
         raise BackupError(f"--copy {copy}: lacks the {BANK} files of invoice {found[-1].number}; {remedy}")
     return found
 

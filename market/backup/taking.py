@@ -12,6 +12,7 @@ import shutil
 import socket
 import stat
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
@@ -24,9 +25,11 @@ from market.backup import archive, databases, encryption
 from market.backup.archive import BackupError, Facts
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
+from market.data.tables.table import MAX_BYTES
 from market.service import contents
 from market.town.folder import Town
 from market.town.last_backup import LAST_BACKUP, note_backup
+from market.town.readings.inbox import UNFINISHED
 from network.solo.folder import LedgerFolder
 from network.state.errors import StorageFull
 from wattloom.errors import WattloomError
@@ -47,7 +50,7 @@ rollback counters, by whose absence a restored meter knows that its one-time key
 """
 
 COUPLED: Final = re.compile(
-    r"(keys|inventory|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)|last-invoices\.json"
+    r"(keys|inventory|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)|last-invoices\.json", re.DOTALL
 )
 """Files that must be consistent with the databases."""
 
@@ -60,6 +63,15 @@ BEING_WRITTEN_S: Final = 5
 DEEPEST_INBOX: Final = 100
 """Levels of folders that are copied from the inbox; a thousand would exhaust Python's stack."""
 
+LONGEST_INBOX_BYTES: Final = 1_000
+"""Longest path that is copied from the inbox; it must also fit below the folder of a copy or a restore."""
+
+OF_HOMES: Final = re.compile("readings/(homes/[^/]+|refused)/")
+"""The folders that a home can fill. Each gets as much room as one meter file may have."""
+
+MOST_HOME_ENTRIES: Final = 1_000
+"""Files and folders that are copied from one home's inbox."""
+
 Tell = Callable[[str], None]
 Listing = dict[str, tuple[int, int, int] | None]
 """By name: a file's inode, size in bytes and time of change in nanoseconds; None for a folder."""
@@ -68,7 +80,7 @@ Listing = dict[str, tuple[int, int, int] | None]
 class BackupResult(NamedTuple):
     """A new backup; `problems` lists damage that the market already had.
 
-    `left_out` names each entry of the inbox that cannot be read, with the reason.
+    `left_out` names each entry of the inbox that is not copied, with the reason.
     """
 
     file: Path
@@ -262,9 +274,10 @@ def _used_bytes(file: Path) -> int:
 def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
     """List what is to be copied, parents first; links are followed, as keys may lie elsewhere.
 
-    Others write into the inbox, so an entry there that cannot be read goes to `left_out`.
+    Others write into the inbox, so an entry there that cannot be read, or is too much, goes to `left_out`.
     """
     found: Listing = {}
+    entries, used_bytes = Counter[str](), Counter[str]()
     skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm")}
 
     def walk(folder: str, prefix: str, above: tuple[tuple[int, int], ...]) -> None:
@@ -272,13 +285,19 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
             name = prefix + entry.name
             if LEFT_OUT.fullmatch(name) or entry.path in skipped:
                 continue
-            if name.startswith("readings/") and (reason := _why_left_out(entry.path, name)):
+            own = match[0] if (match := OF_HOMES.match(name)) else ""
+            entries[own] += 1
+            if own.startswith("readings/homes/") and entries[own] > MOST_HOME_ENTRIES:
+                left_out.add(f"{own}: all beyond its first {MOST_HOME_ENTRIES} entries")
+                return
+            if name.startswith("readings/") and (reason := _why_left_out(entry.path, name, used_bytes[own])):
                 left_out.add(f"{name}: {reason}")
                 continue
             with suppress(FileNotFoundError):  # it has gone meanwhile
                 status = entry.stat()
                 if stat.S_ISREG(status.st_mode):
                     found[name] = status.st_ino, status.st_size, status.st_mtime_ns
+                    used_bytes[own] += status.st_size if own else 0
                 elif stat.S_ISDIR(status.st_mode) and (place := (status.st_dev, status.st_ino)) not in above:
                     found[name] = None
                     walk(entry.path, f"{name}/", (*above, place))
@@ -287,15 +306,18 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
     return found
 
 
-def _why_left_out(path: str, name: str) -> str:
-    if name.count("/") >= DEEPEST_INBOX:
+def _why_left_out(path: str, name: str, used_bytes: int) -> str:
+    if name.count("/") >= DEEPEST_INBOX or len(os.fsencode(name)) > LONGEST_INBOX_BYTES:
         return "lies too deep"
     try:
-        is_folder = stat.S_ISDIR(Path(path).stat().st_mode)
+        if re.match("readings/homes/[^/]+/", name) and Path(path).is_symlink():
+            return "is a home's link"  # it could lead anywhere, or branch without end
+        status = Path(path).stat()
     except OSError as fault:
         return "" if isinstance(fault, FileNotFoundError) else str(fault.strerror)
-    if is_folder and re.match("readings/homes/[^/]+/", name) and Path(path).is_symlink():
-        return "is a home's link to a folder"  # it could lead anywhere, or branch without end
+    is_folder = stat.S_ISDIR(status.st_mode)
+    if not is_folder and used_bytes + status.st_size > MAX_BYTES:
+        return "its folder holds too much" if used_bytes else "is larger than a meter file may be"
     return "" if os.access(path, os.R_OK | os.X_OK if is_folder else os.R_OK) else "Permission denied"
 
 
@@ -325,7 +347,17 @@ def _bring_up_to_date(root: Path, copy: Path, listed: Listing, copied: Listing) 
 
 
 def _coupled(listing: Listing) -> Listing:
-    return {name: status for name, status in listing.items() if COUPLED.fullmatch(name)}
+    """Return what must not change during the copy.
+
+    An upload or a home's file may grow for ever, also once it is moved. Its import shows by its new name.
+    """
+    return {
+        name: None if name.startswith(("readings/done/", "readings/refused/")) else status
+        for name, status in listing.items()
+        if COUPLED.fullmatch(name)
+        and not name.startswith("readings/homes/")
+        and not (name.startswith("readings/") and name.endswith(UNFINISHED))
+    }
 
 
 def _is_being_written(listing: Listing) -> bool:

@@ -70,10 +70,10 @@ def waiting_numbers(folder: Path) -> set[int]:
     return numbers and numbers - {each.number for each in read_orders(folder)}
 
 
-def doubt_waiting(folder: Path, copy: Path | None = None) -> None:
-    """After a restore, put the waiting payments of the folder, or of a copy, on hold until `release`."""
+def doubt_waiting(folder: Path, copy: Path | None = None, *, also: Set[int] = frozenset()) -> None:
+    """After a restore, hold the waiting payments of the folder or a copy, and `also`, until `release`."""
     own, other = read_waiting(folder), read_waiting(copy) if copy else WaitingList()
-    numbers, set_off = own.numbers | other.numbers, own.set_off | other.set_off
+    numbers, set_off = own.numbers | other.numbers | also, own.set_off | other.set_off
     write_waiting(folder, replace(own, numbers=numbers, set_off=set_off, in_doubt=numbers | set_off))
 
 

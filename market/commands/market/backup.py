@@ -404,6 +404,11 @@ def _resumed(resumed: "Resumed") -> Iterator[str]:
             f"the invoices {unbanked[0]} to {unbanked[-1]} get no bank file, because the old machine may "
             "have written one; if the bank has none, collect them by hand"
         )
+    if held := resumed.held:
+        yield (
+            f"the payments of the invoices {held[0]} to {held[-1]} wait, because the old machine may have "
+            "ordered them; if the bank has none, release them: wattloom market bank-files --release NUMBER"
+        )
     yield f"the next invoice has the number {resumed.next_number}"
 
 

@@ -12,11 +12,16 @@ from datetime import date
 
 import pytest
 
-from market.backup import databases, taking
+from market.backup import archive, databases, taking
 from market.backup.archive import BackupDamaged, BackupError
+from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.backup.verifying import verify
+from market.billing.bank.planning import IN_DOUBT, preview
+from market.billing.bank.waiting import release
 from market.holds.wallet import Wallet
+from market.office.customers import customers_of
+from market.office.invoice_runs.single_documents import DocumentDesk
 from market.service.duties.erasure import erase_due
 from market.service.private_trading import desk_of
 from tests.market.backup.towns import june_town, restored
@@ -205,3 +210,79 @@ def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
     (town.keys / "loop.key").symlink_to("loop.key")
     with pytest.raises(OSError, match=r"loop\.key"):
         back_up(town, tmp_path)
+
+
+def test_no_name_size_or_number_of_a_homes_files_prevents_a_whole_backup(tmp_path, monkeypatch):
+    monkeypatch.setattr(taking, "MOST_HOME_ENTRIES", 20, raising=False)
+    town = june_town(tmp_path / "town")
+    for name in ("homes/ann/a\n.db", "homes/ann/" + f"{'x' * 250}/" * 4 + "a", "done/a", "refused/a"):
+        (town.inbox / name).parent.mkdir(parents=True, exist_ok=True)
+        (town.inbox / name).write_text("no database")
+    for name in ("done/a", "refused/a"):
+        os.truncate(town.inbox / name, 2**42)
+    (town.inbox / "homes/ann/link").symlink_to(town.path / "market.toml")
+    (town.inbox / "homes/bob").mkdir()
+    for number in range(30):
+        (town.inbox / f"homes/bob/{number}").touch()
+    taken = back_up(town, tmp_path)
+    assert [each.rpartition(": ")[2] for each in taken.left_out] == [
+        "is larger than a meter file may be",
+        "is a home's link",
+        "lies too deep",
+        "all beyond its first 20 entries",
+        "is larger than a meter file may be",
+    ]
+    kept = archive.read_manifest(taken.file).files
+    assert ("readings/homes/ann/a%0A.db" in kept, sum("homes/bob/" in each for each in kept)) == (True, 20)
+
+
+def test_a_homes_files_and_refused_ones_get_only_so_much_room(tmp_path, monkeypatch):
+    monkeypatch.setattr(taking, "MAX_BYTES", 10, raising=False)
+    town = june_town(tmp_path / "town")
+    for folder in ("done", "homes/ann", "homes/bob", "refused"):
+        (town.inbox / folder).mkdir(parents=True)
+        for name in "ab":
+            (town.inbox / folder / name).write_text("6 long")
+    left_out = [each.partition(":")[0] for each in back_up(town, tmp_path).left_out]
+    assert left_out == ["readings/homes/ann/b", "readings/homes/bob/b", "readings/refused/b"]
+
+
+def test_a_backup_waits_for_no_upload_and_for_no_homes_file(tmp_path, monkeypatch):
+    town, snapshots, turns = june_town(tmp_path / "town"), databases.snapshots, []
+    growing = [town.inbox / name for name in ("a.csv.part", "homes/ann/a.csv", "refused/a.csv")]
+
+    def grow():
+        for file in growing:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text("row\n" * (len(turns) + 1))
+
+    def while_they_grow(town):
+        assert not turns
+        turns.append(1)
+        grow()
+        return snapshots(town)
+
+    grow()
+    monkeypatch.setattr(databases, "snapshots", while_they_grow)
+    assert back_up(town, tmp_path).problems == []
+
+
+def test_no_backup_is_written_whose_manifest_could_not_be_read(tmp_path, monkeypatch):
+    monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", 100)
+    with pytest.raises(BackupError, match="too many files"):
+        back_up(june_town(tmp_path / "town"), tmp_path)
+    assert not list(tmp_path.glob("*.tar.gz"))
+
+
+@pytest.mark.parametrize("is_in_backup", [True, False])
+def test_a_credit_whose_bank_file_the_lost_machine_may_have_written_waits(tmp_path, is_in_backup):
+    town = june_town(tmp_path / "town")
+    with closing(town.records()) as records:
+        before, customers = back_up(town, tmp_path).file, customers_of(town, records)
+        DocumentDesk(town, records, OPENS).charge("bob", "Goodwill", -10_000, write=True)
+    again, _ = restored(back_up(town, tmp_path).file if is_in_backup else before, tmp_path / "new", on=OPENS)
+    resumed = resume(again, 1, copy=None if is_in_backup else town.invoices)
+    plan = preview(again.invoices, today=OPENS, customers=customers)
+    assert (plan.ready, [each.faults for each in plan.held], resumed.held) == ([], [[IN_DOUBT]], range(1, 2))
+    release(again.invoices, {1})
+    assert len(preview(again.invoices, today=OPENS, customers=customers).ready) == 1
