@@ -145,9 +145,8 @@ def _invoices_in(copy: Path, town: Town, *, after: int) -> list[IssuedInvoice]:
             raise BackupError(f"--copy {copy}: lacks invoice {number}; {remedy}")
         if not each.party_id.startswith(town.party("")):
             raise BackupError(f"--copy {copy}: invoice {number} is for {each.party_id}; {remedy}")
-    banked = numbering.last_banked(
-        copy
-    )  # a clerk's documents move nothing on the ledger, and get theirs later
+    banked = numbering.last_banked(copy)
+    # A clerk's documents move nothing on the ledger, and get their bank files later.
     if any(each.number > banked and each.payment.ledger_nano for each in found):
         raise BackupError(f"--copy {copy}: lacks the {BANK} files of invoice {found[-1].number}; {remedy}")
     return found
