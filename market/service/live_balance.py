@@ -33,6 +33,12 @@ UNLIMITED_W: Final = 1e12
 METER_WITHIN_S: Final = 30
 """Longest wait for a reading, s. A link's own timeouts miss a server that answers byte by byte."""
 
+FROZEN_AFTER_S: Final = 600
+"""A meter that shows the very same power for longer counts as failed, s. A bridge may repeat its last value.
+
+The correction would otherwise grow until all batteries run at full power.
+"""
+
 METERING: Final = Task(
     Part.MARKET,
     "transformer",
@@ -67,6 +73,8 @@ class LiveBalance:
         self._groups: dict[str, int] = {}
         self._may_have_rows, self._tasks = True, tasks or Supervisor()
         self._reading: Future[float] | None = None
+        self._shown_w: float | None = None
+        self._shown_since_s = 0
 
     def expect(self, homes: Sequence[Household]) -> None:
         """Set the homes whose reports are accepted: those of `homes` that run their own agent."""
@@ -99,6 +107,7 @@ class LiveBalance:
         if self.meter is not None:
             with self._tasks.attempt(METERING):
                 grid_w = self._read(self.meter, at_s)
+                self._require_change(grid_w, at_s)
                 if signal is not None:  # else nobody answers a correction, and it would wind up
                     self._balance.meter(grid_w, at_s=at_s)
             signal = self._balance.signal(at_s)
@@ -110,6 +119,12 @@ class LiveBalance:
         """Close the link to the meter, unless a reading hangs: closing would wait for that."""
         if self.meter is not None and not self._is_reading():
             self.meter.close()
+
+    def _require_change(self, grid_w: float, at_s: int) -> None:
+        if grid_w != self._shown_w:
+            self._shown_w, self._shown_since_s = grid_w, at_s
+        elif at_s - self._shown_since_s > FROZEN_AFTER_S:
+            raise DeviceError(f"it has shown {grid_w:,.0f} W for over {FROZEN_AFTER_S // 60} minutes")
 
     def _is_reading(self) -> bool:
         return self._reading is not None and not self._reading.done()

@@ -38,10 +38,9 @@ class Transformer:
         self.records, self.groups = records, groups
 
     def read(self, at_s):
-        signal = self.records.signal()
-        return Telemetry(
-            at_s=at_s, grid_w=6_000 + 18_000 * (signal.relief.get(self.groups, 0) if signal else 0)
-        )
+        signal, noise_w = self.records.signal(), at_s % 7 / 100  # without any it would count as frozen
+        relief = signal.relief.get(self.groups, 0) if signal else 0
+        return Telemetry(at_s=at_s, grid_w=6_000 + 18_000 * relief + noise_w)
 
     def close(self):
         pass
@@ -173,3 +172,18 @@ def test_the_balance_goes_on_by_reports_while_the_meter_hangs(tmp_path, monkeypa
         monkeypatch.undo()
         assert balance.signal([], 30).is_metered
         assert not tasks.is_failing(METERING)
+
+
+def test_a_frozen_meter_counts_as_failed_until_its_reading_changes(tmp_path):
+    tasks, shown_w = Supervisor(), 6_000
+    with closing(make_town(tmp_path / "town", []).records()) as records:
+        balance = LiveBalance(records, tasks)
+        balance.meter = SimpleNamespace(read=lambda at_s: Telemetry(at_s=at_s, grid_w=shown_w))
+        balance.expect(HOMES)
+        for at_s in range(0, 900, 60):
+            records.put_reports(dict.fromkeys(NAMES, (at_s, BalanceReport(draw_w=1_000, less_w=5_000))))
+            signal = balance.signal([], at_s)
+        assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.2, False, True)
+        shown_w = 10
+        signal = balance.signal([], 900)
+        assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.2, True, False)
