@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from chaincode.api import Page
+from chaincode.api import AlreadyExists, Page
 from chaincode.api.context import Mandate
 from chaincode.registry.errors import CertificateExpired, ClientRevoked, PartyBound
-from chaincode.registry.records import AgentIds, AgentKey, Binding, Client, Mandates, PageOfAgents
+from chaincode.registry.records import AgentIds, AgentKey, Binding, Client, ClientId, Mandates, PageOfAgents
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.digests import agent_id
@@ -133,9 +133,11 @@ def bind(portal: Portal, home: str, key: Signer) -> None:
 def hand_back(portal: Portal, home: str, custody: Custody) -> None:
     """Return custody of a home's key to the utility, and authorise its agent again; raise `ClientError`."""
     member = portal.town.member(home)
+    if custody.browser is not None:  # first: the ledger may take the next step after the portal has given up
+        _revoke(portal, custody.browser)
     bind(portal, home, member)
     for file in _certificates(portal, home):
-        file.unlink()  # so that a lost browser cannot take over again
+        file.unlink()  # so that no browser finishes a take-over that it has begun
     if custody.agent is not None and custody.agent.mandate is not None:
         submit(authorisation(portal, home, custody.agent.mandate), member)
 
@@ -150,6 +152,15 @@ def authorisation(portal: Portal, home: str, mandate: Mandate, *, public_key: by
     return ContractCall(
         "registry:authorise_agent", AgentKey(public_key=public_key, mandate=mandate, until_s=until_s)
     )
+
+
+def _revoke(portal: Portal, key: BrowserKey) -> None:
+    call = ContractCall("registry:revoke_client", ClientId(client_id=key.client_id))
+    try:
+        submit(call, portal.town.member("registrar"))
+    except Refused as refusal:
+        if refusal.code != AlreadyExists.code:
+            raise
 
 
 def _household(portal: Portal, home: str) -> Household:

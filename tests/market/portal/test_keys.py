@@ -1,11 +1,14 @@
 import re
+from unittest.mock import Mock
 
 import pytest
 
 from identity.credentials import SigningKey
 from identity.digests import P256_ORDER
+from market.portal.home import custody
 from market.portal.people.accounts import Role
 from market.town.key_faults import noted_homes
+from network.client import CommitUnknown, NotSubmitted
 from tests.market.portal.conftest import PASSWORD, copy_of, hidden_fields
 from tests.market.portal.test_orders import form, own, portal  # noqa: F401 - fixtures
 
@@ -108,6 +111,34 @@ def test_a_lost_key_is_handed_back_and_the_agent_stays_as_it_was(home, order, is
     assert keys(home)["keeper"] == "utility"
     assert home.post("/home/keys/take", data={"confirmed": "1", "key": lost}).status_code == 404
     assert confirm(home, "/market/orders", order).status_code == (422 if is_revoked else 303)
+
+
+def test_a_lost_key_stays_out_if_the_ledger_took_the_hand_back_too_late(home, monkeypatch):
+    key, submit = take_over(home), custody.submit
+    lost = keys(home)["client_id"]
+
+    def answer_late(call, signer):
+        submit(call, signer)
+        if call.function == "registry:replace_client":
+            raise CommitUnknown("no answer in time", tx_id="00", raw=b"", valid_until_s=0)
+
+    with monkeypatch.context() as halted:
+        halted.setattr(custody, "submit", answer_late)
+        assert "not known yet" in home.post("/home/keys/hand-back", data=KNOWN).text
+    assert keys(home)["keeper"] == "utility"
+    monkeypatch.setattr("market.portal.signing.signed_by_browser", lambda *_: key)  # it can sign anything
+    home.post("/home/keys/take", data={"confirmed": "1", "key": lost})
+    assert keys(home)["keeper"] == "utility"
+
+
+def test_a_hand_back_that_broke_off_can_be_repeated(home, monkeypatch):
+    take_over(home)
+    with monkeypatch.context() as away:
+        away.setattr(custody, "bind", Mock(side_effect=NotSubmitted("no gateway answers")))
+        home.post("/home/keys/hand-back", data=KNOWN)
+    assert keys(home)["keeper"] == "browser"
+    home.post("/home/keys/hand-back", data=KNOWN)
+    assert keys(home)["keeper"] == "utility"
 
 
 def test_neither_guests_nor_neighbours_revoke_a_key(sign_in):
