@@ -7,7 +7,7 @@ old one's place. So every step can be done again after a kill.
 import shutil
 from contextlib import aclosing, closing, suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import NotFound, Page
@@ -32,15 +32,10 @@ from market.service.renewal import (
     homes_with_keys,
 )
 from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
+from market.town.key_faults import NEXT, NEXT_OWN
 from market.town.records import Records
 from market.town.records.change_log import ChangeSubject
 from network.client import AsyncClient, Refused
-
-NEXT: Final = "next"
-"""The folder of a member's new key, until it has taken the old one's place."""
-
-NEXT_OWN: Final = "next-own"
-"""The same for a home's own key. Its file `former` has the ID of the certificate that the home has used."""
 
 
 class ReplacedKey(NamedTuple):

@@ -15,6 +15,12 @@ from market.town.heartbeat import file_of, read_note, write_note
 
 NOTE, REFUSED_NOTE = "key-faults", "refused-homes"
 
+NEXT: Final = "next"
+"""The folder of a member's new key, until it has taken the old one's place."""
+
+NEXT_OWN: Final = "next-own"
+"""The same for a home's own key. Its file `former` has the ID of the certificate that the home has used."""
+
 UNREADABLE_KEY: Final = "a key file cannot be read"
 """The journal's reason for leaving such a home out."""
 
@@ -64,3 +70,8 @@ def key_fault(town: Town, home: str) -> str:
     except IdentityError as fault:
         return str(fault)
     return ""
+
+
+def unfinished_replacements(town: Town) -> list[str]:
+    """Return the officers and homes whose new key has not taken the old one's place."""
+    return sorted({each.parent.name for name in (NEXT, NEXT_OWN) for each in town.keys.glob(f"*/{name}")})

@@ -22,7 +22,7 @@ from market.tariffs.tariff import TariffError
 from market.town.agenda import moment_s
 from market.town.exchange_prices import days_to_correct
 from market.town.folder import OFFICERS, Town
-from market.town.key_faults import key_fault, noted_homes, refused_homes
+from market.town.key_faults import key_fault, noted_homes, refused_homes, unfinished_replacements
 from market.town.last_backup import check_backup
 from market.town.readings.inbox import file_notes
 from market.town.records import Records
@@ -57,6 +57,12 @@ HOME_KEYS: Final = Concern(
     "The homes named: they are left out of sessions and orders. A new one gets its bills later.",
     "Put the file back from a backup, readable by the service's user alone. No restart is needed. "
     "Without a backup, use `wattloom market replace-key`.",
+)
+UNFINISHED_KEYS: Final = Concern(
+    Part.MARKET,
+    "unfinished_keys",
+    "The officers or homes named: the ledger may refuse them, or still take the old key.",
+    "Stop the service, and run the same `wattloom market replace-key` again.",
 )
 REFUSED_HOMES: Final = Concern(
     Part.MARKET,
@@ -100,6 +106,8 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
     yield KEYS.judge(partial(_keys, moment))
     if faults := list(dict.fromkeys(polled_faults(town).values())):
         yield DAMAGED_FILES.failing(faults[0] + (f"; and {len(faults) - 1} more" if faults[1:] else ""))
+    if unfinished := check_unfinished_keys(town):
+        yield unfinished
     if homes := sorted(refused_homes(town)):
         yield REFUSED_HOMES.warning(f"cannot be registered on the ledger: {some_of(homes)}")
     try:
@@ -146,6 +154,12 @@ def _warns_at_s(town: Town, spot: Spot, today: date) -> int:
 def _keys(moment: CheckMoment) -> Check:
     now_s = min(moment.market_s, moment.now_s) if moment.town.is_simulated else moment.now_s
     return check_certificates(KEYS, key_ends_s(moment.town), now_s=now_s)
+
+
+def check_unfinished_keys(town: Town) -> Check | None:
+    """Name those whose key is only half replaced; None if there is nobody."""
+    names = unfinished_replacements(town)
+    return UNFINISHED_KEYS.failing(f"the replacement of a key broke off: {some_of(names)}") if names else None
 
 
 def check_home_keys(town: Town, homes: Sequence[Household]) -> Check | None:

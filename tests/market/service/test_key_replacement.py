@@ -11,6 +11,7 @@ from identity import files
 from identity.certificates import Authority
 from identity.credentials import AgentIdentity, SigningKey
 from market.agents.household import Household
+from market.service.health.files import check_unfinished_keys
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalRefused
 from market.town.folder import OFFICERS, Town
@@ -73,6 +74,7 @@ async def test_a_replacement_that_breaks_off_is_finished_by_the_next(tmp_path):
             old = load(name)
             with patch("identity.files.replace", replace), pytest.raises(OSError, match="full"):
                 await replace_key(town, endpoint_of(market), name)
+            assert check_unfinished_keys(town).sentence.endswith(f"broke off: {name}")
             assert await replace_key(town, endpoint_of(market), name) == (
                 old.client_id,
                 load(name).client_id,
@@ -80,6 +82,7 @@ async def test_a_replacement_that_breaks_off_is_finished_by_the_next(tmp_path):
             )
             assert [await is_taken(market, each) for each in (old, load(name))] == [False, True]
     assert list(town.keys.glob("*/next*")) == []
+    assert check_unfinished_keys(town) is None
 
 
 async def test_what_the_market_cannot_replace_is_refused_and_stays(tmp_path):
