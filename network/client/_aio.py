@@ -198,11 +198,13 @@ class AsyncClient:
                 reader = b"" if call else await self._run(self._steps.reader())
                 gateway = self._route.current
                 try:
-                    call = call or getattr(self._stubs[gateway], cursor.method)(cursor.request(reader))
+                    call = call or getattr(self._stubs[gateway], cursor.method)(
+                        self._steps.to_follow(cursor.request(reader))
+                    )
                     message = await call.read()
                 except (*FOREIGN, asyncio.CancelledError) as error:
-                    call, budget = None, budget or self._steps.budget()
                     failure = self._steps.of_reading(self._failed(gateway, error))
+                    call, budget = None, self._steps.budget_after(failure, budget)
                     await self._pause(pause_after(failure, budget))
                     continue
                 if message is grpc.aio.EOF:

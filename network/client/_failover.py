@@ -26,11 +26,13 @@ from wattloom.rpc import DOMAIN
 FOREIGN: Final = (grpc.RpcError, grpc.aio.UsageError, ValueError)
 """What a call may raise; the last two where the channel was closed."""
 
+BEHIND: Final = "LEDGER_BEHIND"
+
 NOT_TAKEN_REASONS: Final = frozenset(
     {
         "BUSY",
         "MEMBER_BUSY",
-        "LEDGER_BEHIND",
+        BEHIND,
         "STOPPING",
         "TOO_MANY_STREAMS",
         "TOO_MANY_QUESTIONS",

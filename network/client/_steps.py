@@ -19,7 +19,7 @@ from chaincode.api.versions import NEWEST_RULES
 from chaincode.registry.errors import UnknownCreator
 from network.client import _answers as records
 from network.client._answers import Description, Receipt, TransactionStatus
-from network.client._failover import Effect, Failure, RetryBudget
+from network.client._failover import BEHIND, Effect, Failure, RetryBudget
 from network.client._moved import successor_of
 from network.client.errors import CommitUnknown, NotAnswered, NotSubmitted, Refused
 from network.transactions import (
@@ -103,8 +103,12 @@ def ask_until_answered(
     ------
     Refused, NotAnswered
     """
+    if isinstance(request, wire.EvaluateRequest | wire.DescribeRequest):
+        request.unless_stalled = budget.gateways > 1
     while True:
         found = yield Call(method, request, budget.attempt_s() + wait_s)
+        if isinstance(found, Failure) and found.code == BEHIND:
+            found = yield from _ask_current(method, request, budget)
         if _lacks_dropped(found):
             found = yield from _ask_archives(method, request, budget, found)
         if isinstance(found, answer):
@@ -115,6 +119,19 @@ def ask_until_answered(
         if pause_s is None:
             raise NotAnswered(f"{method}: {found.code}: {found.sentence}")
         yield Pause(pause_s)
+
+
+def _ask_current(method: str, request: Any, budget: RetryBudget) -> Steps[Any]:  # noqa: ANN401 - two types
+    """Try each gateway after a stalled one; if none is current, the ledger stands still, and any may answer.
+
+    Each failure moves the route on, so the round ends where it began. Its tries are short, to leave time.
+    """
+    for _ in range(1, budget.gateways):
+        found = yield Call(method, request, budget.attempt_s() / budget.gateways)
+        if not (isinstance(found, Failure) and found.retryable):
+            return found
+    request.unless_stalled = False
+    return (yield Call(method, request, budget.attempt_s()))
 
 
 ARCHIVE_ATTEMPT_S = 3.0
@@ -354,6 +371,15 @@ class ClientSteps:
             return request(reader=(yield from self.reader()))
 
         return (yield from self._ask_signed(method, signed, answer, self.budget()))
+
+    def to_follow(self, request: wire.EventsRequest | wire.BlocksRequest) -> Message:
+        """Return a stream's request, which a stalled node ends if there is another gateway."""
+        request.unless_stalled = self._gateways > 1
+        return request
+
+    def budget_after(self, failure: Failure, budget: RetryBudget | None) -> RetryBudget:
+        """Return a stream's patience. A stalled node has answered, so a stream outlasts any standstill."""
+        return self.budget() if budget is None or failure.code == BEHIND else budget
 
     def of_reading(self, failure: Failure) -> Failure:
         """Return what a failure means to a stream: it goes on if only its reader has to be signed again."""

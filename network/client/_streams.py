@@ -6,7 +6,7 @@ from itertools import count
 from typing import Any, Final, Protocol, TypeVar
 
 import grpc
-from google.protobuf.message import DecodeError, Message
+from google.protobuf.message import DecodeError
 from google.rpc.status_pb2 import Status
 
 from network.client import _answers as records
@@ -28,7 +28,7 @@ class Cursor(Protocol[T_co]):
         """The name of the method."""
         ...
 
-    def request(self, reader: bytes) -> Message:
+    def request(self, reader: bytes) -> wire.EventsRequest | wire.BlocksRequest:
         """Return the request that goes on from here, for who has signed `reader`."""
         ...
 

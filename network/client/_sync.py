@@ -229,13 +229,15 @@ class Client:
                 reader = b"" if call else self._run(self._steps.reader())
                 gateway = self._route.current
                 try:
-                    call = call or getattr(self._stubs[gateway], cursor.method)(cursor.request(reader))
+                    call = call or getattr(self._stubs[gateway], cursor.method)(
+                        self._steps.to_follow(cursor.request(reader))
+                    )
                     message = next(call)
                 except StopIteration:
                     return
                 except FOREIGN as error:
-                    call, budget = None, budget or self._steps.budget()
                     failure = self._steps.of_reading(self._failed(gateway, error))
+                    call, budget = None, self._steps.budget_after(failure, budget)
                     self._closed.wait(pause_after(failure, budget))
                     continue
                 budget = None

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from importlib.metadata import version
 from math import inf
-from time import perf_counter
+from time import perf_counter, time
 
 import msgspec
 
@@ -18,6 +18,7 @@ from network.gateway.errors import (
     BadRequest,
     FollowerTooSlow,
     HeightNotKept,
+    LedgerBehind,
     NotKeptHere,
     Recovering,
     Stopping,
@@ -32,6 +33,9 @@ from wattloom.rpc.calls import CALL, AnswerUnread, Turns
 
 AWAITED_S = 1.0
 """A stream waits this long before it wakes the ledger. It is also the least time between two wake-ups."""
+
+STALL_LOOK_S = 5.0
+"""How often a stream that waits looks whether its node is stalled, if its reader has other gateways."""
 
 
 class Waker:
@@ -93,7 +97,13 @@ class BlockFeed:
         self.waker.stop()
 
     async def blocks(
-        self, from_height: int, to_height: int, turns: Turns, *, wakes_for: bytes = b""
+        self,
+        from_height: int,
+        to_height: int,
+        turns: Turns,
+        *,
+        wakes_for: bytes = b"",
+        unless_stalled: bool = False,
     ) -> AsyncIterator[tuple[int, BlockRecord]]:
         """Yield heights and blocks with their commits; from 0 is the next block, to 0 is without end.
 
@@ -103,8 +113,9 @@ class BlockFeed:
         Raises
         ------
         BadRequest, HeightNotKept, Stopping
+        LedgerBehind : with `unless_stalled`, if it waits at a stalled node
         """
-        async for height in self._heights(from_height, to_height, wakes_for, wakes_until=inf):
+        async for height in self._heights(from_height, to_height, wakes_for, inf, unless_stalled):
             record = self._in_hand(height)
             if record is None or not record.commit:
                 async with turns.next():
@@ -114,7 +125,13 @@ class BlockFeed:
             yield height, record
 
     async def results(
-        self, from_height: int, to_height: int, turns: Turns, *, wakes_for: bytes = b""
+        self,
+        from_height: int,
+        to_height: int,
+        turns: Turns,
+        *,
+        wakes_for: bytes = b"",
+        unless_stalled: bool = False,
     ) -> AsyncIterator[tuple[int, BlockRecord]]:
         """Yield heights and what execution made of their blocks; otherwise as `blocks`.
 
@@ -122,7 +139,7 @@ class BlockFeed:
         the next one.
         """
         last = to_height or from_height - 1
-        async for height in self._heights(from_height, to_height, wakes_for, wakes_until=last):
+        async for height in self._heights(from_height, to_height, wakes_for, last, unless_stalled):
             record = self._in_hand(height)
             if record is None:
                 async with turns.next():
@@ -132,7 +149,7 @@ class BlockFeed:
             yield height, record
 
     async def _heights(
-        self, from_height: int, to_height: int, reader: bytes, *, wakes_until: float
+        self, from_height: int, to_height: int, reader: bytes, wakes_until: float, unless_stalled: bool
     ) -> AsyncIterator[int]:
         """Yield heights, each once its block is durable; wake the ledger until it has `wakes_until`."""
         if from_height < 0 or (to_height and to_height < from_height):
@@ -142,11 +159,17 @@ class BlockFeed:
             while self.height < height or self._stopping:
                 if self._stopping:
                     raise Stopping
+                wakes = reader and self.height < wakes_until
                 try:
-                    async with asyncio.timeout(AWAITED_S if reader and self.height < wakes_until else None):
+                    async with asyncio.timeout(
+                        AWAITED_S if wakes else STALL_LOOK_S if unless_stalled else None
+                    ):
                         await self._changed.wait()
                 except TimeoutError:
-                    self.waker.wake(reader)
+                    if wakes:
+                        self.waker.wake(reader)
+                    if unless_stalled:
+                        _require_current(self._engine)
             yield height
             height += 1
 
@@ -194,6 +217,8 @@ class GatewayService:
 
         It runs on the loop: most take well under a millisecond, which a thread would only add to.
         """
+        if request.unless_stalled:
+            _require_current(self._engine)
         state_alone = () if request.wants_dropped else self._provers
         question = self._engine.admit_query(request.transaction, state_alone=state_alone)
         caller = self._callers.member(question.creator)
@@ -253,7 +278,13 @@ class GatewayService:
         """Send the events of every block of a range of heights."""
         reader = self._count_stream(request.reader)
         turns = reader.caller.turns
-        results = self.feed.results(request.from_height, request.to_height, turns, wakes_for=request.reader)
+        results = self.feed.results(
+            request.from_height,
+            request.to_height,
+            turns,
+            wakes_for=request.reader,
+            unless_stalled=request.unless_stalled,
+        )
         async for height, record in results:
             reader.check()
             for event in _events(height, record, request):
@@ -263,7 +294,13 @@ class GatewayService:
         """Send every block of a range of heights."""
         reader = self._count_stream(request.reader)
         turns, wakes_for = reader.caller.turns, b"" if request.lets_rest else request.reader
-        blocks = self.feed.blocks(request.from_height, request.to_height, turns, wakes_for=wakes_for)
+        blocks = self.feed.blocks(
+            request.from_height,
+            request.to_height,
+            turns,
+            wakes_for=wakes_for,
+            unless_stalled=request.unless_stalled,
+        )
         async for height, record in blocks:
             reader.check()
             await self._send(send, _block(height, record), height)
@@ -295,6 +332,8 @@ class GatewayService:
 
     async def Describe(self, request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802
         """Describe the ledger; to a member who signs, also the node and the utilities' programs."""
+        if request.unless_stalled:
+            _require_current(self._engine)
         if request.reader or request.HasField("program"):
             reader = self._reader(request.reader)
             self._count_question(reader.caller)
@@ -358,6 +397,11 @@ class GatewayService:
             await send(message)
         except AnswerUnread:
             raise FollowerTooSlow(height=height, stall_s=self._limits.stall_s) from None
+
+
+def _require_current(engine: Engine) -> None:
+    if engine.is_stalled():
+        raise LedgerBehind(behind_s=int(time()) - engine.latest()[1])
 
 
 def _events(height: int, record: BlockRecord, wanted: wire.EventsRequest) -> Iterator[wire.EventsResponse]:

@@ -90,19 +90,23 @@ class EvaluateRequest(_message.Message):
 
     TRANSACTION_FIELD_NUMBER: _builtins.int
     WANTS_DROPPED_FIELD_NUMBER: _builtins.int
+    UNLESS_STALLED_FIELD_NUMBER: _builtins.int
     transaction: _builtins.bytes
     """an encoded wattloom.v1.Transaction that names a query"""
     wants_dropped: _builtins.bool
     """Dropped records are answered without this too, except in the minute after the caller has asked for a proof of one."""
+    unless_stalled: _builtins.bool
+    """see the service"""
     def __init__(
         self,
         *,
         transaction: _builtins.bytes = ...,
         wants_dropped: _builtins.bool = ...,
+        unless_stalled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction", "wants_dropped", b"wants_dropped"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction", "unless_stalled", b"unless_stalled", "wants_dropped", b"wants_dropped"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -350,6 +354,7 @@ class EventsRequest(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     READER_FIELD_NUMBER: _builtins.int
     TO_HEIGHT_FIELD_NUMBER: _builtins.int
+    UNLESS_STALLED_FIELD_NUMBER: _builtins.int
     from_height: _builtins.int
     """0: from the next block on"""
     contract: _builtins.str
@@ -360,6 +365,8 @@ class EventsRequest(_message.Message):
     """who reads, signed: see the service"""
     to_height: _builtins.int
     """0: go on with the blocks to come"""
+    unless_stalled: _builtins.bool
+    """see the service"""
     def __init__(
         self,
         *,
@@ -368,10 +375,11 @@ class EventsRequest(_message.Message):
         name: _builtins.str = ...,
         reader: _builtins.bytes = ...,
         to_height: _builtins.int = ...,
+        unless_stalled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["contract", b"contract", "from_height", b"from_height", "name", b"name", "reader", b"reader", "to_height", b"to_height"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["contract", b"contract", "from_height", b"from_height", "name", b"name", "reader", b"reader", "to_height", b"to_height", "unless_stalled", b"unless_stalled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -429,6 +437,7 @@ class BlocksRequest(_message.Message):
     TO_HEIGHT_FIELD_NUMBER: _builtins.int
     READER_FIELD_NUMBER: _builtins.int
     LETS_REST_FIELD_NUMBER: _builtins.int
+    UNLESS_STALLED_FIELD_NUMBER: _builtins.int
     from_height: _builtins.int
     """0: from the next block on"""
     to_height: _builtins.int
@@ -437,6 +446,8 @@ class BlocksRequest(_message.Message):
     """who reads, signed: see the service"""
     lets_rest: _builtins.bool
     """else a ledger at rest makes a block every second for a member who waits for one"""
+    unless_stalled: _builtins.bool
+    """see the service"""
     def __init__(
         self,
         *,
@@ -444,10 +455,11 @@ class BlocksRequest(_message.Message):
         to_height: _builtins.int = ...,
         reader: _builtins.bytes = ...,
         lets_rest: _builtins.bool = ...,
+        unless_stalled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_height", b"from_height", "lets_rest", b"lets_rest", "reader", b"reader", "to_height", b"to_height"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_height", b"from_height", "lets_rest", b"lets_rest", "reader", b"reader", "to_height", b"to_height", "unless_stalled", b"unless_stalled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -633,10 +645,13 @@ class DescribeRequest(_message.Message):
     READER_FIELD_NUMBER: _builtins.int
     WAKE_FIELD_NUMBER: _builtins.int
     PROGRAM_FIELD_NUMBER: _builtins.int
+    UNLESS_STALLED_FIELD_NUMBER: _builtins.int
     reader: _builtins.bytes
     """optional; a member who signs, as for blocks, is told of the node too"""
     wake: _builtins.bool
     """with a reader: a ledger at rest is to make a block of the present soon"""
+    unless_stalled: _builtins.bool
+    """see the service"""
     @_builtins.property
     def program(self) -> Global___Program:
         """with a utility's reader: what the caller runs; the gateway keeps it for five minutes"""
@@ -647,10 +662,11 @@ class DescribeRequest(_message.Message):
         reader: _builtins.bytes = ...,
         wake: _builtins.bool = ...,
         program: Global___Program | None = ...,
+        unless_stalled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["program", b"program"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["program", b"program", "reader", b"reader", "wake", b"wake"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["program", b"program", "reader", b"reader", "unless_stalled", b"unless_stalled", "wake", b"wake"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

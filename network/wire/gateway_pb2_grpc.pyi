@@ -33,6 +33,8 @@ class GatewayStub:
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
+    A node that has owed a block for 30 s is stalled, and its state may be old. It answers all the same, unless a request
+    says `unless_stalled`: then it refuses a query, or ends a stream that waits, with LEDGER_BEHIND.
     """
 
     @_typing.overload
@@ -66,6 +68,8 @@ class GatewayAsyncStub(GatewayStub):
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
+    A node that has owed a block for 30 s is stalled, and its state may be old. It answers all the same, unless a request
+    says `unless_stalled`: then it refuses a query, or ends a stream that waits, with LEDGER_BEHIND.
     """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
@@ -95,6 +99,8 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
     A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
     next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
     A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
+    A node that has owed a block for 30 s is stalled, and its state may be old. It answers all the same, unless a request
+    says `unless_stalled`: then it refuses a query, or ends a stream that waits, with LEDGER_BEHIND.
     """
 
     @_abc_1.abstractmethod
