@@ -104,7 +104,7 @@ class Hosting:
         self.houses = houses
         self._limits, self._limits_asked_s = limits, 0
         self._tasks = tasks or Supervisor()
-        self.balance = LiveBalance(store, self._tasks)
+        self.balance = LiveBalance(store, self._tasks, ledger.calendar)
         self._ledger, self._store, self._clock = ledger, store, clock
         self._agents: dict[str, Agent] = {}
         self._linked_as: dict[str, Household] = {}

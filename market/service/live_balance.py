@@ -19,6 +19,8 @@ from market.agents.control.balance import FRESH_S, BalanceAggregator, MeteredLim
 from market.agents.grid.envelopes import envelopes_of
 from market.agents.household import Household
 from market.agents.ports import DeviceError, Devices
+from market.local_time import SlotCalendar
+from market.service.transformer_checks import TransformerChecks
 from market.town.records import Records
 from market.town.settings import MarketSettings
 from wattloom.health import Part, State
@@ -33,17 +35,11 @@ UNLIMITED_W: Final = 1e12
 METER_WITHIN_S: Final = 30
 """Longest wait for a reading, s. A link's own timeouts miss a server that answers byte by byte."""
 
-FROZEN_AFTER_S: Final = 600
-"""A meter that shows the very same power for longer counts as failed, s. A bridge may repeat its last value.
-
-The correction would otherwise grow until all batteries run at full power.
-"""
-
 METERING: Final = Task(
     Part.MARKET,
     "transformer",
     "Homes that follow the live balance: it lacks the homes that do not report.",
-    "See that the meter under [transformer] in market.toml runs and can be reached.",
+    "See that the meter under [transformer] in market.toml runs, can be reached, and shows the true power.",
     does="the transformer's meter is read",
     fails_as=State.WARNING,
 )
@@ -66,19 +62,21 @@ class LiveBalance:
     meter : the transformer's meter; without one, the balance is computed from homes' reports alone
     """
 
-    def __init__(self, records: Records, tasks: Supervisor | None = None) -> None:
+    def __init__(
+        self, records: Records, tasks: Supervisor | None = None, calendar: SlotCalendar | None = None
+    ) -> None:
         self.meter: Devices | None = None
         self._records, self._balance = records, BalanceAggregator()
         self._at_home: dict[str, Household] = {}
         self._groups: dict[str, int] = {}
         self._may_have_rows, self._tasks = True, tasks or Supervisor()
         self._reading: Future[float] | None = None
-        self._shown_w: float | None = None
-        self._shown_since_s = 0
+        self._checks = TransformerChecks(records, calendar)
 
     def expect(self, homes: Sequence[Household]) -> None:
-        """Set the homes whose reports are accepted: those of `homes` that run their own agent."""
+        """Set the market's homes; reports are accepted from those that run their own agent."""
         self._at_home = {each.home: each for each in homes if not each.is_hosted}
+        self._checks.expect(homes)
 
     @property
     def needs_limits(self) -> bool:
@@ -107,7 +105,7 @@ class LiveBalance:
         if self.meter is not None:
             with self._tasks.attempt(METERING):
                 grid_w = self._read(self.meter, at_s)
-                self._require_change(grid_w, at_s)
+                self._checks.check(grid_w, at_s)
                 if signal is not None:  # else nobody answers a correction, and it would wind up
                     self._balance.meter(grid_w, at_s=at_s)
             signal = self._balance.signal(at_s)
@@ -119,12 +117,6 @@ class LiveBalance:
         """Close the link to the meter, unless a reading hangs: closing would wait for that."""
         if self.meter is not None and not self._is_reading():
             self.meter.close()
-
-    def _require_change(self, grid_w: float, at_s: int) -> None:
-        if grid_w != self._shown_w:
-            self._shown_w, self._shown_since_s = grid_w, at_s
-        elif at_s - self._shown_since_s > FROZEN_AFTER_S:
-            raise DeviceError(f"it has shown {grid_w:,.0f} W for over {FROZEN_AFTER_S // 60} minutes")
 
     def _is_reading(self) -> bool:
         return self._reading is not None and not self._reading.done()

@@ -12,6 +12,7 @@ from chaincode.transactive.grid_records import DayLimits, GroupDay, GroupPlan, L
 from market.agents.control.balance import BalanceReport, Room
 from market.agents.household import Household
 from market.agents.ports import Telemetry
+from market.agents.store import Reading, Source
 from market.grid.limits import set_group, state_limits
 from market.service import live_balance
 from market.service.live_balance import METERING, LiveBalance
@@ -187,3 +188,35 @@ def test_a_frozen_meter_counts_as_failed_until_its_reading_changes(tmp_path):
         shown_w = 10
         signal = balance.signal([], 900)
         assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.2, True, False)
+
+
+def test_a_reading_that_the_homes_cannot_cause_moves_no_battery(tmp_path):
+    tasks = Supervisor()
+    with closing(make_town(tmp_path / "town", []).records()) as records:
+        balance, shown_w = LiveBalance(records, tasks), {0: 10, 15: 655_350, 30: -10}
+        balance.meter = SimpleNamespace(read=lambda at_s: Telemetry(at_s=at_s, grid_w=shown_w[at_s]))
+        balance.expect(HOMES)
+        records.put_reports(dict.fromkeys(NAMES, (0, BalanceReport(draw_w=1_000, less_w=5_000))))
+        found = [(balance.signal([], at_s).share, tasks.is_failing(METERING)) for at_s in shown_w]
+    assert found == [(-0.2, False), (-0.2, True), (-0.2, False)]
+
+
+@pytest.mark.parametrize(
+    ("sign", "read_homes", "fails"), [(-1, NAMES, True), (1, NAMES, False), (-1, NAMES[:1], False)]
+)
+def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(tmp_path, sign, read_homes, fails):
+    town, tasks = make_town(tmp_path / "town", []), Supervisor()
+    with closing(town.records()) as records:
+        balance = LiveBalance(records, tasks, town.settings.calendar)
+        balance.meter = SimpleNamespace(
+            read=lambda at_s: Telemetry(at_s=at_s, grid_w=sign * 4_000 + at_s % 7)
+        )
+        balance.expect(HOMES)
+        for at_s in range(EVENING_S, EVENING_S + 6 * 3_600, 900):
+            balance.signal([], at_s)
+        assert not tasks.is_failing(METERING)
+        day = dict.fromkeys(read_homes, Reading(net_wh=[1_000] * 24))
+        records.put_readings(start_s(FIRST), day, source=Source.METER)
+        for at_s in range(EVENING_S + 14 * 3_600, EVENING_S + 16 * 3_600, 900):
+            records.put_reports(dict.fromkeys(NAMES, (at_s, BalanceReport(draw_w=1_000, less_w=5_000))))
+            assert (balance.signal([], at_s).is_metered, tasks.is_failing(METERING)) == (not fails, fails)

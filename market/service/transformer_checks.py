@@ -1,0 +1,90 @@
+"""Checks of the meter at the transformer. A false reading winds its correction up to all batteries' power."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+
+from market.agents.household import Household
+from market.agents.ports import DeviceError
+from market.agents.store import Source, metered
+from market.homes.checks import FloatArray
+from market.local_time import SlotCalendar
+from market.town.records import Records
+from wattloom import DAY_S
+
+FROZEN_AFTER_S: Final = 600
+"""A meter that shows the same power for longer counts as failed, s. A bridge may repeat its last value."""
+
+MOST_CONNECTIONS: Final = 3
+"""A reading may pass the sum of the homes' connections by this factor, as a home's may pass its own."""
+
+COMPARED_EVERY_S, COMPARED_S = 3_600, 2 * DAY_S
+"""How often the meter is compared with the homes' meter readings, and how far back, s."""
+
+SHORTEST_S: Final = 6 * 3_600
+"""The part of a day that both must cover, s; in less, a few homes could match by chance."""
+
+MOST_MISMATCH: Final = 0.25
+"""The share by which a meter with the wrong sign may differ from the opposite of the homes' readings."""
+
+
+class TransformerChecks:
+    """Judges each reading by the earlier ones, by the homes' connections, and by their meter readings.
+
+    Reports cannot show a wrong sign, because a home may lie. Without a `calendar` the sign is not checked.
+    """
+
+    def __init__(self, records: Records, calendar: SlotCalendar | None) -> None:
+        self._records, self._calendar = records, calendar
+        self._homes: Sequence[Household] = ()
+        self._shown_w: float | None = None
+        self._shown_since_s = self._compared_s = 0
+        self._slots_w: dict[int, list[float]] = {}
+        self._is_reversed = False
+
+    def expect(self, homes: Sequence[Household]) -> None:
+        """Set the homes that the meter counts."""
+        self._homes = homes
+
+    def check(self, grid_w: float, at_s: int) -> None:
+        """Raise `DeviceError` if the live balance must not follow this reading."""
+        carried_w = 1_000 * sum(each.connection_kw for each in self._homes)
+        if self._homes and abs(grid_w) > MOST_CONNECTIONS * carried_w:
+            raise DeviceError(f"it shows {grid_w:,.0f} W, and all connections carry {carried_w:,.0f} W")
+        if grid_w != self._shown_w:
+            self._shown_w, self._shown_since_s = grid_w, at_s
+        elif at_s - self._shown_since_s > FROZEN_AFTER_S:
+            raise DeviceError(f"it has shown {grid_w:,.0f} W for over {FROZEN_AFTER_S // 60} minutes")
+        if self._calendar is not None:
+            self._slots_w.setdefault(self._calendar.start_of(at_s), []).append(grid_w)
+            if abs(at_s - self._compared_s) >= COMPARED_EVERY_S:
+                self._compared_s = at_s
+                self._compare(self._calendar, at_s)
+        if self._is_reversed:
+            raise DeviceError(
+                "it shows the opposite of the homes' readings; correct its sign, and restart the service"
+            )
+
+    def _compare(self, calendar: SlotCalendar, at_s: int) -> None:
+        """Look for a day with the wrong sign. Missing readings make no match, so they fail no meter."""
+        self._slots_w = {key: each for key, each in self._slots_w.items() if key > at_s - COMPARED_S}
+        for day in set(map(calendar.day, self._slots_w)):
+            slots = calendar.slots_of(day)
+            counted_w = self._counted_w(slots)
+            places = [at for at, key in enumerate(slots) if key in self._slots_w and counted_w[at]]
+            if len(places) * slots.step >= SHORTEST_S:
+                shown_w = np.array([np.mean(self._slots_w[slots[at]]) for at in places])
+                mismatch_w = np.abs(shown_w + counted_w[places]).sum()
+                self._is_reversed |= bool(mismatch_w < MOST_MISMATCH * np.abs(shown_w).sum())
+
+    def _counted_w(self, slots: range) -> FloatArray:
+        """Return the homes' summed power in each slot of a day, as far as their readings have come."""
+        drawn, fed_in = (
+            self._records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
+            for source in (Source.METER, Source.FEED_IN_METER)
+        )
+        counted_wh = np.zeros(len(slots))
+        for home in self._homes if drawn else ():
+            counted_wh += metered(home, drawn, fed_in, slots).net_wh
+        return counted_wh * 3600 / slots.step
