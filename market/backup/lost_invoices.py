@@ -1,9 +1,10 @@
 """Invoices after a restore: hold them until the operator names the last number sent, then resume."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from datetime import date, timedelta
 from pathlib import Path
+from types import MappingProxyType
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -31,6 +32,8 @@ class Resumed(NamedTuple):
     """The result of `resume`: `copied` invoices were recovered from a copy, `lost` numbers stay unused.
 
     The `unbanked` invoices exist, and get no bank file. The payments of the `held` ones wait for a release.
+    `earnings_cents` were left in homes' accounts, and lost invoices may have paid them. The copy has
+    invoices of the `unknown_homes`, which the records lack.
     """
 
     next_number: int
@@ -39,6 +42,8 @@ class Resumed(NamedTuple):
     lost_months: tuple[str, ...]
     unbanked: range
     held: range = range(0)
+    earnings_cents: Mapping[str, int] = MappingProxyType({})
+    unknown_homes: tuple[str, ...] = ()
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
@@ -71,6 +76,10 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     known = max([own, *(each.number for each in found)])
     require_at_least(last_invoice, known, "the backup has" if known == own else "the copy has")
     require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
+    with closing(town.records()) as records:
+        unknown = {each.home for each in found} - {each.home for each in records.households()}
+    unknown = {home for home in unknown if not (town.keys / home).exists()}  # erasure leaves that folder
+    earnings_cents = _earnings_cents(folder, found) if last_invoice > known else {}
     doubt_waiting(folder, copy)
     if copy is not None:
         is_solo = not town.settings.ledger.gateways
@@ -94,7 +103,16 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     )
     doubt_unsent(folder, town.settings.mail.invoices_from if town.settings.mail else None)
     numbering.write_gap(folder, resumed)
-    return Resumed(last_invoice + 1, len(found), lost, months, unbanked, held)
+    return Resumed(
+        last_invoice + 1, len(found), lost, months, unbanked, held, earnings_cents, tuple(sorted(unknown))
+    )
+
+
+def _earnings_cents(folder: Path, copied: list[IssuedInvoice]) -> dict[str, int]:
+    """Return the earnings that the next run would have paid; an earlier restore has named older ones."""
+    issued, lost = [*read_issued(folder, since=date.max), *copied], numbering.last_lost(folder)
+    latest = {each.home: each.payment.credit_cents for each in issued if each.months and each.number > lost}
+    return {home: cents for home, cents in sorted(latest.items()) if cents}
 
 
 def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:

@@ -6,7 +6,7 @@ from collections.abc import Container, Iterable, Sequence
 from chaincode.accounts import keys
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, Party, PaymentRef, PaymentRefs, Payments, Reference
-from chaincode.api import AlreadyExists, Record
+from chaincode.api import AlreadyExists, NotFound, Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import PartyId, PositiveAmountNano, decode
 from market.billing.invoicing.issued import IssuedInvoice
@@ -60,6 +60,8 @@ async def take_out(
             if amount_nano > 0:
                 await _count_once(client, "accounts:burn", each.party_id, amount_nano, each.reference)
         except Refused as refusal:
+            if refusal.code == NotFound.code:  # a restored ledger lacks the account until the home is billed
+                continue
             if refusal.code != InsufficientFunds.code:
                 raise
             # `burn` checks the balance first, so it may refuse a payout that it made before a crash.

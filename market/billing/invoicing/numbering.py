@@ -12,6 +12,7 @@ import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import date
 from pathlib import Path
 from typing import Final
 
@@ -79,7 +80,7 @@ class Gap(Record, frozen=True, kw_only=True):
     months_in_doubt : those that the lost machine may have invoiced or corrected
     seen_number : the highest number that payments on the ledger name
     last_number : numbers up to it are taken, and have had their bank files
-    lost_months : their invoices may be among the lost ones; a new one would collect them again
+    lost_months : the last ones that lost invoices may cover; see `may_cover`
     unbooked : invoices that were paid out, of which a restored solo ledger does not know
     """
 
@@ -89,6 +90,10 @@ class Gap(Record, frozen=True, kw_only=True):
     last_number: int = 0
     lost_months: tuple[str, ...] = ()
     unbooked: tuple[int, ...] = ()
+
+    def may_cover(self, month: date) -> bool:
+        """Tell whether lost invoices may cover a month: a run invoices and corrects months of any age."""
+        return f"{month:%Y-%m}" <= max(self.lost_months, default="")
 
 
 class _LastWritten(Record, frozen=True, kw_only=True):
@@ -223,6 +228,12 @@ def issued_numbers(folder: Path) -> set[int]:
 def last_number(folder: Path) -> int:
     """Return the highest invoice number in use, including those lost in a restore; 0 if there is none."""
     return max([read_gap(folder).last_number, *issued_numbers(folder)])
+
+
+def last_lost(folder: Path) -> int:
+    """Return the highest number of an invoice that a restore has lost; 0 if there is none."""
+    taken = set(range(1, read_gap(folder).last_number + 1))
+    return max(taken and taken - issued_numbers(folder), default=0)
 
 
 def last_banked(folder: Path) -> int:

@@ -61,7 +61,7 @@ def invoices(
 
     refuse_market_with_invoices(ledger, statements, to=to)
     gap = require_resumed(to)
-    if f"{month:%Y-%m}" in gap.lost_months:
+    if gap.may_cover(month):
         fail(f"--month {month:%Y-%m}: {LOST}")
     terms, known = read_tariff(tariff), read_customers(customers)
     loaded = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]

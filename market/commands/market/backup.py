@@ -13,6 +13,7 @@ from identity import files
 from identity.certificates import Authority
 from identity.parsing import describe
 from market.town.folder import Town
+from market.units import money
 from wattloom.terminal import AsJson, Commands, fail, is_address, show_facts, show_progress, tell, warn
 
 if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands should not wait for
@@ -394,10 +395,19 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
 def _resumed(resumed: "Resumed") -> Iterator[str]:
     if resumed.copied:
         yield f"{resumed.copied} invoices are back from the copy; hand in no bank file that the bank has had"
+        yield "before the next run, repeat later meter files, moves and prices; else it corrects them back"
+    if resumed.unknown_homes:
+        homes = _all(resumed.unknown_homes)
+        yield f"enter again, with their moves, the homes that the copy has and the backup lacks: {homes}"
     if lost := resumed.lost:
         yield (
             f"the invoices {lost[0]} to {lost[-1]} are lost, so the market writes no more invoices or "
-            f"corrections for {_all(resumed.lost_months)}"
+            f"corrections for {max(resumed.lost_months)} and earlier months"
+        )
+    if earnings := [f"{home} {money(cents)}" for home, cents in resumed.earnings_cents.items()]:
+        yield (
+            "no later invoice pays these earnings, because a lost one may have; if it has not, write a "
+            f"credit without VAT: {_all(earnings)}"
         )
     if unbanked := resumed.unbanked:
         yield (

@@ -4,12 +4,13 @@ This follows from the bills and the stored invoices alone, so no billed day can 
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import NamedTuple
 
 from market.billing.customers import Customers
 from market.billing.invoicing.months import days_of, months_later
+from market.billing.invoicing.numbering import Gap
 from market.billing.invoicing.terms import InvoiceTerms
 from market.office.invoice_runs.months import Office, first_closed_day
 from market.town.folder import SETTINGS
@@ -23,9 +24,9 @@ class OldMonths(NamedTuple):
 
 
 def find_old_months(
-    office: Office, customers: Customers, terms: InvoiceTerms, months: Sequence[date], lost: Container[str]
+    office: Office, customers: Customers, terms: InvoiceTerms, months: Sequence[date], gap: Gap
 ) -> OldMonths:
-    """Return the months without an invoice, apart from a run's own `months` and those `lost` in a restore.
+    """Return the months without an invoice, apart from a run's own `months` and those lost in a restore.
 
     A month before a home's latest invoice may have been billed by hand, so it is only invoiced on request.
     """
@@ -35,7 +36,7 @@ def find_old_months(
     wanted = [
         (home, month)
         for home, month in _due_months(office, customers, terms, months[-1])
-        if month not in months and f"{month:%Y-%m}" not in lost
+        if month not in months and not gap.may_cover(month)
     ]
     invoiced = invoiced_months(office.town.invoices) if wanted else {}
     passed_over: dict[date, set[str]] = defaultdict(set)

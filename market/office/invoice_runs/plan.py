@@ -1,7 +1,7 @@
 """Compute the invoices and corrections that a run would write; it stores no invoice and no price."""
 
 import asyncio
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -14,7 +14,7 @@ from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, NewInvoice
 from market.billing.invoicing.months import days_of, months_later, name_days
-from market.billing.invoicing.numbering import LOST, require_resumed
+from market.billing.invoicing.numbering import LOST, Gap, last_lost, require_resumed
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import InvoiceTerms, read_terms
 from market.billing.pdf.particulars import missing_particulars
@@ -83,12 +83,12 @@ async def make_plan(
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
     terms = read_terms(folder, town.settings.day.invoice_period)
-    old = await asyncio.to_thread(find_old_months, office, customers, terms, months, gap.lost_months)
+    old = await asyncio.to_thread(find_old_months, office, customers, terms, months, gap)
     own_months, months = months, sorted({*months, *old.due})
     everybody = {*homes, *customers.homes}
     issuer = Issuer(
         customers,
-        issued=issued,
+        issued=_without_lost_earnings(issued, last_lost(folder)),
         accounts=await read_known_accounts(office, homes),
         today=office.today,
         after_number=gap.last_number,
@@ -108,18 +108,18 @@ async def make_plan(
     run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
     for done, first in enumerate(months):
         progress(False, done, len(months))
+        is_lost = gap.may_cover(first)
         if town.settings.is_official:
-            is_lost = f"{first:%Y-%m}" in gap.lost_months
             found = await _split_month(office, customers, first, issuer, run, settles=settles and not is_lost)
         else:
             by_clerk = first in by_hand
             found = await read_month(office, first, plan.prices, is_by_hand=by_clerk, invoiced=invoiced)
-        if f"{first:%Y-%m}" in gap.lost_months:
+        if is_lost:
             has_bills = found.month.billed or found.month.by_tariff or found.month.by_split
             run.notes.extend([f"{first:%Y-%m}: {LOST}"] if has_bills else [])
             continue
         lost = _lost_on_ledger(issuer, found)
-        in_doubt = _in_lost_period(customers, terms, first, gap.lost_months)
+        in_doubt = _in_lost_period(customers, terms, first, gap)
         is_early = first < (town.settings.day.first_invoiced_month or first).replace(day=1)
         no_first = {
             home
@@ -171,14 +171,20 @@ async def _split_month(
     return TownMonth(bills.month, [])
 
 
-def _in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, lost: Container[str]) -> set[str]:
+def _in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, gap: Gap) -> set[str]:
     """Return the homes whose invoice for a month, or an instalment on it, a restore may have lost."""
-    found = set()
-    for home, customer in customers.homes.items() if lost else ():
-        first, last = terms.span(home, month, customer.until)
-        if any(f"{first.year}-{number:02}" in lost for number in range(first.month, last.month + 1)):
-            found.add(home)
-    return found
+    homes = customers.homes.items()
+    return {home for home, each in homes if gap.may_cover(terms.span(home, month, each.until)[0])}
+
+
+def _without_lost_earnings(issued: Sequence[IssuedInvoice], lost: int) -> list[IssuedInvoice]:
+    """Forget the earnings that invoices before a `lost` one have left in accounts: it may have paid them."""
+    return [
+        replace(each, payment=replace(each.payment, left_nano=0, set_off_cents=0))
+        if each.number < lost
+        else each
+        for each in issued
+    ]
 
 
 def _months(through: date, last: RunReport | None, customers: Customers) -> list[date]:

@@ -93,13 +93,14 @@ async def write_run(
         # (1) Finish what a restore or a crash has left, so that payouts are booked on the accounts.
         remove_unsent(folder)
         finish_reissue(folder, customers)
-        unbooked = await book_payouts(folder, office.bank)
+        await book_payouts(folder, office.bank)
         unnamed = _files_of_cut_run(town)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         names = [*unnamed, *(file.name for file in earlier.written if file.suffix == ".xml")]
         # (2) Make all invoices, and say that the run has begun.
         plan = await make_plan(office, customers, through or _last_month(office), progress, settles=True)
         plan.prices.store()
+        unbooked = await book_payouts(folder, office.bank)  # bills by the official split are only back now
         months = sorted({*plan.run.open_months, *(one for each in plan.new for one in each.issued.months)})
         keep_run(town, replace(plan.run, is_finished=False, open_months=months, bank_files=names))
         # (3) Write them in the order of their numbers, then the bank's files.

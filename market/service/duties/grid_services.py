@@ -15,7 +15,7 @@ from chaincode.metering.records import Quality as Vouching
 from chaincode.services.delivery import calls_of
 from chaincode.services.errors import ReadingsAwaited
 from chaincode.services.messages import FixBaselines, Prove
-from chaincode.services.records import BASELINE_AGE_S, GridEvent
+from chaincode.services.records import BASELINE_AGE_S, Baselines, GridEvent
 from identity.errors import KeyFileError
 from market.agents.household import Household
 from market.billing.bills.archive import WithArchive
@@ -42,6 +42,9 @@ STALE_S: Final = 2 * DAY_S
 
 KEPT_S: Final = 400 * DAY_S
 """Retention of an event's baselines for auditors, s."""
+
+LOST_WAIT_S: Final = 7 * DAY_S
+"""How long after an event its lost baselines wait for the readings that give the ledger's hash, s."""
 
 
 async def keep_baselines(market: Market) -> None:
@@ -90,8 +93,11 @@ async def serve_grid(market: Market) -> list[DutyResult]:
     """Prove delivery for the grid events of past days, and renew baselines; return each event's result."""
     board = await read_board(market.utility, market.settings.organisation)
     now_s = market.clock.seconds()
-    over = [each for each in board.events if market.slots_of(market.day(each.start_s)).stop <= now_s]
-    results = [await _prove(market, each) for each in over]
+    results = []
+    for event in board.events:
+        remade = await _remake_lost(market, event.baselines)
+        if market.slots_of(market.day(event.start_s)).stop <= now_s:
+            results.append(await _prove(market, event, remade if now_s > event.end_s + LOST_WAIT_S else {}))
     if board.programmes:
         await fix_baselines(market)
     return results
@@ -104,17 +110,44 @@ async def fix_baselines(market: Market) -> None:
     programme. So no home can inflate its baseline for the next programme while it earns in this one.
     """
     now_s = int(market.clock.seconds())
-    listed = list_events(market.utility, market.settings.organisation, from_s=now_s - KEPT_S)
-    events = [each async for each in listed]
+    events = await _kept_events(market)
     last = (await read_board(market.utility, market.settings.organisation)).baselines
     is_recent = last is not None and last.fixed_s >= now_s - OLDEST_DAYS * DAY_S
-    before = market.records.baselines(last.digest) if last and is_recent else {}
+    before = {}
+    if last and is_recent:
+        is_lost = _is_lost(market, last)
+        before = _last_stored(market, now_s) if is_lost else market.records.baselines(last.digest)
     made = await asyncio.to_thread(_make_baselines, market, market.day(now_s), events, before)
     digest = digest_of(made)
     market.records.put_baselines(digest, made, made_s=now_s)
     await market.utility.submit("services:fix_baselines", FixBaselines(digest=digest))
     used = {each.baselines.digest for each in events}
     market.records.forget_baselines(before_s=now_s - BASELINE_AGE_S - DAY_S, but=used)
+
+
+async def _kept_events(market: Market) -> list[GridEvent]:
+    from_s = int(market.clock.seconds()) - KEPT_S
+    return [each async for each in list_events(market.utility, market.settings.organisation, from_s=from_s)]
+
+
+def _is_lost(market: Market, fixed: Baselines) -> bool:
+    """Tell whether the records lack baselines of the ledger, as after a restore on a network."""
+    return fixed.digest != digest_of({}) and not market.records.baselines(fixed.digest)
+
+
+def _last_stored(market: Market, at_s: int) -> dict[str, Baseline]:
+    return market.records.last_baselines(at_s - OLDEST_DAYS * DAY_S, at_s)
+
+
+async def _remake_lost(market: Market, fixed: Baselines) -> dict[str, Baseline]:
+    """Make lost baselines again from the days before them, and store them if they have the ledger's hash."""
+    if not _is_lost(market, fixed):
+        return {}
+    events, before = await _kept_events(market), _last_stored(market, fixed.fixed_s)
+    made = await asyncio.to_thread(_make_baselines, market, market.day(fixed.fixed_s), events, before)
+    if digest_of(made) == fixed.digest:
+        market.records.put_baselines(fixed.digest, made, made_s=fixed.fixed_s)
+    return made
 
 
 def _make_baselines(
@@ -146,19 +179,25 @@ def _make_baselines(
 
 
 async def proof_of(
-    client: LedgerClient, records: Records, settings: MarketSettings, event: GridEvent
+    client: LedgerClient,
+    records: Records,
+    settings: MarketSettings,
+    event: GridEvent,
+    remade: Mapping[str, Baseline] | None = None,
 ) -> Prove:
     """Build the proof of each home's delivery in a grid event, from its baseline and its billed readings.
 
-    The client is the utility's, or an auditor's.
+    The client is the utility's, or an auditor's. `remade` baselines stand in for lost ones.
 
     Raises
     ------
     GridError : the records lack these baselines
     """
-    baselines = records.baselines(event.baselines.digest)
+    baselines = records.baselines(event.baselines.digest) or remade or {}
     if not baselines and digest_of(baselines) != event.baselines.digest:
-        raise GridError("its baselines are not in the records; restore a backup from after its announcement")
+        raise GridError(
+            "its baselines are not in the records; deliver the meter files since the backup again"
+        )
     statements = records.statements(event.period_start_s, event.period_start_s + 1)
     metered_wh = {
         each.statement.home: each.statement.metered_wh.values
@@ -188,11 +227,11 @@ async def audit_event(
     return wrong
 
 
-async def _prove(market: Market, event: GridEvent) -> DutyResult:
+async def _prove(market: Market, event: GridEvent, remade: Mapping[str, Baseline]) -> DutyResult:
     named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
     try:
         event = await read_event(market.utility, event.ref)  # whole, unlike those of the board
-        proof = await proof_of(market.utility, market.records, market.settings, event)
+        proof = await proof_of(market.utility, market.records, market.settings, event, remade)
         done = (await market.utility.submit("services:prove", proof, GridEvent)).result
     except (GridError, Refused) as error:
         if isinstance(error, Refused) and error.code == ReadingsAwaited.code:

@@ -6,7 +6,9 @@ from datetime import date, timedelta
 
 from sqlalchemy.exc import SQLAlchemyError
 
+from chaincode.escrow.records import PageOfPayments, Paid
 from market.billing.bills.inputs import per_slot
+from market.billing.invoicing.numbering import GAP
 from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
 from market.holds.errors import HoldNodeUnusable
@@ -14,6 +16,8 @@ from market.holds.folder import HoldFolder
 from market.service.market import Market
 from market.town.folder import Town
 from market.town.periods import LATE_DAYS
+from network.client import list_all_async
+from wattloom import DAY_S
 
 
 @contextmanager
@@ -29,6 +33,19 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
     except SQLAlchemyError as error:
         remedy = "see that `wattloom hold serve` runs there"
         raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error
+
+
+async def still_paid(market: Market, trades: Sequence[PrivateTrade]) -> Sequence[PrivateTrade]:
+    """Leave out recent trades whose payment a restored ledger lacks; the hold node is not restored."""
+    if not (market.town.invoices / GAP).exists():  # every restore writes it
+        return trades
+    since_s = market.clock.seconds() - 2 * LATE_DAYS * DAY_S  # the ledger keeps payments for a year
+    paid, terms = set[str](), {each.term for each in trades if each.ends_at_s > since_s}
+    for term in sorted(terms):
+        asked = PageOfPayments(term=term, limit=1_000)
+        listed = list_all_async(market.member("bank"), "escrow:list_paid", asked, Paid)
+        paid |= {each.commitment_id async for each in listed}
+    return [each for each in trades if each.term not in terms or each.commitment_id in paid]
 
 
 def delivered_in(slots: range, trades: Sequence[PrivateTrade]) -> list[PrivateTrade]:

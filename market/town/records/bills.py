@@ -154,6 +154,12 @@ class BillRecords(RecordsPart):
         rows = self._database.rows(asked if home is None else asked.where(baselines.c.home == home))
         return {row.home: decode(row.baseline, Baseline) for row in rows}
 
+    def last_baselines(self, from_s: int, until_s: int) -> dict[str, Baseline]:
+        """Return the last set of baselines that was made between two times; empty if there is none."""
+        asked = select(baselines.c.digest).where(baselines.c.made_s.between(from_s, until_s))
+        rows = self._database.rows(asked.order_by(baselines.c.made_s.desc()).limit(1))
+        return self.baselines(rows[0].digest) if rows else {}
+
     def baselines_of_home(self, home: str, *, lost_days_s: Collection[int] = ()) -> dict[str, Baseline]:
         """Return the baselines that are kept of a home, by the hash that the ledger has.
 

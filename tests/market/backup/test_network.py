@@ -17,6 +17,8 @@ from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
+from market.grid.operator import read_event
+from market.service.duties.grid_services import audit_event, serve_grid
 from market.service.duties.opening import open_days, usual_mandate
 from market.service.duties.spot_prices import set_prices
 from market.service.health.checks import town_checks
@@ -37,6 +39,7 @@ from tests.market.backup.towns import (
     town_on_a_network,
 )
 from tests.market.replay.days import TARIFF
+from tests.market.service.duties import test_grid_services as grid
 from tests.market.service.duties import test_spot_prices as spot
 from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
 from tests.market.service.town import OPENS, bill_of, morning_after, start_s
@@ -214,3 +217,28 @@ async def test_a_homes_damaged_key_stops_no_restore(tmp_path):
             await morning_after(running, DAYS[1])
         _, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
         assert (missed.damaged_keys, missed.left) == (["ann"], ["bob"])
+
+
+@pytest.mark.parametrize(("is_same", "paid"), [(True, "4.00"), (False, "3.98")])
+async def test_an_event_whose_baselines_are_newer_than_the_backup_is_paid(tmp_path, is_same, paid):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
+    with town_on_a_network(tmp_path, clock, homes) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            file = back_up(old, tmp_path).file
+            await grid.announce(running)
+        await clock.wait_until(grid.at(grid.EVENT_DAY, 21))
+        new, _ = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        for day in grid.DAYS[:3]:
+            grid.write_day(new, day, AT1={} if is_same else {3: 0.1})
+        grid.write_day(new, grid.EVENT_DAY, AT1=grid.KEPT, AT2=grid.KEPT)
+        async with connected(new, clock) as market:
+            note = await morning_after(market, grid.EVENT_DAY)
+            if not is_same:  # then they are awaited for a week
+                assert "is not proven" in note
+                await clock.wait_until(grid.at(grid.EVENT_DAY + timedelta(days=8), 7))
+                note = (await serve_grid(market))[0].note
+            assert note.endswith(f"8.0 of 8.0 kWh delivered, {paid} paid")
+            event = await read_event(market.utility, grid.EVENT)
+            assert (await audit_event(market.utility, market.records, new.settings, event) == []) == is_same

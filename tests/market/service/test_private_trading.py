@@ -22,6 +22,7 @@ from market.at_home.link import MarketLink
 from market.at_home.page.app import unguarded_page
 from market.at_home.run import HomeProcess
 from market.at_home.settings import HomeSettings
+from market.billing.invoicing.numbering import Gap, write_gap
 from market.commands.market.main import app as market_commands
 from market.holds.nodes import HoldNodes
 from market.holds.wallet import Wallet
@@ -149,6 +150,7 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         rows = [f"{FIRST}T{at:02d}:00+01:00,AT1,0,{1 if at == 12 else 0}" for at in range(24)]
         (east.town.inbox / "day.csv").write_text("\n".join(["slot_start,home_id,load_kwh,pv_kwh", *rows]))
         await town.live_until(hour(24) + 60)
+        write_gap(north.town.invoices, Gap())  # a restored market still counts what its ledger has paid
         for market in (north, east):
             await morning_after(market, FIRST)
         # Bea pays 20 ct, 35 ct in the evening, and for the private energy the fee of 4 ct alone.

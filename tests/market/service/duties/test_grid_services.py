@@ -263,6 +263,8 @@ async def test_an_event_whose_baselines_are_lost_is_not_proven_by_others(tmp_pat
     async with opened(town) as market:
         await announce(market)
         market.records.forget_baselines(before_s=2**40, but=())
+        for day in DAYS[:3]:  # or the same ones would be made again
+            write_day(town, day, AT1={3: 0.1})
         write_day(town, EVENT_DAY, AT1=KEPT)
         result = await result_of_morning_after(market, EVENT_DAY)
         assert result.status == INCOMPLETE

@@ -3,10 +3,13 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
+from market.backup.lost_invoices import hold
 from market.holds.declarations import PrivateTrade
+from market.replay.holds import prepare_private_trades
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import gather
-from market.service.duties.private_trades import billed_otherwise
+from market.service.duties.private_trades import billed_otherwise, declared_trades
+from market.town.folder import Town
 from tests.market.service.duties.test_settlement_mode import changed
 from tests.market.service.town import (
     FIRST,
@@ -84,3 +87,17 @@ async def test_nobody_gains_by_a_private_trade_that_does_not_flow(tmp_path, pric
     assert bob - purses_nano == 500 * sum(
         max(top - price_nano_per_wh, 0) for top in [200_000] * 19 + [350_000] * 5
     )
+
+
+async def test_a_trade_whose_payment_a_restore_has_undone_stays_on_the_bills(tmp_path):
+    town = make_town(tmp_path / "town")
+    prepare_private_trades([town])
+    town = Town(town.path)
+    with declared_trades(town) as declared:
+        for each in BOB_SELLS_ALL_THAT_ANN_USES:
+            declared.add(each)
+    hold(town, made_at_s=start_s(OPENS), now_s=start_s(OPENS))
+    async with opened(town) as market:
+        write_readings(town.inbox / "day.csv")
+        await morning_after(market, FIRST)
+        assert [any(each.private_wh) for each in market.records.statements(0, 2**40)] == [False, False]

@@ -1,0 +1,70 @@
+"""A community is restored from a backup that lacks its last run of invoices."""
+
+from datetime import date
+
+import pytest
+
+from market.backup.lost_invoices import resume
+from market.backup.taking import back_up
+from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.numbering import read_gap
+from market.commands.market.backup import _resumed
+from tests.market.backup.towns import restored
+from tests.market.data.splits.samples import community, point_id
+from tests.market.office.official import (
+    HEADING,
+    INSTALLED_S,
+    MEMBERS,
+    import_members,
+    import_values,
+    make_community,
+)
+from tests.market.office.test_official_split import FACTORS, MONTHLY, run
+from wattloom import DAY_S
+
+pytestmark = pytest.mark.long
+
+JUNE, JUNE_S = date(2025, 6, 1), INSTALLED_S + 42 * DAY_S
+
+
+def january(path, members=MEMBERS, days=31):
+    town = make_community(path, changes=MONTHLY)
+    import_members(town, members)
+    import_values(town, community(date(2025, 1, 1), days, **FACTORS))
+    return town
+
+
+def test_a_month_that_lost_invoices_may_cover_is_not_invoiced_again_however_old(tmp_path):
+    old = january(tmp_path / "old")
+    file, sent = back_up(old, tmp_path).file, run(old).invoices
+    new, _ = restored(file, tmp_path / "new", on=JUNE, last_invoice=len(sent))
+    again = run(new, now_s=JUNE_S)
+    assert (again.invoices, again.notes[0][:39]) == ([], "2025-01: invoices that were sent are lo")
+
+
+def test_a_copy_of_the_first_invoices_is_taken_and_its_new_homes_are_named(tmp_path):
+    old = january(tmp_path / "old", MEMBERS.replace(MEMBERS.splitlines()[3] + "\n", ""))
+    file = back_up(old, tmp_path).file
+    import_members(old, f"{HEADING}2;{point_id(2)};Verbrauch;2025-01-01;;;Bernd Huber;Gasse 2;;de\n")
+    sent = run(old).invoices
+    [bernd] = (each.home for each in read_issued(old.invoices) if each.customer.name == "Bernd Huber")
+    new, _ = restored(file, tmp_path / "new", on=JUNE)
+    told = list(_resumed(resume(new, len(sent), copy=old.invoices)))
+    assert read_gap(new.invoices).unbooked
+    again = run(new, now_s=JUNE_S)
+    assert (again.invoices, again.notes, read_gap(new.invoices).unbooked) == ([], [], ())
+    assert [each for each in told if each.endswith(f"lacks: {bernd}")]
+
+
+def test_earnings_that_a_lost_invoice_may_have_paid_out_are_named_and_not_paid_again(tmp_path):
+    old = january(tmp_path / "old", MEMBERS.replace("DE02120300000000202051", ""))
+    sent = run(old).invoices
+    [kept] = (each for each in read_issued(old.invoices) if each.customer.name == "Emil Bauer")
+    import_members(old)  # with Emil's IBAN
+    new, outcome = restored(
+        back_up(old, tmp_path).file, tmp_path / "new", on=date(2025, 4, 21), last_invoice=len(sent) + 5
+    )
+    import_values(new, community(date(2025, 4, 1), 30, **FACTORS), now_s=JUNE_S)
+    [april] = (each for each in run(new, now_s=JUNE_S).invoices if each.home == kept.home)
+    assert april.due_cents == april.asked_cents < 0
+    assert outcome.invoices.earnings_cents == {kept.home: kept.payment.credit_cents}
