@@ -22,6 +22,7 @@ from market.billing.invoicing.numbering import BANK, ISSUED, Gap
 from market.billing.letters.outbox import MAIL, doubt_unsent
 from market.billing.letters.reminders import REMINDERS
 from market.local_time import local_time
+from market.office.invoice_runs.after_restore import of_lost_homes
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import last_run
 from market.town.agenda import INCOMPLETE, WAITS, Duty, agenda
@@ -77,8 +78,8 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     require_at_least(last_invoice, known, "the backup has" if known == own else "the copy has")
     require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
     with closing(town.records()) as records:
-        unknown = {each.home for each in found} - {each.home for each in records.households()}
-    unknown = {home for home in unknown if not (town.keys / home).exists()}  # erasure leaves that folder
+        homes = {each.home for each in records.households()}
+    unknown = {each.home for each in of_lost_homes(town, found, homes)}
     earnings_cents = _earnings_cents(folder, found) if last_invoice > known else {}
     doubt_waiting(folder, copy)
     if copy is not None:

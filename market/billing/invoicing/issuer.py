@@ -125,8 +125,12 @@ class Issuer:
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
 
-    def add(self, month: Month, *, without: Container[str] = ()) -> MonthOfInvoices:
+    def add(
+        self, month: Month, *, without: Container[str] = (), held: Mapping[str, list[str]] | None = None
+    ) -> MonthOfInvoices:
         """Make a month's invoices and corrections; a home with a missing or wrong day holds up no other.
+
+        `held` has further reasons to hold a home's invoice back.
 
         Raises
         ------
@@ -143,7 +147,9 @@ class Issuer:
             if before is None and span[1] > self._through and home in self._customers.homes:
                 self._ask_instalment(home, month)
                 continue
-            found = bill_home(month, home, self._customers.homes.get(home), by_home[home], before)
+            found = (held or {}).get(home) or bill_home(
+                month, home, self._customers.homes.get(home), by_home[home], before
+            )
             if isinstance(found, HomeMonth):
                 customer = self._customer(home, month.first)
                 found = self_billed(found, customer, self._customers.utility, month.first)

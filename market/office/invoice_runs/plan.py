@@ -14,10 +14,11 @@ from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, NewInvoice
 from market.billing.invoicing.months import days_of, months_later, name_days
-from market.billing.invoicing.numbering import LOST, Gap, last_lost, require_resumed
+from market.billing.invoicing.numbering import LOST, last_lost, require_resumed
 from market.billing.invoicing.ranges import NumberRanges
-from market.billing.invoicing.terms import InvoiceTerms, read_terms
+from market.billing.invoicing.terms import read_terms
 from market.billing.pdf.particulars import missing_particulars
+from market.office.invoice_runs import after_restore
 from market.office.invoice_runs.months import (
     MorePrices,
     Office,
@@ -88,7 +89,7 @@ async def make_plan(
     everybody = {*homes, *customers.homes}
     issuer = Issuer(
         customers,
-        issued=_without_lost_earnings(issued, last_lost(folder)),
+        issued=after_restore.without_lost_earnings(issued, last_lost(folder)),
         accounts=await read_known_accounts(office, homes),
         today=office.today,
         after_number=gap.last_number,
@@ -106,6 +107,7 @@ async def make_plan(
         RunReport(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
     )
     run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
+    of_lost_homes = after_restore.of_lost_homes(town, issued, homes)
     for done, first in enumerate(months):
         progress(False, done, len(months))
         is_lost = gap.may_cover(first)
@@ -118,8 +120,8 @@ async def make_plan(
             has_bills = found.month.billed or found.month.by_tariff or found.month.by_split
             run.notes.extend([f"{first:%Y-%m}: {LOST}"] if has_bills else [])
             continue
-        lost = _lost_on_ledger(issuer, found)
-        in_doubt = _in_lost_period(customers, terms, first, gap)
+        lost = after_restore.lost_on_ledger(issuer, found)
+        in_doubt = after_restore.in_lost_period(customers, terms, first, gap)
         is_early = first < (town.settings.day.first_invoiced_month or first).replace(day=1)
         no_first = {
             home
@@ -127,7 +129,8 @@ async def make_plan(
             if not standing_of(issuer.sent[home], first)
         }
         others = set() if first in own_months else everybody - old.due[first]
-        made = await asyncio.to_thread(issuer.add, found.month, without=lost | no_first | others)
+        held = after_restore.before_lost_moves(of_lost_homes, office.records, first)
+        made = await asyncio.to_thread(issuer.add, found.month, without=lost | no_first | others, held=held)
         run.notes.extend(f"{first:%Y-%m}, {home}: {LOST}" for home in sorted(in_doubt & no_first - others))
         plan.tariffs[first] = found.month.tariff
         run.held.extend(Held(home=home, month=first, reasons=reasons) for home, reasons in made.wrong.items())
@@ -171,22 +174,6 @@ async def _split_month(
     return TownMonth(bills.month, [])
 
 
-def _in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, gap: Gap) -> set[str]:
-    """Return the homes whose invoice for a month, or an instalment on it, a restore may have lost."""
-    homes = customers.homes.items()
-    return {home for home, each in homes if gap.may_cover(terms.span(home, month, each.until)[0])}
-
-
-def _without_lost_earnings(issued: Sequence[IssuedInvoice], lost: int) -> list[IssuedInvoice]:
-    """Forget the earnings that invoices before a `lost` one have left in accounts: it may have paid them."""
-    return [
-        replace(each, payment=replace(each.payment, left_nano=0, set_off_cents=0))
-        if each.number < lost
-        else each
-        for each in issued
-    ]
-
-
 def _months(through: date, last: RunReport | None, customers: Customers) -> list[date]:
     """Return the months that may be corrected, and older ones that no run has finished."""
     months = {months_later(through, -back) for back in range(MONTHS)}
@@ -212,17 +199,6 @@ def _months_by_hand(
     notes = "; ".join(each.note for each in entries if each.duty is Duty.INVOICES)
     found.update(first for first in months if f"{first:%Y-%m}: {BY_HAND}" in notes)
     return sorted(found.union(last.by_hand if last else ()).intersection(months))
-
-
-def _lost_on_ledger(issuer: Issuer, found: TownMonth) -> set[str]:
-    """Return the homes whose invoice has days that a restored ledger lacks: they would lose their rebate."""
-    standings = ((home, standing_of(sent, found.month.first)) for home, sent in issuer.sent.items())
-    return {
-        home
-        for home, before in standings
-        if before
-        and any(each.by_tariff_nano is None and each.day in found.never_opened for each in before.days)
-    }
 
 
 def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: bool) -> Iterator[str]:

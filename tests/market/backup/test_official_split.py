@@ -68,3 +68,19 @@ def test_earnings_that_a_lost_invoice_may_have_paid_out_are_named_and_not_paid_a
     [april] = (each for each in run(new, now_s=JUNE_S).invoices if each.home == kept.home)
     assert april.due_cents == april.asked_cents < 0
     assert outcome.invoices.earnings_cents == {kept.home: kept.payment.credit_cents}
+
+
+def test_a_metering_point_that_the_copy_bills_to_a_new_member_is_not_billed_to_the_old_one(tmp_path):
+    without_dora = MEMBERS.replace(MEMBERS.splitlines()[5] + "\n", "").replace("2025-02-09", "")
+    old = january(tmp_path / "old", without_dora)
+    file, moved = back_up(old, tmp_path).file, MEMBERS.replace("2025-02-", "2025-01-")
+    import_members(old, moved)
+    sent = run(old).invoices
+    new, _ = restored(file, tmp_path / "new", on=JUNE)
+    resume(new, len(sent), copy=old.invoices)
+    again = run(new, now_s=JUNE_S)
+    assert again.invoices == []
+    assert min(each.month for each in again.held if "enter that move" in each.reasons[0]) == date(2025, 1, 1)
+    import_members(new, moved)
+    again = run(new, now_s=JUNE_S)
+    assert (again.invoices, [each for each in again.held if "move" in each.reasons[0]]) == ([], [])

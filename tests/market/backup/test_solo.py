@@ -13,6 +13,8 @@ from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesHeld
+from market.office.invoice_runs.report import last_run
+from market.office.moves import Move, move
 from market.portal.people.accounts import Accounts, Role
 from market.town.agenda import INCOMPLETE, Duty, events_of
 from market.town.folder import Town
@@ -223,3 +225,32 @@ def test_a_market_of_an_earlier_release_is_backed_up_unchanged_and_migrated_when
     assert read_issued(town.path / "invoices") == read_issued(old / "invoices") != []
     bills = "market bills --month 2024-06 --home home0002"
     assert ask(bills, town.path) == ask(bills, old) != []
+
+
+async def test_a_move_that_only_the_copy_shows_holds_the_old_tenants_invoice_back(lost, tmp_path):
+    moved = Move(home="ann", last_day=DAYS[0], next_home="eve")
+
+    def enter_move(town):
+        with closing(town.records()) as records:
+            move(town, records, moved, today=JULY)
+            records.change_household("eve", until=DAYS[-1])
+        with (town.path / "customers.yaml").open("a") as customers:
+            customers.write("  eve: {name: Eve Roth}\n")
+
+    async def invoices(town):
+        async with opened(town) as market:
+            await morning_after(market, date(2024, 7, 3))
+            return (await invoices_of(market, JULY))[1]
+
+    old, _ = restored(lost.before, tmp_path / "old", last_invoice=0)
+    enter_move(old)
+    sent = await invoices(old)
+    assert sorted(each.home for each in sent) == ["ann", "bob", "eve"]
+
+    town, _ = restored(lost.before, tmp_path / "town")
+    resume(town, 3, copy=old.invoices)
+    assert await invoices(town) == sent
+    [held] = last_run(town).held
+    assert (held.home, "bills its meter to eve" in held.reasons[0]) == ("ann", True)
+    enter_move(town)
+    assert (await invoices(town), last_run(town).held) == (sent, [])

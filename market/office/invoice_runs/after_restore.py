@@ -1,0 +1,77 @@
+"""What a run leaves out after a restore, because it could move money twice."""
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from datetime import date
+
+from msgspec.structs import replace
+
+from market.billing.customers import Customers
+from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issuer import Issuer
+from market.billing.invoicing.numbering import Gap
+from market.billing.invoicing.terms import InvoiceTerms
+from market.office.invoice_runs.months import TownMonth
+from market.town.folder import Town
+from market.town.records import Records
+
+
+def in_lost_period(customers: Customers, terms: InvoiceTerms, month: date, gap: Gap) -> set[str]:
+    """Return the homes whose invoice for a month, or an instalment on it, a restore may have lost."""
+    homes = customers.homes.items()
+    return {home for home, each in homes if gap.may_cover(terms.span(home, month, each.until)[0])}
+
+
+def without_lost_earnings(issued: Sequence[IssuedInvoice], lost: int) -> list[IssuedInvoice]:
+    """Forget the earnings that invoices before a `lost` one have left in accounts: it may have paid them."""
+    return [
+        replace(each, payment=replace(each.payment, left_nano=0, set_off_cents=0))
+        if each.number < lost
+        else each
+        for each in issued
+    ]
+
+
+def lost_on_ledger(issuer: Issuer, found: TownMonth) -> set[str]:
+    """Return the homes whose invoice has days that a restored ledger lacks: they would lose their rebate."""
+    standings = ((home, standing_of(sent, found.month.first)) for home, sent in issuer.sent.items())
+    return {
+        home
+        for home, before in standings
+        if before
+        and any(each.by_tariff_nano is None and each.day in found.never_opened for each in before.days)
+    }
+
+
+def of_lost_homes(town: Town, issued: Iterable[IssuedInvoice], homes: Container[str]) -> list[IssuedInvoice]:
+    """Return the invoices of homes that the records lack; erasure leaves a home's folder of keys."""
+    return [each for each in issued if each.home not in homes and not (town.keys / each.home).exists()]
+
+
+def before_lost_moves(lost: Sequence[IssuedInvoice], records: Records, month: date) -> dict[str, list[str]]:
+    """Return the homes that still have a meter which the `lost` invoices bill by a month, with the remedy."""
+    standing = {(each.home, each.month): each for each in lost if each.months}.values()
+    billed = {
+        use.meter: (each, use)
+        for each in reversed(standing)
+        if each.days and each.metered and each.months[0] <= month
+        for use in each.metered.meters
+    }
+    found = {}
+    for home, meter, since, until in _meters(records) if billed else ():
+        if meter in billed:
+            other, use = billed[meter]
+            if (since or date.min) < use.end.date() and use.start.date() <= (until or date.max):
+                found[home] = [
+                    f"invoice {other.printed_number} bills its meter to {other.home}, whom the backup lacks; "
+                    "enter that move again"
+                ]
+    return found
+
+
+def _meters(records: Records) -> Iterator[tuple[str, str, date | None, date | None]]:
+    """Yield each home's meter and each member's metering points, with their first and last days."""
+    for each in records.households():
+        yield each.home, each.meter, each.since, each.until
+    for home, points in records.points().items():
+        yield from ((home, point.point, point.since, point.until) for point in points)
