@@ -1,6 +1,6 @@
 """The contract `accounts`: who holds how much, and the ways in which money moves."""
 
-from chaincode.accounts import debts, issuing, keys
+from chaincode.accounts import debts, issuing, keys, transfers
 from chaincode.accounts.records import (
     Account,
     Amount,
@@ -162,6 +162,7 @@ def transfer(ctx: Context, request: Transfer) -> None:
     # CHECK
     if request.payee == caller:
         raise InvalidArgument(reason="payee is the caller, name another party")
+    transfers.require_spare(ctx, payer, request.amount_nano)
     payer = payer.give(request.amount_nano)
     # WRITE
     state.put(from_key, payer)

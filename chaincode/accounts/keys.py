@@ -15,6 +15,11 @@ def payment(party_id: str, reference: str) -> str:
     return keys.join("payment", party_id, reference)
 
 
+def due(party_id: str, slot_start_s: int) -> str:
+    """`due/<party>/<start>`: what the bill of a period has yet to take."""
+    return keys.join("due", party_id, keys.number(slot_start_s))
+
+
 def issuer(organisation: str) -> str:
     """`issuer/<organisation>`: how much money it may issue, and what it is liable for."""
     return keys.join("issuer", organisation)

@@ -10,9 +10,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from chaincode.accounts import keys
+from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.issuing import owe
 from chaincode.accounts.records import Account
-from chaincode.api import Context
+from chaincode.api import Context, Record
 from chaincode.api.records import is_bearer, organisation_of
 
 
@@ -33,9 +34,39 @@ def lock(ctx: Context, party_id: str, amount_nano: int) -> None:
     state.put(key, state.get(key, Account).lock(amount_nano))
 
 
+class Due(Record, frozen=True, kw_only=True):
+    """What a bill has yet to take from a party."""
+
+    amount_nano: int
+
+
+def set_due(ctx: Context, party_id: str, slot_start_s: int, amount_nano: int, *, may_add: bool) -> None:
+    """Keep what a period's bill has yet to take from being given away; with `may_add` also of a new bill."""
+    state, key = ctx.within("accounts").state, keys.due(party_id, slot_start_s)
+    is_kept = state.exists(key)
+    if amount_nano > 0 and (is_kept or may_add):
+        state.put(key, Due(amount_nano=amount_nano))
+    elif is_kept:
+        state.delete(key)
+
+
+def spare_nano(ctx: Context, account: Account) -> int:
+    """Return what a party may give away: its own money, less what its bills have yet to take."""
+    if ctx.rules_version < 3 or not account.own_nano:
+        return account.own_nano
+    dues = ctx.within("accounts").state.range(Due, "due", account.party_id)
+    return max(account.own_nano - sum(each.amount_nano for _, each in dues), 0)
+
+
+def require_spare(ctx: Context, account: Account, amount_nano: int) -> None:
+    """Raise `InsufficientFunds` unless a party may give so much away."""
+    if (free_nano := spare_nano(ctx, account)) < amount_nano:
+        raise InsufficientFunds(needed_nano=amount_nano, free_nano=free_nano)
+
+
 def lock_own(ctx: Context, party_id: str, amount_nano: int) -> None:
     """Lock free money beyond all credit, to give away; raise `NotFound` or `InsufficientFunds`."""
-    load_account(ctx, party_id).give(amount_nano)
+    require_spare(ctx, load_account(ctx, party_id), amount_nano)
     lock(ctx, party_id, amount_nano)
 
 

@@ -38,6 +38,7 @@ from chaincode.metering.records import (
 )
 from chaincode.metering.sharing import NANO_KWH_PER_WH, offers_wh
 from chaincode.registry import homes
+from wattloom import DAY_S
 
 HOUR_S = 3_600
 
@@ -115,7 +116,18 @@ def bill_homes(ctx: Context, request: BillHomes) -> BilledTogether:
 
 def _save_bill(ctx: Context, bill: HomeBill) -> None:
     ctx.state.put(keys.bill(bill.party_id, bill.slot_start_s), bill)
+    _note_due(ctx, bill)
     ctx.emit("billed", bill)
+
+
+def _is_capped(ctx: Context, bill: HomeBill) -> bool:
+    return ctx.state.exists(keys.gain_cap(organisation_of(bill.party_id), bill.slot_start_s))
+
+
+def _note_due(ctx: Context, bill: HomeBill) -> None:
+    """Under a cap, keep a home from giving away what a bill has yet to take, such as its paid invoice."""
+    if ctx.rules_version >= 3:
+        transfers.set_due(ctx, bill.party_id, bill.slot_start_s, bill.due_nano, may_add=_is_capped(ctx, bill))
 
 
 def _is_scheduled(ctx: Context, bill: HomeBill) -> bool:
@@ -153,7 +165,21 @@ def reconcile_bills(ctx: Context, due: DueBills) -> None:
     bills = [ctx.state.get(keys.bill(party_id, due.slot_start_s), HomeBill) for party_id in due.homes]
     ctx.take_work(len(bills) * _work(_whole(bills[0])))
     for owed in bills:
-        _pay_due(ctx, replace(owed, scheduled=False))
+        _retry_tomorrow(ctx, _pay_due(ctx, replace(owed, scheduled=False)))
+
+
+def _retry_tomorrow(ctx: Context, owed: HomeBill) -> None:
+    if owed.due_nano and ctx.rules_version >= 3:
+        due = HomePeriod(party_id=owed.party_id, slot_start_s=owed.slot_start_s)
+        ctx.schedule(ctx.block_time_s + DAY_S, "pay_rest", due)
+
+
+def pay_rest(ctx: Context, due: HomePeriod) -> None:
+    """Pay what has stayed due of a bill, each day until nothing is left."""
+    owed = ctx.state.find(keys.bill(due.party_id, due.slot_start_s), HomeBill)
+    ctx.take_work(BILL_WORK if owed is None else _work(_whole(owed)))
+    if owed is not None and owed.due_nano and not owed.scheduled:  # a correction has its own timer
+        _retry_tomorrow(ctx, _pay_late(ctx, owed) if _payable_nano(ctx, owed) else owed)
 
 
 def pay(ctx: Context, request: HomePeriod) -> HomeBill:
@@ -178,8 +204,13 @@ def pay(ctx: Context, request: HomePeriod) -> HomeBill:
     if transfers.free_nano(ctx, _payer(owed)) == 0:
         raise InsufficientFunds(needed_nano=abs(owed.due_nano), free_nano=0)
     # WRITE
+    return _pay_late(ctx, owed)
+
+
+def _pay_late(ctx: Context, owed: HomeBill) -> HomeBill:
+    """Do `_pay_due`, and drop a paid bill whose period has been dropped."""
     paid = _pay_due(ctx, owed)
-    if dropped and not paid.due_nano:
+    if not paid.due_nano and is_dropped(ctx, organisation_of(paid.party_id), paid.slot_start_s):
         ctx.state.drop(keys.bill(paid.party_id, paid.slot_start_s))
     return paid
 
@@ -299,6 +330,11 @@ def _whole(owed: HomeBill) -> range:
     return range(owed.slot_start_s, owed.end_s, owed.end_s - owed.slot_start_s)
 
 
+def _payable_nano(ctx: Context, owed: HomeBill) -> int:
+    """Return how much of what is due can move now."""
+    return min(abs(owed.due_nano), transfers.free_nano(ctx, _payer(owed)))
+
+
 def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
     """Move what is due, or as much as the payer has; what remains stays due.
 
@@ -308,12 +344,12 @@ def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
     if payer == owed.party_id:
         firm_trades.free_for_bill(ctx, payer, _whole(owed), owed.due_nano)
     payee = owed.utility if payer == owed.party_id else owed.party_id
-    amount_nano = min(abs(owed.due_nano), transfers.free_nano(ctx, payer))
-    if amount_nano:
+    if amount_nano := _payable_nano(ctx, owed):
         transfers.pay_free(ctx, payer=payer, payee=payee, amount_nano=amount_nano)
         paid_nano = amount_nano if payer == owed.party_id else -amount_nano
         owed = replace(owed, paid_nano=owed.paid_nano + paid_nano)
     ctx.state.put(keys.bill(owed.party_id, owed.slot_start_s), owed)
+    _note_due(ctx, owed)
     firm_trades.hold_refund(ctx, owed.party_id, _whole(owed), before_nano - max(owed.paid_nano, 0))
     firm_trades.free_after_bill(ctx, owed.party_id, _whole(owed))
     done = Reconciled(

@@ -183,7 +183,9 @@ def _own_money(ctx: Context, session: Session, traded_nano: Sequence[int]) -> li
     if ctx.rules_version < 3:
         return [None] * len(traded_nano)
     return [
-        transfers.load_account(ctx, seat.party_id).unlock(seat.collateral_nano - max(paid, 0)).own_nano
+        transfers.spare_nano(
+            ctx, transfers.load_account(ctx, seat.party_id).unlock(seat.collateral_nano - max(paid, 0))
+        )
         if gain_caps.creditor_of(ctx, seat.party_id)
         else None
         for seat, paid in zip(sessions.load_seats(ctx, session.session_id), traded_nano, strict=True)

@@ -179,11 +179,11 @@ def test_a_dropped_record_is_not_called_missing(function, asked):
 def test_an_unpaid_bill_stays_until_it_is_paid_and_a_payment_changes_no_root():
     world = billed(money_nano=0)
     (first, second), rows = world.homes, rows_of(world)
-    for home in world.homes:
-        world.submit(BANK, "accounts:mint", Amount(party_id=home.party_id, amount_nano=10**9))
+    world.submit(BANK, "accounts:mint", Amount(party_id=first.party_id, amount_nano=10**9))
     world.pay(first)
     assert rows_of(world) == rows
     archive_and_drop(world)
+    world.submit(BANK, "accounts:mint", Amount(party_id=second.party_id, amount_nano=10**9))
     unpaid = world.evaluate(UTILITY, "metering:list_unpaid", PAGE, Page[HomeBill]).items
     assert [(each.party_id, each.due_nano) for each in unpaid] == [(second.party_id, 100 * SHORTFALL)]
     assert (world.pay(second).due_nano, world.free(second)) == (0, 10**9 - 100 * SHORTFALL)

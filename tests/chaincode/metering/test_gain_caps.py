@@ -5,9 +5,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from chaincode.accounts.records import Amount, CreditLimit
+from chaincode.accounts import keys as account_keys
+from chaincode.accounts.errors import InsufficientFunds
+from chaincode.accounts.records import Amount, CreditLimit, Transfer
 from chaincode.api import Int64Array, InvalidArgument, NotFound
-from chaincode.api.records import decode
+from chaincode.api.records import decode, encode
 from chaincode.metering.records import GainCap, PeriodRef
 from chaincode.metering.split_records import OpenLatePeriod
 from chaincode.transactive.messages import WithdrawalsPaid
@@ -15,7 +17,7 @@ from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import Billing
 from tests.chaincode.metering.test_by_meter import BUY, FEE, SELL, TOP, home, period_of, settled, totals
 from tests.chaincode.metering.test_unkept_trades import trade_at
-from tests.chaincode.metering.world import DAY_S, DELIVERY_S, UTILITY, World
+from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S, SHORTFALL, UTILITY, World
 from tests.chaincode.transactive.community import BANK, terms
 
 CAP, REF = GainCap(), PeriodRef(organisation="north", slot_start_s=DELIVERY_S)
@@ -207,3 +209,38 @@ def test_a_period_that_opens_late_may_cap_gains(world):
     late = OpenLatePeriod(slot_start_s=DELIVERY_S, slots=1, wait_s=1, correct_s=DAY_S, gain_cap=CAP, **prices)
     world.submit(UTILITY, "metering:open_late_period", late)
     assert world.evaluate(UTILITY, "metering:read_gain_cap", REF, GainCap) == CAP
+
+
+def billed_and_paid_by_bank(world, *, locks_credit):
+    """Bill the first home 1 kWh, and count its invoice's payment; it may lock all credit for the timer."""
+    home, amount_nano = world.homes[0], 1_000 * SHORTFALL
+    world.advance_to(DELIVERY_S + HOUR_S)
+    world.bill_for(home, [1_000])
+    if locks_credit:
+        account, key = world.account(home), account_keys.account(home.party_id)
+        world.committed.apply({"accounts": {key: encode(account.lock(account.free_nano))}})
+        world.advance_to(DELIVERY_S + 2 * HOUR_S)
+        world.committed.apply({"accounts": {key: encode(account)}})
+    world.submit(BANK, "accounts:mint", Amount(party_id=home.party_id, amount_nano=amount_nano + 7))
+    return home
+
+
+@pytest.mark.parametrize("locks_credit", [False, True])
+def test_money_that_a_bill_has_yet_to_take_is_not_given_away(locks_credit):
+    world = on_credit(2)
+    home, friend = billed_and_paid_by_bank(world, locks_credit=locks_credit), world.homes[1].party_id
+    with pytest.raises(InsufficientFunds, match="has 7 free"):
+        world.submit(home, "accounts:transfer", Transfer(payee=friend, amount_nano=8))
+    world.advance_to(DELIVERY_S + 2 * DAY_S)
+    world.submit(home, "accounts:transfer", Transfer(payee=friend, amount_nano=7))
+    assert world.account(home).balance_nano == 0
+
+
+@pytest.mark.parametrize("cap", [CAP, UNSET])
+def test_a_bill_that_found_no_free_money_is_paid_a_day_later(cap):
+    world = on_credit(2, gain_cap=cap)
+    home = billed_and_paid_by_bank(world, locks_credit=True)
+    assert world.owed(home).paid_nano == 0
+    world.advance_to(world.time_s + DAY_S + 1)
+    assert (world.owed(home).due_nano, world.account(home).balance_nano) == (0, 7)
+    world.assert_timers_never_fail()
