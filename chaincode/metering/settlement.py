@@ -15,7 +15,7 @@ from chaincode.governance.rules import market_rules
 from chaincode.metering import across, firm_trades, keys
 from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.errors import AlreadyMeasured, AmountTooLarge, NothingDue
-from chaincode.metering.kept import is_dropped, load_period, require_kept
+from chaincode.metering.kept import closes_s, is_dropped, load_period, require_kept
 from chaincode.metering.periods import own_period
 from chaincode.metering.readings import check_time
 from chaincode.metering.records import (
@@ -332,7 +332,23 @@ def _whole(owed: HomeBill) -> range:
 
 def _payable_nano(ctx: Context, owed: HomeBill) -> int:
     """Return how much of what is due can move now."""
-    return min(abs(owed.due_nano), transfers.free_nano(ctx, _payer(owed)))
+    most_nano = abs(owed.due_nano)
+    if owed.due_nano < 0 and (period := _awaiting_reading(ctx, owed)) is not None:
+        trades = firm_trades.read(ctx, owed.party_id, period.starts())
+        given_nano = owed.paid_nano + sum(max(nano, 0) for nano in trades.paid_nano)
+        most_nano = min(most_nano, max(given_nano, 0))
+    return min(most_nano, transfers.free_nano(ctx, _payer(owed)))
+
+
+def _awaiting_reading(ctx: Context, owed: HomeBill) -> Period | None:
+    """Return a bill's period if it caps gains, and a measured reading can still replace the bill's estimate.
+
+    The estimate may be the home's own word. So until then the home gets back only what it has paid.
+    """
+    if ctx.rules_version < 3 or owed.quality is not Quality.STATED or not _is_capped(ctx, owed):
+        return None
+    period = ctx.state.find(keys.period(organisation_of(owed.party_id), owed.slot_start_s), Period)
+    return period if period is not None and ctx.block_time_s <= closes_s(ctx, period) else None
 
 
 def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:

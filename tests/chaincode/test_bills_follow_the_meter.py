@@ -18,6 +18,7 @@ from chaincode.installed import CONTRACTS
 from chaincode.metering.billing import HomeEnergy, costs_of, sums_of
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import (
+    CommitReadings,
     GainCap,
     HomePeriod,
     Missed,
@@ -28,6 +29,7 @@ from chaincode.metering.records import (
     StateSums,
     Summed,
     Trades,
+    Vouched,
 )
 from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked, OpenMasked, SubmitMasked
@@ -35,7 +37,7 @@ from chaincode.transactive.messages import Confirm, Join, OpenSession, SubmitDec
 from chaincode.transactive.terms import Billing
 from tests.chaincode import settling
 from tests.chaincode.metering.slot_bills import settle_slots
-from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S, UTILITY, WAIT_S, World, key
+from tests.chaincode.metering.world import AGENT, DAY_S, DELIVERY_S, HOUR_S, UTILITY, WAIT_S, World, key
 from tests.chaincode.transactive.community import COORDINATOR, terms
 
 HOMES, MICRO, MARKET = 4, 10**6, "street"
@@ -211,6 +213,11 @@ class Street(RuleBasedStateMachine):
         amounts = {
             home.party_id: (home.metered_wh, sum(costs_of(period, sums, home))) for home in homes[:FAR]
         }
+        if self.gain_cap is not None:  # an estimate would wait for the meter
+            digests = {home: settling.digest_of(row) for home, (row, _) in amounts.items()}
+            vouched = [Vouched(party_id=home, digest=digest) for home, digest in digests.items()]
+            readings = CommitReadings(slot_start_s=self.start_s, readings=vouched)
+            world.submit(AGENT, "metering:commit_readings", readings)
         settling.bill(world, UTILITY, self.start_s, version, amounts)
         slots = [settle_slots(period, sums, home)[0] for home in homes[:FAR]]
         period, sums, _ = self.state_sums(SOUTH, homes[FAR:])

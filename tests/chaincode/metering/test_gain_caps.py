@@ -17,7 +17,7 @@ from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import Billing
 from tests.chaincode.metering.test_by_meter import BUY, FEE, SELL, TOP, home, period_of, settled, totals
 from tests.chaincode.metering.test_unkept_trades import trade_at
-from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S, SHORTFALL, UTILITY, World
+from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S, SHORTFALL, SURPLUS, UTILITY, World
 from tests.chaincode.transactive.community import BANK, terms
 
 CAP, REF = GainCap(), PeriodRef(organisation="north", slot_start_s=DELIVERY_S)
@@ -243,4 +243,22 @@ def test_a_bill_that_found_no_free_money_is_paid_a_day_later(cap):
     assert world.owed(home).paid_nano == 0
     world.advance_to(world.time_s + DAY_S + 1)
     assert (world.owed(home).due_nano, world.account(home).balance_nano) == (0, 7)
+    world.assert_timers_never_fail()
+
+
+@pytest.mark.parametrize(
+    ("fed_wh", "earned_nano"), [(0, 0), (1_000, 1_000 * SURPLUS), (None, 9_000 * SURPLUS)]
+)
+def test_an_estimate_pays_no_feed_in_while_a_reading_can_come(fed_wh, earned_nano):
+    world = on_credit(2, correct_s=5 * DAY_S)
+    world.advance_to(DELIVERY_S + HOUR_S)
+    bill(world, 9_000, is_measured=False)
+    world.advance_to(DELIVERY_S + 2 * DAY_S)
+    home = world.homes[1]
+    assert world.pay(home).paid_nano == world.account(home).own_nano == 0
+    if fed_wh is None:
+        world.advance_to(DELIVERY_S + 6 * DAY_S)
+    else:
+        bill(world, fed_wh, is_measured=True)
+    assert world.account(home).own_nano == earned_nano
     world.assert_timers_never_fail()
