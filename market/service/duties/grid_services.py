@@ -6,7 +6,7 @@ ledger accepts only one proof of an event.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
@@ -15,7 +15,7 @@ from chaincode.metering.records import Quality as Vouching
 from chaincode.services.delivery import calls_of
 from chaincode.services.errors import ReadingsAwaited
 from chaincode.services.messages import FixBaselines, Prove
-from chaincode.services.records import BASELINE_AGE_S, Baselines, GridEvent
+from chaincode.services.records import BASELINE_AGE_S, READINGS_S, Baselines, GridEvent
 from identity.errors import KeyFileError
 from market.agents.household import Household
 from market.billing.bills.archive import WithArchive
@@ -184,6 +184,8 @@ async def proof_of(
     settings: MarketSettings,
     event: GridEvent,
     remade: Mapping[str, Baseline] | None = None,
+    *,
+    awaited: Collection[str] = (),
 ) -> Prove:
     """Build the proof of each home's delivery in a grid event, from its baseline and its billed readings.
 
@@ -192,6 +194,7 @@ async def proof_of(
     Raises
     ------
     GridError : the records lack these baselines
+    ReadingsAwaited : one of the `awaited` homes would count in the netting, and has no measured reading
     """
     baselines = records.baselines(event.baselines.digest) or remade or {}
     if not baselines and digest_of(baselines) != event.baselines.digest:
@@ -205,6 +208,8 @@ async def proof_of(
         if each.bill.quality is not Vouching.STATED and each.bill.digest == each.statement.digest
     }
     promises, rules = await list_promises(client, event.ref), await read_rules(client, event.ref)
+    if rules >= 3 and event.homes and (baselines.keys() - metered_wh.keys()).intersection(awaited):
+        raise ReadingsAwaited(until_s=event.end_s + READINGS_S)
     return make_proof(event, promises, baselines, metered_wh, settings.zone, rules_version=rules)
 
 
@@ -229,12 +234,16 @@ async def audit_event(
 
 async def _prove(market: Market, event: GridEvent, remade: Mapping[str, Baseline]) -> DutyResult:
     named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
+    homes = market.records.households() if market.clock.seconds() < event.end_s + READINGS_S else []
+    awaited = {each.home for each in homes if each.takes_part(market.day(event.start_s))}
     try:
         event = await read_event(market.utility, event.ref)  # whole, unlike those of the board
-        proof = await proof_of(market.utility, market.records, market.settings, event, remade)
+        proof = await proof_of(
+            market.utility, market.records, market.settings, event, remade, awaited=awaited
+        )
         done = (await market.utility.submit("services:prove", proof, GridEvent)).result
-    except (GridError, Refused) as error:
-        if isinstance(error, Refused) and error.code == ReadingsAwaited.code:
+    except (GridError, Refused, ReadingsAwaited) as error:
+        if not isinstance(error, GridError) and error.code == ReadingsAwaited.code:
             return DutyResult(f"{named} waits for measured readings")
         return DutyResult(f"{named} is not proven: {error}", INCOMPLETE)
     delivered_kwh, asked_kwh = done.delivered_wh / WH_PER_KWH, done.asked_wh / WH_PER_KWH

@@ -294,3 +294,20 @@ async def test_a_late_move_takes_another_tenants_baseline_and_habit_from_a_home(
         await fix_baselines(market)
         made = market.records.baselines((await read_board(market.utility, "town")).baselines.digest)
         assert [bool(made[home].workday.habit_wh) for home in ("ann", "bob")] == [True, False]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("comes", [True, False])
+async def test_a_proof_waits_four_days_for_the_readings_of_neighbours(tmp_path, comes):
+    town = small_town(tmp_path / "town")
+    steps = [each for each in STEPS if getattr(each.action, "home", "") != "bob"]
+    async with opened(town) as market:
+        await announce(market, steps)
+        write_day(town, EVENT_DAY, AT1=KEPT)
+        day = town.inbox / f"{EVENT_DAY}.csv"
+        day.write_text(re.sub(".*,AT2,.*\n", "", day.read_text()))
+        assert (await morning_after(market, EVENT_DAY)).endswith("18:00 waits for measured readings")
+        if comes:
+            write_day(town, EVENT_DAY, AT1=KEPT)
+        note = await morning_after(market, EVENT_DAY + timedelta(days=1 if comes else 4))
+        assert "4.0 of 4.0 kWh delivered, 2.00 paid" in note
