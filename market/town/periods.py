@@ -239,14 +239,27 @@ def keep_readings(
     for meter, reading in readings.items():
         rest = reading
         for home, period in assigned[meter]:
-            before, rest = rest, _give(rows, home, period, rest, slots, replaces=replaces)
+            before, (own, rest) = rest, _split(rest, period, slots)
             if rest != before:
                 found.add(home)
+            copy = _handed_in(home, period)
             if is_homes_own:
-                _improve(rows, _handed_in(home, period), _split(before, period, slots)[0])
+                if (stored := rows.get(Owner(METERS[period.feed_in], home))) is not None:
+                    own = _beside_estimates(own, _without(stored, rows.get(copy)))
+                _improve(rows, copy, own)
+            elif replaces and copy in rows:  # else an equal value would still pass for the home's
+                rows[copy] = _beside_estimates(rows[copy], own)
+            _give(rows, home, period, own, slots, replaces=replaces)
         if not is_homes_own:
             _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
     return found
+
+
+def _beside_estimates(reading: Reading, theirs: Reading) -> Reading:
+    """Mark the slots of a home's own reading as missing that the grid operator has estimated."""
+    if len(theirs.quality) != len(reading.quality):
+        return reading
+    return _only(reading, [mark != Quality.ESTIMATED for mark in theirs.quality])
 
 
 def withdraw_readings(

@@ -290,3 +290,14 @@ def test_a_kept_link_that_leads_nowhere_stops_no_morning(town, records, tmp_path
     (town.inbox / "b").write_text("hello")
     assert take_inbox(town, records) == ["b is refused"]
     assert not target.exists()
+
+
+def test_a_home_corrects_its_own_file_but_not_the_grid_operators_estimate(town, records):
+    (own := town.inbox / "homes" / "ann").mkdir(parents=True)
+    found = []
+    for folder, kwh in ((own, 0.1), (own, 0.5), (town.inbox, 0.5), (own, 0.5), (own, 0.2)):
+        hours = 24 if folder is own else 12
+        write_readings(folder / "day.csv", meters=["AT1"], kwh=kwh, status="L3", hours=hours)
+        take_inbox(town, records)
+        found.append(readings_of(town, records, FIRST).known["ann"].net_wh[::23])
+    assert found == [[100, 100], *[[500, 500]] * 3, [500, 200]]
