@@ -72,13 +72,16 @@ class ReaderAway(WattloomError, OSError):
         return str(self.strerror)
 
 
-def read_apart(file: Path, read: Callable[[], Result], *, size_bytes: int | None = None) -> Result:
+def read_apart(
+    file: Path, read: Callable[[], Result], *, size_bytes: int | None = None, within_s: int | None = None
+) -> Result:
     """Return what `read` returns in a reader's process; any thread may call this.
 
     Parameters
     ----------
     read : a `partial` of a module's function. The reader imports that module, so it should load no solver
     size_bytes : of content that `read` holds itself; `file` is then only its name
+    within_s : a shorter limit by the clock
 
     Raises
     ------
@@ -91,6 +94,7 @@ def read_apart(file: Path, read: Callable[[], Result], *, size_bytes: int | None
             return read()  # a command's pipe, which only this process has; or `read` says what is missing
         size_bytes = file.stat().st_size
     limits = ReadingLimits.of(size_bytes)
+    limits = limits._replace(wall_s=min(limits.wall_s, within_s or limits.wall_s))
     folder = "/"
     with suppress(FileNotFoundError):
         folder = str(Path.cwd())

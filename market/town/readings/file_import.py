@@ -49,6 +49,9 @@ MOST_DAYS: Final = 1_100
 MOST_DAYS_AHEAD: Final = 366
 """Exports may be padded to the year's end, and a practice market gets files while its service is behind."""
 
+HOME_FILE_S: Final = 60
+"""Time by the clock to read one file that a home hands in, s: all homes' bills and slots wait for it."""
+
 UNKNOWN: Final = "no home has the meter"
 """The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
 
@@ -109,7 +112,7 @@ def take_file(
     by_meter = homes_by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
-        found, days = _read(town, file, layouts, ByMeter(connections_kw))
+        found, days = _read(town, file, layouts, ByMeter(connections_kw), is_homes_own=bool(uploaded_by))
     except DataError as fault:
         raise _advised(town, fault, by_meter) from None
     imported, by_day = ImportedFile(found.understood), dict[int, dict[str, Reading]]()
@@ -312,7 +315,12 @@ def _named(meters: Sequence[str]) -> str:
 
 
 def _read(
-    town: Town, file: Path, layouts: Sequence[Path], connections_kw: Mapping[str, float]
+    town: Town,
+    file: Path,
+    layouts: Sequence[Path],
+    connections_kw: Mapping[str, float],
+    *,
+    is_homes_own: bool,
 ) -> tuple[MeterFile, dict[str, list[MeterDay] | DataError]]:
     """Do `read_days` in a reader's process; raise `DataError` or `ReaderAway`."""
     read = partial(
@@ -325,7 +333,7 @@ def _read(
         slot_s=town.settings.slot_s,
     )
     try:
-        return read_apart(file, read)
+        return read_apart(file, read, within_s=HOME_FILE_S if is_homes_own else None)
     except (DataError, ReaderAway):
         raise
     except WattloomError as fault:  # a faulty layout file

@@ -1,5 +1,6 @@
 import json
 import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date, timedelta
 from pathlib import Path
@@ -10,10 +11,12 @@ from typer.testing import CliRunner
 from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.commands.market.main import app
+from market.data import reader_process
 from market.data.curves.quality import Quality
 from market.data.tables.table import DataError
 from market.town.agenda import Duty, Event
 from market.town.folder import Town
+from market.town.readings import file_import
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
 from market.town.readings.inbox import take_inbox
@@ -301,3 +304,14 @@ def test_a_home_corrects_its_own_file_but_not_the_grid_operators_estimate(town, 
         take_inbox(town, records)
         found.append(readings_of(town, records, FIRST).known["ann"].net_wh[::23])
     assert found == [[100, 100], *[[500, 500]] * 3, [500, 200]]
+
+
+@pytest.mark.long
+def test_a_homes_file_that_is_never_read_is_refused_by_a_limit_of_its_own(town, records, monkeypatch):
+    (own := town.inbox / "homes" / "ann").mkdir(parents=True)
+    write_readings(own / "day.csv", meters=["AT1"])
+    monkeypatch.setattr(file_import, "partial", lambda *_, **__: signal.pause)  # in the place of the reading
+    monkeypatch.setattr(file_import, "HOME_FILE_S", 1)
+    monkeypatch.setattr(reader_process, "WALL_PER_CPU", 10**6)
+    with pytest.raises(DataError, match="too much memory or time"):
+        take_file(town, records, own / "day.csv", uploaded_by="ann")
