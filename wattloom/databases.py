@@ -234,9 +234,8 @@ def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
 
 def require_primary(url: str) -> None:
     """Raise `DatabaseUnusable` if a PostgreSQL database only reads, as a standby does; it takes no lock."""
-    if not _normal(url).startswith("sqlite") and read_once(url, text("SHOW transaction_read_only")) == [
-        ("on",)
-    ]:
+    is_postgres = not _normal(url).startswith("sqlite")
+    if is_postgres and read_once(url, text("SHOW transaction_read_only")) == [("on",)]:
         raise DatabaseUnusable(url=url, reason="only reads; name the primary server, or let it write again")
 
 
