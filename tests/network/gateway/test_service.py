@@ -158,11 +158,13 @@ def test_a_follower_that_does_not_read_is_disconnected_and_told_where_to_go_on(
     engine, tls, ca_pem, write, read
 ):
     text = "x" * 200_000
-    heights = [write("n", text=text).height for _ in range(60)]  # more than gRPC keeps under way
+    heights = [write("n", text=text).height for _ in range(10)]
+    # Left to itself, gRPC widens the window by the speed it measures, at times until all events fit.
+    small_window = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 1 << 16)]
     impatient = Limits(streams=1, stall_s=0.3)
     with (
         GatewayThread(engine, tls=tls, limits=impatient) as gateway,
-        grpc.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_pem)) as channel,
+        grpc.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_pem), small_window) as channel,
     ):
         stub = GatewayStub(channel)
         stream = stub.Events(
