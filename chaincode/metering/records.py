@@ -420,6 +420,14 @@ class DueBills(Record, frozen=True, kw_only=True):
     homes: list[PartyId]
 
 
+class UnpaidBill(Record, frozen=True, kw_only=True):
+    """Reference to the version of a bill that has stayed due."""
+
+    party_id: PartyId
+    slot_start_s: TimeS
+    version: int
+
+
 class Vouched(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The hash of a home's reading, signed by its meter or vouched for by the caller.
 

@@ -34,6 +34,7 @@ from chaincode.metering.records import (
     StateSums,
     Summed,
     Sums,
+    UnpaidBill,
     Versions,
 )
 from chaincode.metering.sharing import NANO_KWH_PER_WH, offers_wh
@@ -170,15 +171,15 @@ def reconcile_bills(ctx: Context, due: DueBills) -> None:
 
 def _retry_tomorrow(ctx: Context, owed: HomeBill) -> None:
     if owed.due_nano and ctx.rules_version >= 3:
-        due = HomePeriod(party_id=owed.party_id, slot_start_s=owed.slot_start_s)
+        due = UnpaidBill(party_id=owed.party_id, slot_start_s=owed.slot_start_s, version=owed.version)
         ctx.schedule(ctx.block_time_s + DAY_S, "pay_rest", due)
 
 
-def pay_rest(ctx: Context, due: HomePeriod) -> None:
+def pay_rest(ctx: Context, due: UnpaidBill) -> None:
     """Pay what has stayed due of a bill, each day until nothing is left."""
     owed = ctx.state.find(keys.bill(due.party_id, due.slot_start_s), HomeBill)
     ctx.take_work(BILL_WORK if owed is None else _work(_whole(owed)))
-    if owed is not None and owed.due_nano and not owed.scheduled:  # a correction has its own timer
+    if owed is not None and owed.due_nano and owed.version == due.version:  # a correction has its own timer
         _retry_tomorrow(ctx, _pay_late(ctx, owed) if _payable_nano(ctx, owed) else owed)
 
 

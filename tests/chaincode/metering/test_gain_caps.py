@@ -262,3 +262,18 @@ def test_an_estimate_pays_no_feed_in_while_a_reading_can_come(fed_wh, earned_nan
         bill(world, fed_wh, is_measured=True)
     assert world.account(home).own_nano == earned_nano
     world.assert_timers_never_fail()
+
+
+def test_a_bill_that_stays_unpaid_is_tried_once_a_day_however_often_it_was_corrected():
+    world = on_credit(2)
+    home = world.homes[0]
+    account, key = world.account(home), account_keys.account(home.party_id)
+    world.committed.apply({"accounts": {key: encode(account.lock(account.free_nano))}})
+    world.advance_to(DELIVERY_S + 2 * HOUR_S)
+    for net_wh in (1_000, 1_001, 1_002):
+        world.bill_for(home, [net_wh])
+        world.next_block()
+    world.advance_to(world.time_s + DAY_S + 1)
+    before = len(world.timer_outcomes)
+    world.advance_to(world.time_s + DAY_S + 1)
+    assert len(world.timer_outcomes) - before == 1
