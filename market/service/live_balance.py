@@ -73,6 +73,11 @@ class LiveBalance:
         self._reading: Future[float] | None = None
         self._checks = TransformerChecks(records, calendar)
 
+    def use_meter(self, meter: Devices | None, folder: Path) -> None:
+        """Go by a meter at the transformer, unless the market folder says that its sign is wrong."""
+        self.meter = meter
+        self._checks.remember_in(folder)
+
     def expect(self, homes: Sequence[Household]) -> None:
         """Set the market's homes; reports are accepted from those that run their own agent."""
         self._at_home = {each.home: each for each in homes if not each.is_hosted}

@@ -72,7 +72,7 @@ async def serve_market(
         market = Market(town, records, endpoint, clock, houses, tasks)
         stack.push_async_callback(market.close)
         market.invoicing = Invoicing(town, endpoint.addresses)
-        market.hosting.balance.meter = open_transformer(town.settings, town.path)
+        market.hosting.balance.use_meter(open_transformer(town.settings, town.path), town.path)
         await stack.enter_async_context(keeping_views(market))
         health = Health(town, records, Views(stack.enter_context(closing(ViewDatabase(town.views_url)))))
         organisation = town.settings.organisation

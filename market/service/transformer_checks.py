@@ -1,6 +1,7 @@
 """Checks of the meter at the transformer. A false reading winds its correction up to all batteries' power."""
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 import numpy as np
@@ -28,6 +29,9 @@ SHORTEST_S: Final = 6 * 3_600
 MOST_MISMATCH: Final = 0.25
 """The share by which a meter with the wrong sign may differ from the opposite of the homes' readings."""
 
+WRONG_SIGN: Final = "transformer.wrong-sign"
+"""In the market folder, this file says that the sign is wrong. A restart alone corrects no meter."""
+
 
 class TransformerChecks:
     """Judges each reading by the earlier ones, by the homes' connections, and by their meter readings.
@@ -42,6 +46,12 @@ class TransformerChecks:
         self._shown_since_s = self._compared_s = 0
         self._slots_w: dict[int, list[float]] = {}
         self._is_reversed = False
+        self._finding: Path | None = None
+
+    def remember_in(self, folder: Path) -> None:
+        """Keep the finding of a wrong sign in a folder, and go by the one that is there."""
+        self._finding = folder / WRONG_SIGN
+        self._is_reversed = self._finding.exists()
 
     def expect(self, homes: Sequence[Household]) -> None:
         """Set the homes that the meter counts."""
@@ -63,7 +73,8 @@ class TransformerChecks:
                 self._compare(self._calendar, at_s)
         if self._is_reversed:
             raise DeviceError(
-                "it shows the opposite of the homes' readings; correct its sign, and restart the service"
+                "it shows the opposite of the homes' readings; correct its sign, "
+                f"delete {WRONG_SIGN} in the market folder, and restart the service"
             )
 
     def _compare(self, calendar: SlotCalendar, at_s: int) -> None:
@@ -76,7 +87,10 @@ class TransformerChecks:
             if len(places) * slots.step >= SHORTEST_S:
                 shown_w = np.array([np.mean(self._slots_w[slots[at]]) for at in places])
                 mismatch_w = np.abs(shown_w + counted_w[places]).sum()
-                self._is_reversed |= bool(mismatch_w < MOST_MISMATCH * np.abs(shown_w).sum())
+                if not self._is_reversed and mismatch_w < MOST_MISMATCH * np.abs(shown_w).sum():
+                    self._is_reversed = True
+                    if self._finding is not None:
+                        self._finding.touch()
 
     def _counted_w(self, slots: range) -> FloatArray:
         """Return the homes' summed power in each slot of a day, as far as their readings have come."""

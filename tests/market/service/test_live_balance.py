@@ -207,11 +207,15 @@ def test_a_reading_that_the_homes_cannot_cause_moves_no_battery(tmp_path):
 def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(tmp_path, sign, read_homes, fails):
     town, tasks = make_town(tmp_path / "town", []), Supervisor()
     with closing(town.records()) as records:
-        balance = LiveBalance(records, tasks, town.settings.calendar)
-        balance.meter = SimpleNamespace(
-            read=lambda at_s: Telemetry(at_s=at_s, grid_w=sign * 4_000 + at_s % 7)
-        )
-        balance.expect(HOMES)
+        meter = SimpleNamespace(read=lambda at_s: Telemetry(at_s=at_s, grid_w=sign * 4_000 + at_s % 7))
+
+        def started():
+            balance = LiveBalance(records, tasks, town.settings.calendar)
+            balance.use_meter(meter, town.path)
+            balance.expect(HOMES)
+            return balance
+
+        balance = started()
         for at_s in range(EVENING_S, EVENING_S + 6 * 3_600, 900):
             balance.signal([], at_s)
         assert not tasks.is_failing(METERING)
@@ -220,3 +224,6 @@ def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(tmp_p
         for at_s in range(EVENING_S + 14 * 3_600, EVENING_S + 16 * 3_600, 900):
             records.put_reports(dict.fromkeys(NAMES, (at_s, BalanceReport(draw_w=1_000, less_w=5_000))))
             assert (balance.signal([], at_s).is_metered, tasks.is_failing(METERING)) == (not fails, fails)
+        assert started().signal([], at_s).is_metered is not fails, "a restart corrects no sign"
+        (town.path / "transformer.wrong-sign").unlink(missing_ok=not fails)
+        assert started().signal([], at_s).is_metered
