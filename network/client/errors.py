@@ -37,7 +37,7 @@ class CommitUnknown(ClientError):
     """
 
     def __init__(self, reason: str, *, tx_id: str, raw: bytes, valid_until_s: int) -> None:
-        super().__init__(f"the outcome of {tx_id} is unknown: {reason}")
+        super().__init__(f"the outcome of {tx_id} is unknown, and it may still take effect: {reason}")
         self.tx_id = tx_id
         self.raw = raw
         self.valid_until_s = valid_until_s
