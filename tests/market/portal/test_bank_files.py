@@ -13,6 +13,7 @@ import pytest
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.billing.bank.orders import read_orders
+from market.billing.invoicing.numbering import Gap, write_gap
 from market.portal.app import create_app
 from market.portal.notices.due import FINDERS
 from market.portal.notices.subscriptions import Topic
@@ -112,6 +113,14 @@ def test_the_clerk_is_warned_of_a_debit_that_is_more_than_14_days_ahead(town, si
     ]
     said = attempt("market bank-files", town.path)
     assert (said.exit_code, said.stderr.count("some banks take it only from 2024-07-11")) == (0, 1)
+
+
+def test_no_payment_is_called_ready_while_a_restore_holds_the_invoices(town, sign_in):
+    (town.path / "customers.yaml").write_text(WITH_BANKS)
+    assert ask("market bank-files", town.path)["ready"]
+    write_gap(town.invoices, Gap(held_since_s=start_s(JULY)))
+    said = attempt("market bank-files", town.path)
+    assert ("are ready" in said.stdout, "resume-invoices" in said.stderr) == (False, True)
 
 
 def test_a_family_hears_of_a_debit_that_its_invoice_does_not_announce(town, portal, app):
