@@ -113,6 +113,27 @@ def take_back(ctx: Context, request: Amount) -> Account:
     return _withdraw(ctx, request, account)
 
 
+@accounts.transaction(roles=["settlement-agent"], since=3)
+def reserve(ctx: Context, request: Amount) -> None:
+    """Keep a party from giving away an amount until `burn` or `take_back` takes it under this reference.
+
+    The account need not hold it yet. Nothing happens if the payment has been counted.
+
+    Raises
+    ------
+    Forbidden : the party is another organisation's
+    InvalidArgument : the reference is empty
+    """
+    # CHECK
+    _require_same_organisation(ctx, request.party_id)
+    if not request.reference:
+        raise InvalidArgument(reason="reference is empty, name the payment that will take the amount")
+    # WRITE
+    if not ctx.state.exists(keys.payment(request.party_id, request.reference)):
+        due = transfers.Due(amount_nano=request.amount_nano)
+        ctx.state.put(keys.reserved(request.party_id, request.reference), due)
+
+
 @accounts.transaction(roles=["utility"])
 def set_credit_limit(ctx: Context, request: CreditLimit) -> Account:
     """Set the credit limit of a party of the caller's organisation.
@@ -245,3 +266,6 @@ def _count_once(ctx: Context, payment: Amount) -> None:
         if ctx.state.exists(key):
             raise AlreadyExists(key=f"accounts:{key}")
         ctx.state.put(key, payment)
+        reserved = keys.reserved(payment.party_id, payment.reference)
+        if ctx.rules_version >= 3 and ctx.state.exists(reserved):
+            ctx.state.delete(reserved)

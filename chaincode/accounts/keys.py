@@ -20,6 +20,11 @@ def due(party_id: str, slot_start_s: int) -> str:
     return keys.join("due", party_id, keys.number(slot_start_s))
 
 
+def reserved(party_id: str, reference: str) -> str:
+    """`due/<party>/payment/<reference>`: what a payment has yet to take."""
+    return keys.join("due", party_id, "payment", reference)
+
+
 def issuer(organisation: str) -> str:
     """`issuer/<organisation>`: how much money it may issue, and what it is liable for."""
     return keys.join("issuer", organisation)

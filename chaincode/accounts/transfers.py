@@ -35,7 +35,7 @@ def lock(ctx: Context, party_id: str, amount_nano: int) -> None:
 
 
 class Due(Record, frozen=True, kw_only=True):
-    """What a bill has yet to take from a party."""
+    """What a bill or a reserved payment has yet to take from a party."""
 
     amount_nano: int
 
@@ -51,7 +51,7 @@ def set_due(ctx: Context, party_id: str, slot_start_s: int, amount_nano: int, *,
 
 
 def spare_nano(ctx: Context, account: Account) -> int:
-    """Return what a party may give away: its own money, less what its bills have yet to take."""
+    """Return what a party may give away: its own money, less what bills and payments have yet to take."""
     if ctx.rules_version < 3 or not account.own_nano:
         return account.own_nano
     dues = ctx.within("accounts").state.range(Due, "due", account.party_id)

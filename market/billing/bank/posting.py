@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 
 from chaincode.accounts.records import Account, Amount, Party, PaymentRef
+from chaincode.api import Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import split_party
 from identity import files
@@ -24,7 +25,7 @@ from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Claim, Receivables, State
 from market.billing.bank.journal import JournalStep, Received, append
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.invoicing.numbering import BANK, state_format
+from market.billing.invoicing.numbering import BANK, last_banked, state_format
 from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.units import money
@@ -143,6 +144,7 @@ async def learn(books: Receivables, client: LedgerClient, today: date) -> None:
 
 async def count(books: Receivables, client: LedgerClient) -> list[str]:
     """Post new journal payments to the ledger, after `learn`; return a message for each refusal."""
+    await _reserve_set_offs(books, client)
     tallies = _read_tallies(books.folder)
     due = [each for each in _debts(books, tallies) if each.is_due]
     if not due:
@@ -160,6 +162,20 @@ async def count(books: Receivables, client: LedgerClient) -> list[str]:
     finally:
         _write_tallies(books.folder, tallies)
     return waiting
+
+
+async def _reserve_set_offs(books: Receivables, client: LedgerClient) -> None:
+    """Reserve the credits that have paid a debt, and have not left the ledger; else homes had them twice."""
+    waiting, done = waiting_numbers(books.folder), last_banked(books.folder)
+    for number, claim in books.claims.items():
+        party_id, nano = claim.head.party_id, -claim.head.payment.ledger_nano
+        if nano > 0 and claim.set_off_cents and (number in waiting or number > done):
+            try:
+                payment = Amount(party_id=party_id, amount_nano=nano, reference=f"invoice-{number}")
+                await client.submit("accounts:reserve", payment, Record)
+            except Refused as refusal:
+                if refusal.code != UnknownFunction.code:  # before rules 3
+                    raise
 
 
 def uncounted(books: Receivables) -> list[int]:
@@ -180,14 +196,19 @@ def unpaid_on_ledger(folder: Path) -> Callable[[int, bool], int]:
         if is_of_home:
             party_id, cases = claims[0].head.party_id, books.cases_of(books.account_of(claims[0].head.home))
             claims = [each for case in cases for each in case if each.head.party_id == party_id]
-        parts = ((each.head.payment, max(each.paid_cents, 0)) for each in claims)
-        return sum(
-            max(it.ledger_nano, 0) * (it.due_cents - paid) // it.due_cents
-            for it, paid in parts
-            if paid < it.due_cents
-        )
+        return sum(_unpaid_nano(books, each) for each in claims)
 
     return unpaid_nano
+
+
+def _unpaid_nano(books: Receivables, claim: Claim) -> int:
+    """Return the ledger's part of what is unpaid of an invoice, and of the instalments that it deducts."""
+    parts = [claim, *filter(None, map(books.claims.get, claim.head.settles))]
+    due_cents = sum(each.head.payment.due_cents for each in parts)
+    paid_cents = sum(max(each.paid_cents, 0) for each in parts)
+    if paid_cents >= due_cents:
+        return 0
+    return max(claim.head.payment.ledger_nano, 0) * (due_cents - paid_cents) // due_cents
 
 
 async def debts_on_ledger(books: Receivables, client: LedgerClient) -> list[Debt]:

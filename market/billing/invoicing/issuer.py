@@ -83,6 +83,7 @@ class Issuer:
     pays_rest : whether a home that has left gets a correction for earnings that have become free since
     unpaid_nano : the ledger's part of what is unpaid of an invoice, or with True of all its home's invoices;
         it is asked only for credit notes
+    holds_estimates : whether the ledger pays for estimated days only once no reading can come
     terms, through : the homes' invoice periods, by default months; and the last month that is over
     ranges : gives documents their printed numbers
 
@@ -105,6 +106,7 @@ class Issuer:
         pays_rest: bool = True,
         meters_of: MetersOf | None = None,
         unpaid_nano: Callable[[int, bool], int] | None = None,
+        holds_estimates: bool = False,
         terms: InvoiceTerms | None = None,
         through: date = date.max,
         ranges: NumberRanges | None = None,
@@ -120,7 +122,7 @@ class Issuer:
         self._customers, self._accounts, self._today = customers, dict(accounts), today
         self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
         self._pays_rest, self._terms, self._through = pays_rest, terms or InvoiceTerms(), through
-        self._unpaid_nano, self._ranges = unpaid_nano, ranges
+        self._unpaid_nano, self._holds_estimates, self._ranges = unpaid_nano, holds_estimates, ranges
         self._gathered: dict[tuple[str, tuple[date, date]], list[MonthFigures]] = defaultdict(list)
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
@@ -269,6 +271,7 @@ class Issuer:
             sum(each.ledger_nano for each in changes),
             open_nano=sum(each.open_nano for each in figures),
             before=before,
+            held_nano=sum(map(_estimated_earnings_nano, figures)) if self._holds_estimates else 0,
         )
         if deducted := [] if before else self._deducted(home, months[-1].first):
             draft = change(draft, special=change(draft.extras, instalments=tuple(deducted)))
@@ -373,6 +376,7 @@ class Issuer:
         *,
         open_nano: int,
         before: InvoicedMonth | None = None,
+        held_nano: int = 0,
     ) -> InvoicePayment:
         sent, until, unpaid_nano = self.sent[home], self._customers.homes[home].until, 0
         if before is not None and billed_nano < 0 and self._unpaid_nano is not None:
@@ -380,6 +384,8 @@ class Issuer:
             unpaid_nano = self._unpaid_nano(before.latest.number, has_left)
             if has_left:  # it gets all in one step, also what the ledger is only about to give back
                 unpaid_nano += max(-open_nano, 0)
+            if held_nano:  # such earnings may be the home's own word, so they never come from its credit
+                unpaid_nano = min(unpaid_nano, -billed_nano - held_nano)
         return split_payment(
             asked_cents,
             billed_nano,
@@ -390,6 +396,12 @@ class Issuer:
             has_bank=bool(self._customers.homes[home].iban),
             unpaid_nano=unpaid_nano,
         )
+
+
+def _estimated_earnings_nano(month: HomeMonth) -> int:
+    """Return the part of a month's net earnings on the ledger that rests on estimated days."""
+    estimated_nano = sum(max(-each.ledger_nano, 0) for each in month.days if each.estimated)
+    return min(estimated_nano, max(-month.reconciliation.ledger_nano, 0))
 
 
 def make_month(

@@ -15,9 +15,11 @@ from chaincode.metering.records import Period, PeriodRef
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed, read_trades_of
+from market.billing.bills.key import CORRECT_S
 from market.billing.bills.services import read_served
 from market.billing.invoicing.months import Month, days_of, months_later
 from market.billing.invoicing.off_ledger_days import TariffDay
+from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 from market.tariffs.errors import NoPrice
@@ -210,12 +212,14 @@ async def _tariff_days(
     ledger, read = office.archive, [home for home in homes if home in known]
     served = await read_served(ledger, _ref(town, day)) if period else {}
     trades = await read_trades_of(ledger, period, [town.party(home) for home in read]) if period else {}
-    found = {}
+    found, awaits_meters = {}, town.settings.trading.cap_gains and office.now_s <= slots.stop + CORRECT_S
     for home in read:
         party_id, paid_nano = town.party(home), np.zeros(len(slots), dtype=np.int64)
         if period:
             paid_nano += trades[party_id].paid_nano.values
         metered_wh = np.array(known[home].net_wh, dtype=np.int64)
+        if awaits_meters:  # as on the ledger: estimated feed-in may be the home's own word
+            metered_wh[(metered_wh < 0) & np.equal(known[home].quality, Quality.ESTIMATED)] = 0
         found[home] = TariffDay(
             day, slots, metered_wh, paid_nano, known[home].is_estimated, served.get(party_id, ())
         )

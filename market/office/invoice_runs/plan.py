@@ -98,6 +98,7 @@ async def make_plan(
             homes[home].meters_between(start_s, end_s) if home in homes else ()
         ),
         unpaid_nano=unpaid_on_ledger(folder),
+        holds_estimates=town.settings.trading.cap_gains,
         terms=terms,
         through=through,
         ranges=await asyncio.to_thread(NumberRanges, folder, customers.utility),

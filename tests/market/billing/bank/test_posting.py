@@ -8,7 +8,7 @@ import pytest
 from market.billing.bank.collection import Collection, record_received, take_out
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.planning import read_invoices
-from market.billing.bank.posting import COUNTED
+from market.billing.bank.posting import COUNTED, unpaid_on_ledger
 from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
 from market.office.bank import catch_up
 from network.client import ClientError
@@ -156,3 +156,13 @@ async def test_invoices_that_a_restore_leaves_without_bank_files_are_counted_as_
     )
     assert [await record_received(office.client, owed) for _ in range(2)] == [["community.tom"], []]
     assert office.standing(4) == ("paid", 0, 0)
+
+
+async def test_a_settlement_is_unpaid_on_the_ledger_as_far_as_its_instalments_are(office, sample):
+    issue(office.folder, sample, 6, "tom", 10_000, 0)
+    issue(office.folder, sample, 7, "tom", -400, 8_000)
+    file = office.folder / "issued" / "7.json"
+    file.write_text(
+        json.dumps(json.loads(file.read_text()) | {"special": {"instalments": [{"corrects": 6}]}})
+    )
+    assert unpaid_on_ledger(office.folder)(7, False) == 80 * 10**9
