@@ -111,7 +111,7 @@ def log_points(log: ChangeLog, by: ChangeAuthor, changes: Mapping[str, Sequence[
 def log_action(
     records: Records, by: ChangeAuthor, subject: ChangeSubject, home: str, before: Texts, after: Texts
 ) -> None:
-    """Log what somebody has just done, if texts differ; the entry is erased with its `home`, if any."""
+    """Log what somebody has just done, if texts differ; these are erased with its `home`, if any."""
     with records.transaction() as transaction:
         _log_whole(transaction.log, by, subject, before, after, home)
 

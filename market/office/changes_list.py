@@ -31,6 +31,13 @@ class ChangesList(msgspec.Struct, frozen=True, kw_only=True):
     problem: str
 
 
+def is_known(records: Records, home: str) -> bool:
+    """Tell whether a home exists, or is erased and has entries."""
+    with records.change_log() as log:
+        has_entries = bool(log.entries(home=home, most=1))
+    return has_entries or records.household(home) is not None
+
+
 def list_changes(
     town: Town, records: Records, *, home: str | None, before: int | None, most: int
 ) -> ChangesList:

@@ -12,7 +12,7 @@ from market.local_time import local_time
 from market.office import change_notices, second_person
 from market.office.cells import printable
 from market.office.change_log import command_user
-from market.office.changes_list import ChangesList, list_changes
+from market.office.changes_list import ChangesList, is_known, list_changes
 from market.town.folder import Town
 from market.town.records.change_log import FieldChange
 from wattloom.terminal import AsJson, fail, show_json, show_table, warn
@@ -49,7 +49,7 @@ def changes(
     """Show who has changed customers, bank accounts and tariffs, and approve new IBANs."""
     town = Town(folder)
     with closing(town.records()) as records:
-        if home is not None and records.household(home) is None:
+        if home is not None and not is_known(records, home):
             fail(f"{home}: is not a home of this market; see wattloom market homes {folder}")
         if letters is not None and letters.exists():
             fail(f"--letters {letters}: exists, and nothing is overwritten; name a new file")

@@ -8,7 +8,7 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.invoicing.issued import DocumentKind
 from market.office import change_notices, second_person
-from market.office.changes_list import ChangesList, list_changes
+from market.office.changes_list import ChangesList, is_known, list_changes
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
@@ -34,7 +34,7 @@ SHOWN: Final = 100
 def changes() -> PageResponse[ChangesList]:
     """Show the newest changes: all or those of a `home`, and with `before` those before that number."""
     portal, home = the_portal(), request.args.get("home", "").strip() or None
-    if home is not None and not (home.isprintable() and portal.records.household(home)):
+    if home is not None and not (home.isprintable() and is_known(portal.records, home)):
         raise ConsoleError(gettext("There is no home of this name."), 404)
     before = request.args.get("before", type=int)
     found = list_changes(portal.town, portal.records, home=home, before=before, most=SHOWN)

@@ -104,9 +104,10 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
         return changed
 
     def erase(self, home: str) -> None:
-        """Erase a home from every table."""
+        """Erase a home from every table; the log of changes keeps its entries, without their texts."""
         with self._database.erasing() as connection:
             erase_values(connection, home)
+            ChangeLog(connection).erase_texts(home)
             for table in metadata.tables.values():
-                if "home" in table.c:
+                if "home" in table.c and table.name != "change_log":
                     connection.execute(delete(table).where(table.c.home == home))

@@ -1,4 +1,4 @@
-"""The log of changes in the records: entries are only added, and leave with their home's erasure."""
+"""The log of changes in the records: entries are only added; a home's erasure takes their texts."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date
@@ -114,6 +114,12 @@ class ChangeNotice(msgspec.Struct, frozen=True, kw_only=True):
     last_day: date | None = None
 
 
+ERASED: Final = "*"
+"""Stands for a text that was erased with its home."""
+
+KEPT_COLUMNS: Final = frozenset({"document", "invoices", "amount", "way", "role"})
+"""Fields that say nothing of a person, or no more than the invoices that outlast an erasure."""
+
 UNSENT: Final = (NoticeState.TO_MAIL, NoticeState.TO_POST)
 
 
@@ -158,6 +164,13 @@ class ChangeLog:
         earlier = update(change_log).where(*same, change_log.c.number <= entry.number)
         self._connection.execute(earlier.values(unapproved_iban=""))
 
+    def erase_texts(self, home: str) -> None:
+        """Erase what entries say of a home, and keep who did what: a clerk can have a home erased."""
+        for each in self.entries(home=home):
+            left = replace(each, fields=tuple(map(_without_texts, each.fields)), unapproved_iban="")
+            own = update(change_log).where(change_log.c.number == each.number)
+            self._connection.execute(own.values(entry=_encode(left), unapproved_iban=""))
+
     def seen(self, subject: ChangeSubject) -> dict[str, dict[str, str]]:
         """Return what a file said at the last look, by home; what concerns no home has the empty name."""
         rows = self._connection.execute(select(seen_in_files).where(seen_in_files.c.subject == subject.value))
@@ -190,6 +203,12 @@ class ChangeLog:
 
     def _next(self, table: Table) -> int:
         return int(self._connection.execute(select(func.max(table.c.number))).scalar() or 0) + 1
+
+
+def _without_texts(field: FieldChange) -> FieldChange:
+    if field.column in KEPT_COLUMNS:
+        return field
+    return FieldChange(field.column, field.before and ERASED, field.after and ERASED)
 
 
 def _entry(stored: bytes, unapproved_iban: str) -> LoggedChange:

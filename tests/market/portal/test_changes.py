@@ -23,7 +23,7 @@ from market.billing.bank.orders import read_orders
 from market.billing.bills.key import BillingError
 from market.office import bank_files, second_person
 from market.office.bank import BankDesk
-from market.office.change_log import follow_files
+from market.office.change_log import author_of, follow_files, log_action
 from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
@@ -35,7 +35,7 @@ from market.town.agenda import events_of
 from market.town.folder import Town
 from market.town.mail import NoMailServer, NotSent
 from market.town.meters import trust_manufacturer
-from market.town.records.change_log import ChangeAuthor, ChangeWay, NoticeState
+from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, NoticeState
 from tests.market.backup.towns import june_town, live
 from tests.market.office.official import import_members, make_community, point_id
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
@@ -292,7 +292,9 @@ def test_meters_instalments_and_links_are_logged_and_erased_with_their_home(staf
     assert {"Jahr", "per Befehl", "carl"} <= set(shown_values(german))
     assert {"year", "command", "staff", "auditor", "home"}.isdisjoint(shown_values(german))
     portal.records.erase("ann")
-    assert logged(carl.get(f"{PAGE}.json").json) == [each for each in logged(found.json) if each[3] != "ann"]
+    left = logged(carl.get(f"{PAGE}.json").json)
+    assert [each[:4] for each in left] == [each[:4] for each in logged(found.json)]
+    assert {it[2] for each in left if each[3] == "ann" for it in each[4]} <= {"", "*", "command", "home"}
 
 
 @pytest.mark.long
@@ -418,6 +420,27 @@ def test_a_change_that_cannot_be_logged_is_not_made(portal, town):
     ):
         import_homes(town, portal.records, one_row("ann", {"iban": NEW}), today=OPENS, now_s=0, apply=True)
     assert portal.records.customers() == {}
+
+
+def test_an_erasure_leaves_who_did_what_and_the_amounts_but_nothing_personal(staff, portal, town):
+    carl, dora = staff("carl"), staff("dora")
+    change(carl, "ann", iban=NEW)
+    assert dora.post(f"{PAGE}/approve", data={"change": 1}).status_code == 303
+    change(carl, "ann", iban=THIRD)
+    credit = {"document": "credit", "invoices": "1", "amount": "-5000.00"}
+    log_action(portal.records, author_of("carl"), ChangeSubject.DOCUMENT, "ann", {}, credit)
+    (town.path / "customers.yaml").unlink()
+    portal.records.erase("ann")
+    assert logged(dora.get(f"{PAGE}.json").json) == [
+        ("portal", "carl", "customer", "ann", [("iban", "*", "*")]),
+        ("portal", "dora", "approval", "ann", [("iban", "", "*")]),
+        ("portal", "carl", "customer", "ann", [("iban", "*", "*")]),
+        ("portal", "carl", "document", "ann", [(column, "", text) for column, text in credit.items()]),
+    ]
+    assert "-5000.00" in dora.get(PAGE, query_string={"home": "ann"}).text
+    with portal.records.change_log() as log:
+        assert log.unapproved() == []
+    assert [files_with(town.path, each) for each in (OLD, NEW)] == [[], []]
 
 
 @pytest.mark.long
