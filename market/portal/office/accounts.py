@@ -13,6 +13,7 @@ from market.office.accounts import join
 from market.office.customers import customer_of
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
+from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.people.access import require_staff
 
 bp = Blueprint("accounts", __name__)
@@ -75,4 +76,5 @@ def _statement(home: str) -> AccountStatement:
         found.entries or portal.records.household(home) or customer_of(portal.town, portal.records, home)
     ):
         abort(404)
+    note_visits({home, *found.homes}, CUSTOMER)
     return found

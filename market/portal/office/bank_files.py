@@ -1,21 +1,25 @@
 """Bank files: download them, see which payments wait and why, and renew a file that the bank never got."""
 
 import re
+from contextlib import suppress
 from datetime import date, timedelta
 
 from flask import Blueprint, Response, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.bookkeeping import Export
-from market.billing.bank.orders import FILE
+from market.billing.bank.orders import FILE, read_file
+from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import BANK
 from market.office import bank_files as office
 from market.office.bank_files import BankFilesState
 from market.office.bookkeeping import export_month, tables_of
+from market.office.invoice_list import sent_invoices
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
+from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.people.access import require_staff
 
@@ -53,6 +57,9 @@ def file(name: str) -> Response:
     path = the_portal().town.invoices / BANK / f"{name}.xml"
     if not (FILE.fullmatch(name) and path.is_file()):
         raise ConsoleError(gettext("There is no such bank file."), 404)
+    with suppress(BillingError):  # a damaged file can still be looked at
+        numbers = {each.number for each in read_file(path)}
+        note_visits({it.home for it in sent_invoices(the_portal().town) if it.number in numbers}, CUSTOMER)
     return download(path.read_bytes(), path.name, "application/xml")
 
 

@@ -24,7 +24,7 @@ from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
-from market.portal.home.visits import CUSTOMER, note_visit
+from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
 from market.portal.refusals import translated
@@ -132,6 +132,7 @@ def packed() -> Response:
         raise ConsoleError(
             gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED)
         )
+    note_visits({each.home for each in found}, CUSTOMER)
     with ExitStack() as stack:
         archive = stack.enter_context(tempfile.TemporaryFile(dir=the_portal().town.invoices))
         pack(found, archive)

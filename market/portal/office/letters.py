@@ -15,6 +15,7 @@ from market.office.reminders import ListedReminder, ReminderRun, listed, preview
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
+from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.office.bank import SHOWN, at_desk
 from market.portal.people.access import require_staff
@@ -69,6 +70,7 @@ def reminder_pdf(number: int) -> Response:
     folder = the_portal().town.invoices
     if number not in reminder_numbers(folder) or not pdf_of(folder, number).is_file():
         raise ConsoleError(gettext("There is no such reminder."), 404)
+    note_visit(read_reminder(folder, number).home, CUSTOMER)
     return download(pdf_of(folder, number).read_bytes(), f"reminder-{number}.pdf", "application/pdf")
 
 

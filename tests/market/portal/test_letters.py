@@ -96,3 +96,14 @@ def test_commands_preview_write_and_send(office):
     office.inbox.answer = "250 OK"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 0
     assert (run(office, "mail", "invoice-1", "--send").exit_code, len(office.inbox)) == (2, 1)
+
+
+def test_a_home_sees_a_visit_when_staff_fetch_its_documents_in_any_way(office, monkeypatch):
+    assert office.staff.post("/office/reminders", data={"home": "ann"}).status_code == 200
+    [debits] = (office.town.invoices / "bank").glob("debits-*.xml")
+    for path in ("invoices.zip?q=1", "reminders/1.pdf", "accounts/ann", f"bank-files/{debits.name}"):
+        noted = []
+        monkeypatch.setattr(office.portal.accounts.visits, "note", lambda *made, to=noted: to.extend(made))
+        with office.staff.get(f"/office/{path}") as answer:
+            assert answer.status_code == 200
+        assert ("ann", "customer") in {(each.home, each.part) for each in noted}, path
