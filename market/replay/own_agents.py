@@ -6,7 +6,7 @@ in sessions by masked decisions. The utility learns only what its meter counts.
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Final
@@ -30,6 +30,7 @@ from market.town.folder import Town
 from market.town.records import Records
 from market.transactive.participant import Participant
 from market.transactive.waiting import await_session
+from network.client import Refused
 from wattloom.logs import log
 
 FOLDER: Final = "simulated-homes"
@@ -99,7 +100,8 @@ class _Home:
         """Simulate a slot; return its metered energy."""
         async with self._in_session:  # the service may be quicker to see that a session has ended
             self._ledger.tariff = self._market.tariff
-            await self._hosting.end_slot(self._store.households(), start_s)
+            with suppress(Refused):  # its key has ended: the slot is lived and metered, but not planned
+                await self._hosting.end_slot(self._store.households(), start_s)
         self.await_session(start_s + self._ledger.calendar.slot_s)
         midnight, place = self._ledger.calendar.place(start_s)
         days = self._store.readings(midnight, midnight + 1, source=Source.METER)

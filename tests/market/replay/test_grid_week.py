@@ -10,11 +10,13 @@ from contextlib import closing
 from datetime import datetime, timedelta
 from fractions import Fraction
 from math import ceil, cos, pi
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
+from chaincode.registry.records import ClientId
 from chaincode.services.messages import Announce, CallReserve, OpenProgramme, SetPromise
 from chaincode.services.records import EventRef, Service, Terms
 from chaincode.transactive.grid_records import StateLimits, Window
@@ -275,3 +277,32 @@ def test_a_week_on_four_validators_pays_the_right_homes_the_right_amounts(tmp_pa
     with running_network(network_of(replayed.town.path), print):
         live_week(replayed, calls_ahead_h=3)  # an hour takes four seconds
         check_money(replayed.town)
+
+
+@pytest.mark.long
+def test_a_simulated_home_that_revokes_its_agents_key_stops_no_other(tmp_path):
+    write_street(tmp_path)
+    replayed = open_town(
+        tmp_path / "town", tmp_path, days=1, tariff=str(tmp_path / "tariff.yaml"), most_homes=3
+    )
+    with closing(replayed.town.records()) as records:
+        move_home(replayed.town, records, "home0002")
+    key, grid = (
+        ClientId(client_id=replayed.town.agent("home0002").client_id),
+        GridScript(funds_nano=0, steps=[]),
+    )
+
+    def attach(_script, market, **_):
+        async def revoke(at_s):
+            if at_s == at(0, 20):
+                await market.member("home0002").submit("registry:revoke_agent", key)
+
+        market.before_planning = revoke
+
+    with patch.object(GridScript, "attach", attach):
+        assert asyncio.run(replay(replayed, speed=0, on_duty=lambda *_: None, grid=grid)).billed == 1
+    with closing(replayed.town.records()) as records:
+        [readings] = records.readings(at(0, 0), at(0, 1), source=Source.METER).values()
+    assert [len(each.net_wh) for each in readings.values()] == [
+        len(replayed.town.settings.slots_of(replayed.first))
+    ] * 3
