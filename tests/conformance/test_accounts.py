@@ -17,7 +17,7 @@ from chaincode.accounts.records import (
     Transfer,
     Transferred,
 )
-from chaincode.api import Page
+from chaincode.api import Page, Record
 from chaincode.api.records import MAX_INT
 from tests.conformance.ledgers import ON_SOLO
 
@@ -44,6 +44,17 @@ def test_a_deposit_that_the_bank_returns_is_taken_back_once(town):
     assert bank.refusal("accounts:take_back", returned).code == "ALREADY_EXISTS"
     asked = [PaymentRef(party_id=anna.party_id, reference=each) for each in ("returned", "other")]
     assert bank.query("accounts:find_payments", PaymentRefs(payments=asked), Payments).payments == [returned]
+
+
+def test_what_is_reserved_for_a_payment_is_not_given_away(town):
+    (anna, bert), bank = town.homes(2, money_nano=1_000), town.member("teller", "settlement-agent")
+    payout = Amount(party_id=anna.party_id, amount_nano=400, reference="payout")
+    bank.submit("accounts:reserve", payout, Record)
+    too_much = Transfer(payee=bert.party_id, amount_nano=601)
+    assert anna.refusal("accounts:transfer", too_much).code == "INSUFFICIENT_FUNDS"
+    bank.submit("accounts:burn", payout, Account)
+    anna.submit("accounts:transfer", Transfer(payee=bert.party_id, amount_nano=600), Record)
+    assert town.account(anna).free_nano == 0
 
 
 def test_the_supply_is_what_was_minted_less_what_was_burned(town):
