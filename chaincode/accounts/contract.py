@@ -1,5 +1,7 @@
 """The contract `accounts`: who holds how much, and the ways in which money moves."""
 
+from msgspec import UNSET
+
 from chaincode.accounts import debts, issuing, keys, transfers
 from chaincode.accounts.records import (
     Account,
@@ -11,6 +13,7 @@ from chaincode.accounts.records import (
     Party,
     PaymentRefs,
     Payments,
+    Reservation,
     Supply,
     Transfer,
     Transferred,
@@ -114,10 +117,10 @@ def take_back(ctx: Context, request: Amount) -> Account:
 
 
 @accounts.transaction(roles=["settlement-agent"], since=3)
-def reserve(ctx: Context, request: Amount) -> None:
+def reserve(ctx: Context, request: Reservation) -> None:
     """Keep a party from giving away an amount until `burn` or `take_back` takes it under this reference.
 
-    The account need not hold it yet. Nothing happens if the payment has been counted.
+    It replaces an earlier one, and the account need not hold it yet. A counted payment is ignored.
 
     Raises
     ------
@@ -130,7 +133,8 @@ def reserve(ctx: Context, request: Amount) -> None:
         raise InvalidArgument(reason="reference is empty, name the payment that will take the amount")
     # WRITE
     if not ctx.state.exists(keys.payment(request.party_id, request.reference)):
-        due = transfers.Due(amount_nano=request.amount_nano)
+        until_s = ctx.block_time_s + request.for_s if request.for_s else UNSET
+        due = transfers.Due(amount_nano=request.amount_nano, until_s=until_s)
         ctx.state.put(keys.reserved(request.party_id, request.reference), due)
 
 

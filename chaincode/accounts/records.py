@@ -205,6 +205,20 @@ class Amount(Record, frozen=True, kw_only=True):
     reference: Reference = ""
 
 
+class Reservation(Record, frozen=True, kw_only=True):
+    """An amount that a party may not give away until the payment of `reference` takes it.
+
+    Fields
+    ------
+    for_s : it lapses after so long; 0: never
+    """
+
+    party_id: PartyId
+    amount_nano: PositiveAmountNano
+    reference: Reference = ""
+    for_s: Annotated[int, Meta(ge=0, le=2**32)] = 0
+
+
 class PaymentRef(Record, frozen=True, kw_only=True):
     """Names a payment from or to outside the ledger."""
 

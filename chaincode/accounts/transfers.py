@@ -7,6 +7,7 @@ amount, or more than is locked.
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from chaincode.accounts import keys
@@ -35,9 +36,10 @@ def lock(ctx: Context, party_id: str, amount_nano: int) -> None:
 
 
 class Due(Record, frozen=True, kw_only=True):
-    """What a bill or a reserved payment has yet to take from a party."""
+    """What a bill or a reserved payment has yet to take from a party; a reservation may lapse."""
 
     amount_nano: int
+    until_s: int | UnsetType = UNSET
 
 
 def set_due(ctx: Context, party_id: str, slot_start_s: int, amount_nano: int, *, may_add: bool) -> None:
@@ -55,7 +57,8 @@ def spare_nano(ctx: Context, account: Account) -> int:
     if ctx.rules_version < 3 or not account.own_nano:
         return account.own_nano
     dues = ctx.within("accounts").state.range(Due, "due", account.party_id)
-    return max(account.own_nano - sum(each.amount_nano for _, each in dues), 0)
+    kept = (each for _, each in dues if each.until_s is UNSET or ctx.block_time_s < each.until_s)
+    return max(account.own_nano - sum(each.amount_nano for each in kept), 0)
 
 
 def require_spare(ctx: Context, account: Account, amount_nano: int) -> None:

@@ -80,6 +80,7 @@ class _Payment(msgspec.Struct, frozen=True):
     due_cents: int
     ledger_nano: int
     carried_cents: int = 0
+    set_off_cents: int = 0
 
 
 class _Totals(msgspec.Struct, frozen=True):
@@ -112,6 +113,7 @@ class InvoiceHead(msgspec.Struct, frozen=True):
     customer: _Party
     invoice: _Totals
     payment: _Payment
+    format: int = 2
     corrects: int | None = None
     special: _Extras | msgspec.UnsetType = msgspec.UNSET
     numbers: PrintedNumbers | msgspec.UnsetType = msgspec.UNSET

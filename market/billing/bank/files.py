@@ -21,6 +21,7 @@ from market.billing.bank.collection import Collection, take_out
 from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction, draw_file
 from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
+from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
@@ -96,6 +97,9 @@ async def write_bank_files(
     if plan.set_off:
         with suppress(ClientError):  # the files are written, and the service counts this each morning
             await posting.count(await asyncio.to_thread(Receivables, folder), client)
+    elif waiting:
+        with suppress(ClientError):
+            await reserve_for_books(await asyncio.to_thread(Receivables, folder), client)
     return BankFiles(written, refused)
 
 

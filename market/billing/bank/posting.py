@@ -17,15 +17,15 @@ from typing import Final
 import msgspec
 
 from chaincode.accounts.records import Account, Amount, Party, PaymentRef
-from chaincode.api import Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import split_party
 from identity import files
 from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Claim, Receivables, State
 from market.billing.bank.journal import JournalStep, Received, append
+from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.invoicing.numbering import BANK, last_banked, state_format
+from market.billing.invoicing.numbering import BANK, state_format
 from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.units import money
@@ -144,7 +144,7 @@ async def learn(books: Receivables, client: LedgerClient, today: date) -> None:
 
 async def count(books: Receivables, client: LedgerClient) -> list[str]:
     """Post new journal payments to the ledger, after `learn`; return a message for each refusal."""
-    await _reserve_set_offs(books, client)
+    await reserve_for_books(books, client)
     tallies = _read_tallies(books.folder)
     due = [each for each in _debts(books, tallies) if each.is_due]
     if not due:
@@ -162,20 +162,6 @@ async def count(books: Receivables, client: LedgerClient) -> list[str]:
     finally:
         _write_tallies(books.folder, tallies)
     return waiting
-
-
-async def _reserve_set_offs(books: Receivables, client: LedgerClient) -> None:
-    """Reserve the credits that have paid a debt, and have not left the ledger; else homes had them twice."""
-    waiting, done = waiting_numbers(books.folder), last_banked(books.folder)
-    for number, claim in books.claims.items():
-        party_id, nano = claim.head.party_id, -claim.head.payment.ledger_nano
-        if nano > 0 and claim.set_off_cents and (number in waiting or number > done):
-            try:
-                payment = Amount(party_id=party_id, amount_nano=nano, reference=f"invoice-{number}")
-                await client.submit("accounts:reserve", payment, Record)
-            except Refused as refusal:
-                if refusal.code != UnknownFunction.code:  # before rules 3
-                    raise
 
 
 def uncounted(books: Receivables) -> list[int]:

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from chaincode.accounts.records import Account
 from market.billing.bank.posting import unpaid_on_ledger
 from market.billing.customers import Customers
 from market.billing.invoicing.corrections import standing_of
@@ -56,12 +57,13 @@ Progress = Callable[[bool, int, int], None]
 
 @dataclass(frozen=True, slots=True)
 class RunPlan:
-    """The invoices that a run will write, with its report, each month's tariff, and fetched spot prices."""
+    """The invoices that a run will write, with its report, and the tariffs, prices and accounts it used."""
 
     run: RunReport
     new: list[NewInvoice]
     tariffs: dict[date, Tariff]
     prices: MorePrices
+    accounts: dict[str, Account]
 
 
 async def make_plan(
@@ -87,10 +89,11 @@ async def make_plan(
     old = await asyncio.to_thread(find_old_months, office, customers, terms, months, gap)
     own_months, months = months, sorted({*months, *old.due})
     everybody = {*homes, *customers.homes}
+    accounts = await read_known_accounts(office, homes)
     issuer = Issuer(
         customers,
         issued=after_restore.without_lost_earnings(issued, last_lost(folder)),
-        accounts=await read_known_accounts(office, homes),
+        accounts=accounts,
         today=office.today,
         after_number=gap.last_number,
         carry_below_cents=customers.utility.carry_below_cents,
@@ -104,9 +107,8 @@ async def make_plan(
         ranges=await asyncio.to_thread(NumberRanges, folder, customers.utility),
     )
     by_hand = _months_by_hand(office, months, issued, last)
-    plan = RunPlan(
-        RunReport(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
-    )
+    report = RunReport(today=office.today, through=through, by_hand=by_hand)
+    plan = RunPlan(report, [], {}, MorePrices(town.spot_prices), accounts)
     run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
     of_lost_homes = after_restore.of_lost_homes(town, issued, homes)
     for done, first in enumerate(months):
@@ -160,7 +162,7 @@ async def make_plan(
     unfinished = {each.month for each in uninvoiced} | {each.month for each in run.small}
     run.open_months.extend(sorted(unfinished | issuer.waiting_months))
     run = replace(run, invoiced_later=len(issuer.invoiced_later))
-    return RunPlan(run, plan.new, plan.tariffs, plan.prices)
+    return RunPlan(run, plan.new, plan.tariffs, plan.prices, accounts)
 
 
 async def _split_month(

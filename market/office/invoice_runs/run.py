@@ -14,6 +14,7 @@ from sqlalchemy.exc import OperationalError
 
 from market.billing.bank import planning, renewing
 from market.billing.bank.account_terms import follow_setting
+from market.billing.bank.reserves import reserve_for_run
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
@@ -98,7 +99,10 @@ async def write_run(
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         names = [*unnamed, *(file.name for file in earlier.written if file.suffix == ".xml")]
         # (2) Make all invoices, and say that the run has begun.
-        plan = await make_plan(office, customers, through or _last_month(office), progress, settles=True)
+        for _ in range(2):  # once more if a home has given away what the first plan pays out
+            plan = await make_plan(office, customers, through or _last_month(office), progress, settles=True)
+            if await reserve_for_run(office.bank, (each.issued for each in plan.new), plan.accounts):
+                break
         plan.prices.store()
         unbooked = await book_payouts(folder, office.bank)  # bills by the official split are only back now
         months = sorted({*plan.run.open_months, *(one for each in plan.new for one in each.issued.months)})

@@ -249,15 +249,11 @@ class Model:
 
     def settle(self):
         """Give each document its open amount, by the three steps."""
-        kept = {name: self.kept(name) for name in self.homes}
         for case in sorted(self.cases, key=lambda case: min(each.number for each in case)):
             for each in case:
                 each.open = each.due - each.paid
             set_off(case, case, also_collected=False)
             set_off(case, case, also_collected=True)
-            notes = (each for each in case if each.names and each.kind != "invoice")
-            own = max(min(sum(each.due - each.cents for each in notes), kept[case[0].home]), 0)
-            kept[case[0].home] -= own - pay(case, pay(case, own, also_collected=False), also_collected=True)
             for each in case:
                 each.written_off = max(min(each.waived, each.open), 0)
                 each.open -= each.written_off

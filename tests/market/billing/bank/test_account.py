@@ -5,6 +5,8 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
+from chaincode.accounts.records import Transfer
+from chaincode.api import Record
 from market.billing.bank.account import statement_of
 from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.files import write_bank_files
@@ -14,13 +16,19 @@ from market.billing.bank.planning import preview
 from market.billing.bank.renewing import list_files
 from market.billing.bank.waiting import doubt_waiting
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.corrections import whole_of
+from market.billing.invoicing.issued import Special
 from market.office import bank_files
 from market.office.accounts import join
 from market.office.bank import catch_up
 from market.office.customers import customers_of
 from market.office.reminders import preview_reminders
+from market.tariffs.invoice_lines import NANO_PER_CENT
+from network.client import Refused
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
+from tests.market.billing.hamlet import BANK
+from wattloom import DAY_S
 
 TOM = {"name": "Tom Müller", "iban": ACCOUNTS["tom"]}
 
@@ -219,7 +227,7 @@ async def test_a_stored_credit_note_that_has_paid_out_its_vat_leaves_the_rest_to
     office.bill("ann", -1_000)
     payment = replace(sample.payment, due_cents=-300, ledger_nano=0, carried_cents=-1_000)
     await office.book(collected())
-    issue(office.folder, sample, 6, "ann", 0, 0, corrects=1, payment=payment)
+    issue(office.folder, sample, 6, "ann", 0, 0, corrects=1, payment=payment, format=3)
     await write_bank_files(office.folder, office.client)
     await office.book(returned())
     found = account(office, "ann")
@@ -276,3 +284,53 @@ async def test_a_debit_whose_set_off_has_ended_waits_for_its_file_and_gets_no_re
     await office.book(returned())
     found = preview_reminders(office.town, office.records, date(2026, 4, 9), anyway=True)
     assert (office.item(6).open_cents, [each.home for each in found.reminders]) == (1_300, ["tom"])
+
+
+async def give_away(office, home, cents):
+    caller = replace(BANK, party_id=f"community.{home}", role="home")
+    gift = Transfer(payee="community.bob", amount_nano=cents * NANO_PER_CENT)
+    await office.market.client(caller).submit("accounts:transfer", gift, Record)
+
+
+async def test_a_return_is_not_paid_by_a_kept_refund_that_the_home_could_give_away(office, sample):
+    await office.book(collected())
+    kept = replace(sample.payment, due_cents=0, ledger_nano=0, carried_cents=-1_000)
+    issue(office.folder, sample, 6, "ann", 0, 0, corrects=1, payment=kept)
+    await office.book(returned())
+    assert office.item(1).open_cents == 2_600
+
+
+async def test_the_refund_of_a_written_off_invoice_is_reserved_until_that_is_no_longer_renewed(office):
+    await office.desk().write_off([4], "insolvent", book=True)
+    office.bill("tom", -3_000)
+    with pytest.raises(Refused, match="INSUFFICIENT_FUNDS"):
+        await give_away(office, "tom", 1)
+    office.market.ledger.advance_to(3 * DAY_S)
+    await give_away(office, "tom", 3_000)
+
+
+async def test_a_credit_note_whose_payout_waits_is_not_given_away(office, add):
+    await office.desk().settle([4], "cash", book=True)
+    await add(("tom", -3_900, -3_000, 4))
+    with pytest.raises(Refused, match="INSUFFICIENT_FUNDS"):
+        await give_away(office, "tom", 1)
+
+
+async def test_charges_that_spent_earnings_were_to_pay_are_kept_from_the_next_earnings(office, sample):
+    spent = replace(sample.payment, due_cents=0, ledger_nano=0, carried_cents=-1_700, set_off_cents=300)
+    issue(office.folder, sample, 6, "sun", 0, 0, payment=spent)
+    await catch_up(office.folder, office.client, TODAY)
+    office.bill("sun", -2_000)
+    await give_away(office, "sun", 1_700)
+    with pytest.raises(Refused, match="INSUFFICIENT_FUNDS"):
+        await give_away(office, "sun", 1)
+
+
+async def test_a_refund_is_reserved_for_the_unpaid_instalments_of_a_settlement(office, add, sample):
+    await add(("tom", 4_800, 0, None))
+    await add(("tom", 0, 4_000, None), special=Special(instalments=(replace(whole_of(sample), corrects=6),)))
+    await office.book(transfer(5_200, "Invoice 4", **TOM))
+    office.bill("tom", -3_000)
+    assert office.balance("tom") == 3_000
+    with pytest.raises(Refused, match="INSUFFICIENT_FUNDS"):
+        await give_away(office, "tom", 1)

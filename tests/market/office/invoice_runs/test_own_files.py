@@ -6,6 +6,8 @@ from datetime import date, timedelta
 import pytest
 
 from chaincode.accounts.records import Amount, Transfer
+from market.billing.bank.items import open_cents
+from market.office.invoice_runs import run
 from network.client import Refused
 from tests.market.office.invoice_runs.test_run import stop_over, with_setting
 from tests.market.office.invoice_runs.test_single_documents import JULY_5, account, ordered, run_on
@@ -88,3 +90,27 @@ async def test_estimated_feed_in_of_a_missed_day_is_paid_after_sixty_days(tmp_pa
         assert paid_out(market) == []
         await run_on(market, date(2024, 9, 5))
         assert len(paid_out(market)) == 1
+
+
+async def test_a_run_pays_nothing_out_that_the_home_gives_away_while_it_computes(tmp_path, monkeypatch):
+    async with opened(without_mandate(town_of(tmp_path, DAY))) as market:
+        await open_on(market, 28)
+        write_readings(market.town.inbox / "bob.csv", DAY, meters=["AT2"], kwh="0")
+        rows = [f"{DAY}T{hour:02d}:00+01:00,AT1,0,10" for hour in range(24)]
+        head = "slot_start,home_id,import_kwh,export_kwh"
+        (market.town.inbox / "ann.csv").write_text("\n".join([head, *rows]))
+        await morning_after(market, DAY)
+        make_plan, given = run.make_plan, []
+
+        async def plan_and_give(*args, **more):
+            plan = await make_plan(*args, **more)
+            if nano := (await account(market, "ann")).own_nano:
+                given.append(nano)
+                gift = Transfer(payee="town.bob", amount_nano=nano)
+                await market.member("ann").submit("accounts:transfer", gift)
+            return plan
+
+        monkeypatch.setattr(run, "make_plan", plan_and_give)
+        await run_on(market, JULY_5)
+        assert given
+        assert open_cents(market.town.invoices)["ann"] == 0

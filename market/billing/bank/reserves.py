@@ -1,0 +1,93 @@
+"""Keep homes from giving away ledger money that the books count on; as the settlement agent.
+
+A home that gave it away would end with a debt on the ledger that no invoice asks for. Before rules 3 the
+ledger reserves nothing.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import date
+from typing import Final
+
+from chaincode.accounts.records import Account, Reservation
+from chaincode.api import Record
+from chaincode.api.errors import UnknownFunction
+from market.billing.bank.collection import read_accounts
+from market.billing.bank.items import Receivables
+from market.billing.bank.waiting import waiting_numbers
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import last_banked
+from market.endpoint import LedgerClient
+from market.tariffs.invoice_lines import NANO_PER_CENT
+from network.client import Refused
+from wattloom import DAY_S
+
+AT_ONCE: Final = 16
+
+LAPSE_S: Final = 2 * DAY_S
+"""Life of a reservation that no payment may end, s; the service renews it each morning."""
+
+CORRECTED_DAYS: Final = 125
+"""Days after an invoice's period within which it may get a credit note."""
+
+
+async def reserve_for_books(books: Receivables, client: LedgerClient) -> None:
+    """Reserve the credits that have not left the ledger, and what the ledger has counted without money."""
+    await _reserve(client, [*_credits(books), *_unpaid(books)])
+
+
+async def reserve_for_run(
+    client: LedgerClient, new: Iterable[IssuedInvoice], before: Mapping[str, Account]
+) -> bool:
+    """Reserve what new documents pay out; return False if some has gone since the accounts were read."""
+    payouts = [
+        Reservation(party_id=each.party_id, amount_nano=nano, reference=each.reference, for_s=LAPSE_S)
+        for each in new
+        if (nano := -each.payment.ledger_nano) > 0 and each.party_id in before
+    ]
+    await _reserve(client, payouts)
+    needed: Counter[str] = Counter()
+    for each in payouts:
+        needed[each.party_id] += each.amount_nano
+    now = await read_accounts(client, needed)
+    return all(now[it].own_nano >= min(nano, before[it].own_nano) for it, nano in needed.items())
+
+
+def _credits(books: Receivables) -> Iterator[Reservation]:
+    """Yield the credits that are still on the ledger, and pay a debt or may come to."""
+    waiting, done = waiting_numbers(books.folder), last_banked(books.folder)
+    for number, claim in books.claims.items():
+        head, nano = claim.head, -claim.head.payment.ledger_nano
+        may_pay = claim.set_off_cents or head.corrects or books.terms.set_off_until is None
+        if nano > 0 and may_pay and (number in waiting or number > done):
+            yield Reservation(party_id=head.party_id, amount_nano=nano, reference=f"invoice-{number}")
+
+
+def _unpaid(books: Receivables) -> Iterator[Reservation]:
+    """Yield each home's write-offs, unpaid deducted instalments, and charges that earnings are to pay."""
+    cents: Counter[str] = Counter()
+    charges: dict[str, int] = {}
+    newest = max((each.issued_on for each in books.heads.values()), default=date.min)
+    for number, claim in books.claims.items():
+        head = claim.head
+        if books.accounts[number] != books.account_of(head.home):  # an earlier tenant's
+            continue
+        charges[head.party_id] = head.payment.set_off_cents
+        if head.payment.ledger_nano > 0 and (newest - head.last).days <= CORRECTED_DAYS:
+            deducted = filter(None, map(books.claims.get, head.settles))
+            cents[head.party_id] += claim.written_off_cents
+            cents[head.party_id] += sum(max(it.open_cents, 0) + it.written_off_cents for it in deducted)
+    for party_id, owed in (cents + Counter(charges)).items():
+        nano = owed * NANO_PER_CENT
+        yield Reservation(party_id=party_id, amount_nano=nano, reference="unpaid", for_s=LAPSE_S)
+
+
+async def _reserve(client: LedgerClient, wanted: Sequence[Reservation]) -> None:
+    for start in range(0, len(wanted), AT_ONCE):
+        some = (client.submit("accounts:reserve", each, Record) for each in wanted[start : start + AT_ONCE])
+        for outcome in await asyncio.gather(*some, return_exceptions=True):
+            if isinstance(outcome, Refused) and outcome.code == UnknownFunction.code:
+                return
+            if isinstance(outcome, BaseException):
+                raise outcome
