@@ -31,7 +31,7 @@ from market.service.renewal import (
     bring_agents,
     homes_with_keys,
 )
-from market.town.folder import GRID_OPERATOR, OFFICERS, PAIRING, Town
+from market.town.folder import GRID_OPERATOR, METER_ADMIN, METER_RELAY, OFFICERS, PAIRING, Town
 from market.town.key_faults import NEXT, NEXT_OWN
 from market.town.records import Records
 from market.town.records.change_log import ChangeSubject
@@ -57,7 +57,8 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
     RenewalRefused : it is neither, or the market cannot do it; nothing has changed
     ClientError : the old key may be refused by now, and the next call does the rest
     """
-    officers = [each for each in (*OFFICERS, GRID_OPERATOR) if (town.keys / each).is_dir()]
+    known = (*OFFICERS, GRID_OPERATOR, METER_ADMIN, METER_RELAY)
+    officers = [each for each in known if (town.keys / each).is_dir()]
     with closing(town.records()) as records:
         records.require_writable()  # for the log
         home = next((each for each in homes_with_keys(town, records) if each.home == name), None)

@@ -76,6 +76,9 @@ OFFICERS: Final = {
 GRID_OPERATOR: Final = "grid-operator"
 """Name and role of the grid operator whose key is stored in the market folder."""
 
+METER_ADMIN, METER_RELAY = "meter-admin", "meter-relay"
+"""Names of the officers that a market gets with its first certified meters."""
+
 
 class Town:
     """A market folder: one utility's market on disk."""

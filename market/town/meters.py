@@ -18,7 +18,7 @@ from identity.service.folder import TLS, ServiceFolder, Settings, save_log_key
 from identity.tls import LOOPBACK, TlsAuthority
 from identity.verify import Meter, unsafe_organisation, verify_meter
 from market.agents.household import Household
-from market.town.folder import KEY_DAYS, Town
+from market.town.folder import KEY_DAYS, METER_RELAY, Town
 from market.town.periods import FOR_EVER_S, earliest_day
 from market.town.records import Records
 from market.town.records.meters import CertifiedMeter
@@ -205,7 +205,7 @@ def device_folder(town: Town, lfdi: str) -> Path:
 
 def relayer(town: Town) -> ClientIdentity:
     """Return the key with which the market publishes meters' trees and receipts."""
-    return late_officer(town, "meter-relay", "relayer")
+    return late_officer(town, METER_RELAY, "relayer")
 
 
 def late_officer(town: Town, name: str, role: str) -> ClientIdentity:

@@ -14,7 +14,7 @@ from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
 from chaincode.registry.records import Installation, Manufacturer
 from market.town.clock import Clock
-from market.town.folder import Town
+from market.town.folder import METER_ADMIN, Town
 from market.town.meters import homes_of_meters, late_officer
 from market.town.proofs import read_lineage
 from market.town.records import Records
@@ -66,7 +66,7 @@ class MeterRegistry:
         if any(decode(each.encode(), Manufacturer).root_certificate != root for each in found.values()):
             return f"the ledger has another root certificate of the manufacturer {name}"
         if not found and root not in self._needs_vote:
-            admin = market.utility.acting_as(late_officer(market.town, "meter-admin", "consortium-admin"))
+            admin = market.utility.acting_as(late_officer(market.town, METER_ADMIN, "consortium-admin"))
             try:
                 await admin.submit(
                     "governance:add_manufacturer", Manufacturer(manufacturer=name, root_certificate=root)

@@ -15,6 +15,7 @@ from market.service.health.files import check_unfinished_keys
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalRefused
 from market.town.folder import OFFICERS, Town
+from market.town.meters import late_officer
 from network.client import Refused
 from tests.market.service.test_renewal import MANDATE, as_agent, authorise
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
@@ -39,6 +40,8 @@ async def test_the_old_keys_are_refused_and_the_market_bills_with_the_new_ones(t
     stolen = {name: town.member(name) for name in OFFICERS} | {
         home: town.agent(home) for home in ("ann", "bob")
     }
+    for name, role in (("meter-admin", "consortium-admin"), ("meter-relay", "relayer")):
+        stolen[name] = late_officer(town, name, role)
     async with opened(town) as market:
         await authorise(market.member("ann"), town.agent("ann").key, until=date(2030, 1, 1))
         await authorise(market.member("ann"), helper)
