@@ -35,6 +35,7 @@ LISTED: Final = (
     "identity/tls/tls-ca.pem",
     "private/*/FORMAT",
     "private/*/wallet/wallet.key",
+    "private/*/wallet-*/wallet.key",
 )
 """The files that get an entry, as patterns within a market's folder."""
 

@@ -6,7 +6,7 @@ that concerns a single purse goes through a hold node, so the ledger's readers c
 
 import time
 from collections.abc import Callable, Container
-from typing import Final
+from typing import Final, Self
 
 from chaincode.api import Record
 from chaincode.api.records import organisation_of
@@ -94,7 +94,7 @@ class PurseOwner:
         self._series: dict[SeriesRef, Series] = {}  # they never change
         self.compared: set[str] = set()
 
-    async def __aenter__(self) -> "PurseOwner":
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -156,6 +156,7 @@ KINDS: Final = (
     Kind("private/**", r"FORMAT|.+\.json", _json, is_polled=False),
     Kind("private/*/keys/*", r".+\.(key|pem)", _pem, is_polled=False),
     Kind("private/*/wallet", r"wallet\.key", _secret(64), is_polled=False),
+    Kind("private/*/wallet-*", r"wallet\.key", _secret(64), is_polled=False),
 )
 
 

@@ -2,8 +2,7 @@
 
 import hmac
 import shutil
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
@@ -26,6 +25,9 @@ from market.holds.home import Payment, PurseOwner
 from market.holds.ordering import fill_purses, find_order
 from market.holds.wallet import SECRET_FILE, KeptPurse, Wallet
 from network.client import AsyncClient, Refused
+
+WALLET: Final = "wallet"
+"""The folder of a home's first wallet; those of later keys have the key's ID after it."""
 
 LOOK_AHEAD: Final = 20
 """A restored wallet looks for earnings until so many purses in a row have none."""
@@ -78,18 +80,29 @@ class Waits(Exception):
         self.obstacle = obstacle
 
 
-def open_wallet(folder: Path, home: TradingHome) -> Wallet:
-    """Open a home's wallet, or make it.
+def open_wallets(desk: Path, home: TradingHome) -> Iterator[Wallet]:
+    """Open a home's wallets: first that of its agent's key, which may be new, then those of former keys.
 
-    Its secret follows from the agent's key, so a backup from before the first trade finds the purses too.
+    A secret follows from the key, so a backup from before the first trade finds the purses too. So does
+    whoever has a former key: its wallet must get no more money.
     """
-    if not folder.exists():
-        draft = folder.with_suffix(".new")
+    secret = hmac.digest(home.agent.key.to_pem(), b"wattloom/wallet/v1", "sha256")
+    first, own = desk / WALLET, desk / f"{WALLET}-{home.agent.client_id[:16]}"
+    is_first = not first.exists() or files.read_private(first / SECRET_FILE).strip() == secret.hex().encode()
+    if is_first and not own.exists():
+        own = first
+    if not own.exists():
+        draft = first.with_suffix(".new")
         shutil.rmtree(draft, ignore_errors=True)
-        Wallet.create(draft, secret=hmac.digest(home.agent.key.to_pem(), b"wattloom/wallet/v1", "sha256"))
-        draft.rename(folder)
-        files.sync_folder(folder.parent)
-    return Wallet(folder, chain_id=home.chain_id, organisation=organisation_of(home.agent.party_id))
+        Wallet.create(draft, secret=secret)
+        draft.rename(own)
+        files.sync_folder(desk)
+    for folder in sorted(_wallet_folders(desk), key=lambda each: each != own):
+        yield Wallet(folder, chain_id=home.chain_id, organisation=organisation_of(home.agent.party_id))
+
+
+def _wallet_folders(desk: Path) -> list[Path]:
+    return [*desk.glob(WALLET), *desk.glob(f"{WALLET}-*")]
 
 
 class AgentPurses(PurseOwner):
@@ -244,16 +257,6 @@ class AgentPurses(PurseOwner):
                 while (view.balance_nano or view.purse.used) and not self.wallet.owns(name):
                     is_found = bool(self.wallet.open_for_payments(term))
 
-    def sums(self, searched_ns: int) -> PurseSums:
-        """Return the money in the purses, as the wallet knows it."""
-        now_s, total_nano, free_nano = int(self.now_s()), 0, 0
-        for purse in self.wallet.purses():
-            total_nano += purse.view.balance_nano
-            free_nano += max(
-                self.wallet.free_nano(purse._replace(view=replace(purse.view, block_time_s=now_s))), 0
-            )
-        return PurseSums(total_nano=total_nano, held_nano=total_nano - free_nano, searched_ns=searched_ns)
-
     async def _term(self, number: int) -> Term:
         return (await self.nodes(number)).term
 
@@ -263,8 +266,18 @@ def purse_for(price_nano: int, amounts_nano: Sequence[int]) -> int | None:
     return min((each for each in amounts_nano if each >= price_nano), default=None)
 
 
-def made_at_ns(wallet: Path) -> int:
-    """Return when a wallet's key file was made on this disk: it changes with a restore, and else never."""
-    with suppress(FileNotFoundError):
-        return (wallet / SECRET_FILE).stat().st_ctime_ns
-    return 0
+def sums_of(wallets: Iterable[Wallet], now_s: int, searched_ns: int) -> PurseSums:
+    """Return the money in the purses, as the wallets know it."""
+    total_nano = free_nano = 0
+    for wallet in wallets:
+        for purse in wallet.purses():
+            total_nano += purse.view.balance_nano
+            free_nano += max(
+                wallet.free_nano(purse._replace(view=replace(purse.view, block_time_s=now_s))), 0
+            )
+    return PurseSums(total_nano=total_nano, held_nano=total_nano - free_nano, searched_ns=searched_ns)
+
+
+def made_at_ns(desk: Path) -> int:
+    """Return when the newest wallet's key file was made on this disk: it changes with a restore."""
+    return max((each / SECRET_FILE).stat().st_ctime_ns for each in _wallet_folders(desk))

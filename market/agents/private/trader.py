@@ -22,7 +22,7 @@ from chaincode.escrow.errors import NotDelivered
 from chaincode.escrow.statements import commitment_id, purpose_of
 from market.agents.private.desk import TradeDesk
 from market.agents.private.letters import Post, is_unconfirmed, word_of
-from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallet
+from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallets, sums_of
 from market.agents.private.trade import DeskTrade, Obstacle
 from market.holds.errors import NodeRefused, PaymentRefused
 from market.holds.home import Payment
@@ -77,7 +77,7 @@ class PrivateTrader:
         self.home = home
         self._post, self._retries = Post(desk, backbone, home.now_s), Retries(home.now_s)
         self._stack = AsyncExitStack()
-        self._opened: AgentPurses | None = None
+        self._opened: list[AgentPurses] = []
         self._trades: tuple[int, list[DeskTrade]] = 0, []
         self._tidied_s = 0.0
         self._faults: dict[str, WattloomError] = {}
@@ -100,7 +100,7 @@ class PrivateTrader:
             if (takes_out := self.desk.takes_out()) or now_s > self._tidied_s + TIDY_S:
                 await self._attempt("tidy", (takes_out, self._tidied_s), self._tidy, takes_out)
         finally:
-            await self._close_wallet()
+            await self._close_wallets()
         for each in self._open_trades():
             is_due = _talks(each, now_s) and is_unconfirmed(each)
             if is_due and self._retries.is_due(f"{each.trade_id} word", word_of(each)):
@@ -168,7 +168,7 @@ class PrivateTrader:
             return await self._check(trade, payment)
         if trade.paid is None:
             return await self._settle(trade, payment) if now_s > trade.delivery.stop else {}
-        purses = await self._purses()
+        purses = await self._purses(trade)
         await purses.look(payment.held.commitment.purse if trade.side is Side.BUYER else payment.deal.payee)
         await purses.declare(payment)
         return {"is_declared": True}
@@ -176,7 +176,7 @@ class PrivateTrader:
     async def _offer_purses(self, trade: DeskTrade) -> dict[str, object]:
         if trade.payees:
             raise Waits(Obstacle.NEIGHBOUR)
-        if not (payees := await (await self._purses()).open_payees(trade)):
+        if not (payees := await (await self._purses(trade)).open_payees(trade)):
             raise Waits(Obstacle.SERVERS)  # the hold nodes have opened no new term
         return {"payees": payees}
 
@@ -185,11 +185,11 @@ class PrivateTrader:
             raise Waits(Obstacle.METER)
         if not trade.payees:
             raise Waits(Obstacle.NEIGHBOUR)
-        return {"payment": await (await self._purses()).hold(trade)}
+        return {"payment": await (await self._purses(trade)).hold(trade)}
 
     async def _check(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
         """Verify that the agreed price is held for the agreed time, and that the payment can be declared."""
-        purses, commitment = await self._purses(), payment.held.commitment
+        purses, commitment = await self._purses(trade), payment.held.commitment
         payee = next((each.purse for each in trade.payees if each.term == commitment.term), "")
         try:
             if replace(trade.deal(payee), salt=payment.deal.salt) != payment.deal:
@@ -215,7 +215,7 @@ class PrivateTrader:
             if receipt is None:
                 raise Waits(Obstacle.RECEIPT)
             return {"receipt": receipt, "received_wh": receipt.energy_wh}
-        purses = await self._purses()
+        purses = await self._purses(trade)
         paid = await purses.find_paid(payment)
         if paid is None and trade.receipt is not None and is_in_time:
             try:
@@ -232,31 +232,43 @@ class PrivateTrader:
 
     async def _tidy(self, takes_out: bool) -> None:
         """Search for purses after a restore, fill late ones, take money out, and forget old trades."""
-        purses, made_ns = await self._purses(), made_at_ns(self.desk.path / "wallet")
+        wallets, made_ns = await self._wallets(), made_at_ns(self.desk.path)
         if self.desk.purses().searched_ns != made_ns:
-            await purses.search()
-            self.desk.note_purses(purses.sums(made_ns))
-        await fill_purses(purses)
-        await purses.take_out(all_of_it=takes_out)
-        self.desk.note_purses(purses.sums(made_ns))
+            for purses in wallets:
+                await purses.search()
+            self._note_sums(wallets, made_ns)
+        for purses in wallets:
+            await fill_purses(purses)
+            await purses.take_out(all_of_it=takes_out or purses is not wallets[0])  # its key may be stolen
+        self._note_sums(wallets, made_ns)
         if takes_out:
             self.desk.take_out(is_wanted=False)
         self._tidied_s = self.home.now_s()
         self.desk.forget(int(self._tidied_s) - KEPT_S)
 
-    async def _purses(self) -> AgentPurses:
-        """Open the wallet for this step: a thousand idle homes would hold too many files and connections."""
-        if self._opened is None:
-            wallet = self._stack.enter_context(open_wallet(self.desk.path / "wallet", self.home))
-            self._opened = AgentPurses(wallet, self.home)
-            await self._stack.enter_async_context(self._opened)
+    async def _purses(self, trade: DeskTrade) -> AgentPurses:
+        """Return the wallet that has a trade's purse; else that of the agent's present key."""
+        wallets, names = await self._wallets(), [each.purse for each in trade.payees]
+        names += [trade.payment.held.commitment.purse] if trade.payment else []
+        return next((each for each in wallets if any(map(each.wallet.owns, names))), wallets[0])
+
+    async def _wallets(self) -> list[AgentPurses]:
+        """Open the wallets for this step: a thousand idle homes would hold too many files and connections."""
+        if not self._opened:
+            async with AsyncExitStack() as stack:
+                wallets = map(stack.enter_context, open_wallets(self.desk.path, self.home))
+                self._opened = [await stack.enter_async_context(AgentPurses(it, self.home)) for it in wallets]
+                self._stack = stack.pop_all()
         return self._opened
 
-    async def _close_wallet(self) -> None:
-        opened, self._opened = self._opened, None
+    async def _close_wallets(self) -> None:
+        opened, self._opened = self._opened, []
         async with self._stack:
-            if opened is not None:
-                self.desk.note_purses(opened.sums(self.desk.purses().searched_ns))
+            if opened:
+                self._note_sums(opened, self.desk.purses().searched_ns)
+
+    def _note_sums(self, wallets: list[AgentPurses], searched_ns: int) -> None:
+        self.desk.note_purses(sums_of((each.wallet for each in wallets), int(self.home.now_s()), searched_ns))
 
 
 def _may_go_on(trade: DeskTrade, now_s: float) -> bool:

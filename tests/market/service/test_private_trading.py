@@ -28,6 +28,7 @@ from market.holds.nodes import HoldNodes
 from market.holds.wallet import Wallet
 from market.replay.holds import give_money, play_neighbour
 from market.service.duties.private_trades import declared_trades
+from market.service.key_replacement import replace_key
 from market.service.private_trading import HostedHome, desk_of
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.test_pairing import code_of
@@ -235,6 +236,32 @@ async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_
         )
         assert await town.balance_nano("carl") == EURO - paid_nano
         assert await town.balance_nano("bea") == before_nano + paid_nano
+
+
+async def test_a_replaced_key_opens_no_later_purse_and_its_own_are_emptied(tmp_path):
+    async with street(tmp_path) as town:
+        north, bea, carl = town.north, town.family("bea"), town.family("carl")
+        code, desks = bea.code(), [desk_of(north.town, each) for each in ("bea", "carl")]
+        await give_money(north, "carl", 2 * EURO)
+        async with running(play_neighbour(north, "bea", price_nano_per_wh=120_000)):
+            carl.offer(code, hour(9))
+            await town.until(lambda: carl.trade(hour(9), stage="held") and bea.trade(hour(9), stage="held"))
+            await town.stop()
+            for home in ("bea", "carl"):
+                await replace_key(north.town, town.apps[0][0].ledger(), home)
+            carl.offer(code, hour(14))
+            await town.until(lambda: carl.trade(hour(14), stage="held"))
+        later = desks[1].trades()[0].payment
+        for desk, purse in zip(desks, (later.deal.payee, later.held.commitment.purse), strict=True):
+            with Wallet(desk.path / "wallet", chain_id=north.settings.chain_id, organisation="north") as old:
+                assert not old.owns(purse)
+
+        await town.live_until(hour(10) + 60)
+        await town.until(lambda: all(each.trade(hour(9), is_declared=True) for each in (bea, carl)))
+        await town.clock.wait_until(hour(12))
+        await town.until(lambda: [each.purses().total_nano for each in desks] == [0, EURO])
+        paid_nano = drawn_wh(tmp_path, "h2")[9] * 120_000
+        assert [await town.balance_nano(each) for each in ("bea", "carl")] == [paid_nano, EURO - paid_nano]
 
 
 @contextmanager
