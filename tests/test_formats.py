@@ -1,5 +1,6 @@
 """What a later release stored is refused in one sentence and untouched; folders can be moved."""
 
+import resource
 import shutil
 import sqlite3
 import tarfile
@@ -14,7 +15,7 @@ from market.holds.access import LedgerAccess, read_access
 from market.holds.folder import HoldFolder
 from market.meter.vouching import WitnessMeter
 from tests.releases.shell import RELEASES, attempt, run, unpack
-from wattloom.formats import FormatRefused, NamedFileMissing, SqliteFormat
+from wattloom.formats import FolderFormat, FormatRefused, NamedFileMissing, SqliteFormat
 
 
 @pytest.fixture(scope="module")
@@ -158,3 +159,19 @@ def test_a_meter_that_was_renamed_without_its_counter_asks_for_it_and_loses_noth
     assert Path("valley/meters/two/meter.db").read_bytes() == before
     Path("valley/meters/one.counter").rename("valley/meters/two.counter")
     assert "discarded" not in attempt("meter status valley/meters/two --epoch 1").output
+
+
+@pytest.mark.parametrize("before", [None, 1])
+def test_a_full_disk_leaves_the_format_of_a_folder_as_it_was(tmp_path, before):
+    if before:
+        FolderFormat("invoices", before).write(tmp_path)
+    newer, limits = FolderFormat("invoices", 2), resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (0, limits[1]))
+    try:
+        with pytest.raises(OSError, match="too large"):
+            newer.write(tmp_path)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert newer.require(tmp_path).get("format") == before
+    newer.write(tmp_path)
+    assert (newer.require(tmp_path)["format"], len(list(tmp_path.iterdir()))) == (2, 1)

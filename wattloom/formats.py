@@ -52,12 +52,14 @@ class FolderFormat:
     version: int = 1
 
     def write(self, folder: Path, **facts: str) -> None:
-        """State the format in a new folder."""
+        """State a folder's format, whole or not at all: half of the file would lock the folder."""
         text = json.dumps({"kind": self.kind, "format": self.version, **facts})
-        with open(folder / FORMAT_FILE, "w", encoding="utf-8", opener=_private) as file:
+        draft = folder / f"{FORMAT_FILE}.new"
+        with open(draft, "w", encoding="utf-8", opener=_private) as file:
             file.write(f"{text}\n")
             file.flush()
             os.fsync(file.fileno())
+        draft.replace(folder / FORMAT_FILE)
 
     def require(self, folder: Path) -> dict[str, Any]:
         """Return what a folder states of itself; raise `FormatRefused` if this release cannot use it."""

@@ -13,7 +13,7 @@ from msgspec import Meta
 from identity import files
 from identity.certificates import BACKDATE_S, CLIENT_DAYS, Authority
 from identity.credentials import ClientIdentity, SigningKey, load_pem, load_roots, to_pem
-from identity.errors import InvalidRequest
+from identity.errors import InvalidRequest, KeyFileError
 from identity.parsing import parse
 from identity.service.errors import ServiceNotStarted
 from identity.tls import LOOPBACK, TlsAuthority, TlsFolder
@@ -152,7 +152,9 @@ class ServiceFolder:
     def trust(self, root: bytes) -> str:
         """Trust a manufacturer's root certificate (DER), which may have expired; return its name."""
         name = _manufacturer(root)
-        files.write_new(self.path / MANUFACTURERS / f"{name}.pem", to_pem((root,)), mode=files.PUBLIC)
+        if (file := self.path / MANUFACTURERS / f"{name}.pem").exists():
+            raise KeyFileError(f"{file}: exists already; nothing is overwritten")
+        files.replace(file, to_pem((root,)), mode=files.PUBLIC)  # half of it would hide all manufacturers
         return name
 
     @staticmethod

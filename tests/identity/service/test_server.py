@@ -1,6 +1,7 @@
 """The service as operators meet it: keys, health, metrics, TLS, databases, mistakes."""
 
 import asyncio
+import sys
 import threading
 import time
 import urllib.request
@@ -294,6 +295,17 @@ def test_a_service_that_is_not_there_is_not_answered(folder):
     ca_pem = (folder.tls_path / "tls-ca.pem").read_bytes()
     with IdentityClient("127.0.0.1:1", ca_certificate=ca_pem) as client, pytest.raises(NotAnswered):
         nonce_of(client)
+
+
+def test_a_kill_leaves_no_half_of_a_manufacturers_root(make_folder, maker, monkeypatch):
+    folder = make_folder("killed")
+    (folder.path / "manufacturers" / "acme.pem").unlink()
+    with monkeypatch.context() as patched:
+        patched.setattr("os.fchmod", lambda *_: sys.exit())
+        with pytest.raises(SystemExit):
+            folder.trust(maker.certificate)
+    assert folder.manufacturers() == {}
+    assert folder.trust(maker.certificate) == "acme"
 
 
 def test_a_manufacturer_is_trusted_by_its_root(make_folder, factory, maker):
