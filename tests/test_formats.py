@@ -175,3 +175,15 @@ def test_a_full_disk_leaves_the_format_of_a_folder_as_it_was(tmp_path, before):
     assert newer.require(tmp_path).get("format") == before
     newer.write(tmp_path)
     assert (newer.require(tmp_path)["format"], len(list(tmp_path.iterdir()))) == (2, 1)
+
+
+def test_two_programs_may_state_a_folders_format_at_once(tmp_path, monkeypatch):
+    kind = FolderFormat("invoices")
+
+    def let_the_other_write(_):
+        monkeypatch.undo()
+        kind.write(tmp_path)
+
+    monkeypatch.setattr("os.fsync", let_the_other_write)
+    kind.write(tmp_path)
+    assert (kind.require(tmp_path)["format"], [each.name for each in tmp_path.iterdir()]) == (1, ["FORMAT"])

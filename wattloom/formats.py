@@ -6,6 +6,7 @@ its header. What states none was written before formats were stated, and has for
 
 import json
 import os
+import secrets
 import sqlite3
 from collections.abc import Callable, Mapping
 from contextlib import closing
@@ -54,12 +55,15 @@ class FolderFormat:
     def write(self, folder: Path, **facts: str) -> None:
         """State a folder's format, whole or not at all: half of the file would lock the folder."""
         text = json.dumps({"kind": self.kind, "format": self.version, **facts})
-        draft = folder / f"{FORMAT_FILE}.new"
-        with open(draft, "w", encoding="utf-8", opener=_private) as file:
-            file.write(f"{text}\n")
-            file.flush()
-            os.fsync(file.fileno())
-        draft.replace(folder / FORMAT_FILE)
+        draft = folder / f"{FORMAT_FILE}.{secrets.token_hex(4)}.new"  # two programs may write at once
+        try:
+            with open(draft, "w", encoding="utf-8", opener=_private) as file:
+                file.write(f"{text}\n")
+                file.flush()
+                os.fsync(file.fileno())
+            draft.replace(folder / FORMAT_FILE)
+        finally:
+            draft.unlink(missing_ok=True)
 
     def require(self, folder: Path) -> dict[str, Any]:
         """Return what a folder states of itself; raise `FormatRefused` if this release cannot use it."""
