@@ -125,12 +125,9 @@ def reserve(ctx: Context, request: Reservation) -> None:
     Raises
     ------
     Forbidden : the party is another organisation's
-    InvalidArgument : the reference is empty
     """
     # CHECK
     _require_same_organisation(ctx, request.party_id)
-    if not request.reference:
-        raise InvalidArgument(reason="reference is empty, name the payment that will take the amount")
     # WRITE
     if not ctx.state.exists(keys.payment(request.party_id, request.reference)):
         until_s = ctx.block_time_s + request.for_s if request.for_s else UNSET

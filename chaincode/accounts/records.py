@@ -215,7 +215,7 @@ class Reservation(Record, frozen=True, kw_only=True):
 
     party_id: PartyId
     amount_nano: PositiveAmountNano
-    reference: Reference = ""
+    reference: Annotated[Reference, Meta(min_length=1)]
     for_s: Annotated[int, Meta(ge=0, le=2**32)] = 0
 
 

@@ -13,6 +13,7 @@ from chaincode.accounts.records import (
     PaymentRef,
     PaymentRefs,
     Payments,
+    Reservation,
     Supply,
     Transfer,
     Transferred,
@@ -49,7 +50,8 @@ def test_a_deposit_that_the_bank_returns_is_taken_back_once(town):
 def test_what_is_reserved_for_a_payment_is_not_given_away(town):
     (anna, bert), bank = town.homes(2, money_nano=1_000), town.member("teller", "settlement-agent")
     payout = Amount(party_id=anna.party_id, amount_nano=400, reference="payout")
-    bank.submit("accounts:reserve", payout, Record)
+    reserved = Reservation(party_id=anna.party_id, amount_nano=400, reference="payout")
+    bank.submit("accounts:reserve", reserved, Record)
     too_much = Transfer(payee=bert.party_id, amount_nano=601)
     assert anna.refusal("accounts:transfer", too_much).code == "INSUFFICIENT_FUNDS"
     bank.submit("accounts:burn", payout, Account)
