@@ -62,8 +62,9 @@ class FolderFormat:
                 file.flush()
                 os.fsync(file.fileno())
             draft.replace(folder / FORMAT_FILE)
-        finally:
+        except OSError:
             draft.unlink(missing_ok=True)
+            raise
 
     def require(self, folder: Path) -> dict[str, Any]:
         """Return what a folder states of itself; raise `FormatRefused` if this release cannot use it."""

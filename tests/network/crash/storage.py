@@ -125,6 +125,9 @@ def _remove(path: Path) -> None:
 def _read(journal: Path) -> Unsynced:
     found = Unsynced()
     for kind, number, offset, length, size, path, old in _entries(journal.read_bytes()):
+        if kind == "U" and path.startswith("rename "):  # of a synced draft: only the new name is at risk
+            found.names.append(Path(path.removeprefix("rename ")))
+            continue
         assert kind != "U", f"the shim does not model this call: {path}"
         file = found.files.setdefault(Path(path), _File())
         if kind == "W":
