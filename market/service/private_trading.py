@@ -88,7 +88,8 @@ class HostedHome:
         except Refused as refusal:
             if refusal.code != PartyBound.code:
                 raise
-            desk_of(self.market.town, self.home).ask_to_order(asked)
+            agent_id = self.market.agent_key(self.home).client_id
+            desk_of(self.market.town, self.home).ask_to_order(agent_id, asked)
             return False
         return True
 

@@ -37,7 +37,7 @@ DESK_FOLDER: Final = FolderFormat("private trades")
 PRIVATE: Final = "private"
 """Name of the folder in a home's own folder, and of the one in a market that has a folder for each home."""
 
-CODE, PURSES, ORDER, TAKE_OUT = "code.json", "purses.json", "order.json", "take-out.json"
+CODE, PURSES, ORDER, TAKE_OUT = "code.json", "purses.json", "order-{:.16}.json", "take-out.json"
 
 MOST_OWN_OFFERS, MOST_SPARE_KEYS = 50, 10
 """Limits of a home's offers until their holds would expire, and of its codes until `forget`.
@@ -231,14 +231,14 @@ class TradeDesk:
         """Store the money in the home's purses."""
         self._set(PURSES, None if sums == PurseSums() else sums)
 
-    def asked_order(self, at_s: int) -> AskedOrder | None:
-        """Return the order that waits for the family."""
-        found = self._read(ORDER, AskedOrder)
+    def asked_order(self, agent_id: str, at_s: int) -> AskedOrder | None:
+        """Return the order of an agent's key that waits for the family; only that key gets its purses."""
+        found = self._read(ORDER.format(agent_id), AskedOrder)
         return found if found is not None and at_s < found.until_s else None
 
-    def ask_to_order(self, asked: AskedOrder | None) -> None:
-        """Store the order that waits for the family; None: it is placed."""
-        self._set(ORDER, asked)
+    def ask_to_order(self, agent_id: str, asked: AskedOrder | None) -> None:
+        """Store the order of an agent's key that waits for the family; None: it is placed."""
+        self._set(ORDER.format(agent_id), asked)
 
     def takes_out(self) -> bool:
         """Tell whether the family waits for the money of its purses."""

@@ -210,8 +210,8 @@ def private_facts() -> Response:
 @public
 def purse_order() -> Response:
     """Keep an agent's blinded order of a purse for the family to confirm: the agent may take no money."""
-    household, asked = signed(AskedOrder)
-    desk_of(the_portal().town, household.home).ask_to_order(asked)
+    portal, (household, asked) = the_portal(), signed(AskedOrder)
+    desk_of(portal.town, household.home).ask_to_order(custody.agent_client_id(portal, household), asked)
     return answer(Nothing())
 
 

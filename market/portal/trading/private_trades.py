@@ -16,6 +16,8 @@ from chaincode.accounts.records import Account, Party
 from chaincode.api import AlreadyExists, Page
 from chaincode.escrow.offers import Offered, PageOfOffers
 from chaincode.escrow.statements import purpose_of
+from market.agents.household import Household
+from market.agents.private.desk import AskedOrder
 from market.agents.private.facts import TradingFacts
 from market.portal import signing
 from market.portal.answers import PageResponse, show
@@ -78,9 +80,8 @@ def private_trades() -> PageResponse[PrivateTrades]:
 @bp.post("/market/private/purse")
 def confirm_purse() -> ResponseReturnValue:
     """Pay for the purse that the home's agent has ordered, under the home's own key, wherever that is."""
-    portal, home = the_portal(), own_household().home
-    desk = desk_of(portal.town, home)
-    asked = desk.asked_order(int(portal.now_s()))
+    portal, household = the_portal(), own_household()
+    home, asked = household.home, _asked_order(portal, household)
     if asked is None or request.form.get("order", order_id := purpose_of(asked.order)) != order_id:
         raise FormRefused(gettext("Your agent does not need this purse any more."))
     call, browser = ContractCall("escrow:order_purses", asked.order), custody.custody_of(portal, home).browser
@@ -99,7 +100,7 @@ def confirm_purse() -> ResponseReturnValue:
     except Refused as refusal:
         if refusal.code != AlreadyExists.code:
             raise
-    desk.ask_to_order(None)
+    desk_of(portal.town, home).ask_to_order(custody.agent_client_id(portal, household), None)
     return redirect(url_for("private_trades.show"), code=303)
 
 
@@ -139,6 +140,14 @@ def _site() -> DeskSite:
     )
 
 
+def _asked_order(portal: Portal, household: Household) -> AskedOrder | None:
+    """Return the order that waits, while its key is the home's agent: a lost one would get the money."""
+    if not (desk := desk_of(portal.town, household.home)).is_used:
+        return None
+    asked = desk.asked_order(custody.agent_client_id(portal, household), int(portal.now_s()))
+    return asked if asked is not None and custody.has_mandate(portal, household) else None
+
+
 def _balance_nano(portal: Portal, home: str) -> int | None:
     try:
         with client_of(portal.town.member("bank")) as client:
@@ -151,7 +160,7 @@ def _balance_nano(portal: Portal, home: str) -> int | None:
 def _figures(site: DeskSite) -> PrivateTrades:
     portal, household = the_portal(), site.household
     desk = desk_figures(site)
-    asked = site.desk.asked_order(site.now_s)
+    asked = _asked_order(portal, household)
     try:
         trades = declared_by(portal, household.home)[:SHOWN]
     except WattloomError as error:

@@ -9,11 +9,14 @@ import numpy as np
 import pytest
 
 from chaincode.api import Page
+from chaincode.escrow.records import Order
 from chaincode.registry.records import Client
 from identity.credentials import AgentIdentity, SigningKey
 from market.agents import pairing
 from market.agents.household import HomeBattery
 from market.agents.pairing import HomeEquipment, KnownBills, MarketFacts, NewBills, Nothing, Welcome
+from market.agents.private import facts
+from market.agents.private.desk import AskedOrder
 from market.portal.home import moving
 from market.portal.people.accounts import Role
 from market.tariffs.spot import Spot
@@ -179,3 +182,17 @@ def test_a_revoked_agent_is_told_how_to_go_on_and_reads_again_with_a_new_mandate
     assert "Home, Keys" in refused.json["error"]
     confirm(family, "/home/keys/limits", LIMITS, **KNOWN)
     assert computer.call(pairing.BILLS).json["days"]
+
+
+@pytest.mark.parametrize("ending", ["revoked", "replaced"])
+def test_an_agents_order_of_a_purse_ends_with_its_key(app, portal, family, ending):
+    """Else the family would pay for a purse that only the lost computer can open."""
+    lost = Computer(app)
+    lost.join(family)
+    order = Order(organisation="town", term=1, amount_nano=10**9, blinded=[bytes(256)])
+    assert lost.call(facts.PURSE_ORDER, AskedOrder(order=order, until_s=2**33)).status_code == 200
+    assert family.get("/market/private.json").json["asked_nano"] == 10**9
+    assert family.post("/market/private/purse").status_code == 200
+    revoke(family, **KNOWN) if ending == "revoked" else Computer(app).join(family)
+    assert family.get("/market/private.json").json["asked_nano"] is None
+    assert "does not need this purse" in family.post("/market/private/purse").text
