@@ -9,7 +9,8 @@ import numpy as np
 import pytest
 
 from chaincode.api import Page
-from chaincode.escrow.records import Order
+from chaincode.escrow.records import Commitment, Deal, Order
+from chaincode.escrow.statements import purpose_of
 from chaincode.registry.records import Client
 from identity.credentials import AgentIdentity, SigningKey
 from market.agents import pairing
@@ -17,6 +18,7 @@ from market.agents.household import HomeBattery
 from market.agents.pairing import HomeEquipment, KnownBills, MarketFacts, NewBills, Nothing, Welcome
 from market.agents.private import facts
 from market.agents.private.desk import AskedOrder
+from market.holds.declarations import TradeSide
 from market.portal.home import moving
 from market.portal.people.accounts import Role
 from market.tariffs.spot import Spot
@@ -196,3 +198,29 @@ def test_an_agents_order_of_a_purse_ends_with_its_key(app, portal, family, endin
     revoke(family, **KNOWN) if ending == "revoked" else Computer(app).join(family)
     assert family.get("/market/private.json").json["asked_nano"] is None
     assert "does not need this purse" in family.post("/market/private/purse").text
+
+
+def test_an_agent_gets_no_signature_for_a_trade_that_it_could_make_after_its_key_has_ended(
+    app, portal, family
+):
+    computer, purse = Computer(app), f"town.{'ab' * 32}"
+    computer.join(family)
+
+    def ask(ends_in_s):
+        end_s = int(portal.now_s()) + ends_in_s
+        deal = Deal(
+            payee=purse,
+            energy_wh=1_000,
+            price_nano_per_wh=1,
+            starts_at_s=end_s - 3_600,
+            ends_at_s=end_s,
+            salt="5a" * 32,
+        )
+        commitment = Commitment(
+            purse=purse, term=1, number=1, amount_nano=1_000, expires_at_s=end_s, purpose=purpose_of(deal)
+        )
+        asked = facts.AskCountersignature(side=TradeSide.SOLD, commitment=commitment, deal=deal)
+        return computer.call(facts.COUNTERSIGN, asked)
+
+    assert ask(-1).status_code == 200
+    assert (ask(900).status_code, ask(900).json["is_final"]) == (422, False)
