@@ -26,6 +26,9 @@ from market.holds.errors import DeclarationRefused
 
 _LABEL: Final = b"wattloom/holds/declaration/v1"
 
+IN_BROWSER: Final = {"keeper": "browser"}
+"""Attributes of a browser's certificate, which declares trades only while its home acts through it."""
+
 
 class TradeSide(StrEnum):
     """A home's side of a trade."""

@@ -9,7 +9,7 @@ from grpc import StatusCode
 from prometheus_client import CollectorRegistry, Counter
 
 from chaincode.api import ChaincodeError, Record
-from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.api.records import MalformedRecord, decode, encode, organisation_of
 from chaincode.escrow.errors import NotAPurse
 from chaincode.escrow.offers import Offered, OfferRef
 from chaincode.escrow.records import (
@@ -27,11 +27,14 @@ from chaincode.escrow.records import (
     Withdraw,
 )
 from chaincode.escrow.statements import commitment_id
+from chaincode.registry.records import Binding, CertificateStanding
+from identity.digests import client_id
+from identity.parsing import describe
 from market.holds import holds_pb2 as wire
 from market.holds.across import Agreements, SalesQuestion
 from market.holds.database import SqlBooks
-from market.holds.declarations import Declaration, verify_declaration
-from market.holds.errors import NotCovered, NotRelayed
+from market.holds.declarations import IN_BROWSER, Declaration, verify_declaration
+from market.holds.errors import DeclarationRefused, NotCovered, NotRelayed
 from market.holds.ledger import LedgerViews
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
@@ -160,8 +163,22 @@ class HoldService:
         paid = await self._ledger.client.evaluate("escrow:read_paid", reference, Paid)
         at_s = int(self._ledger.clock.certificates_s())
         trade = verify_declaration(self._chain_id, said, paid, authority=self._authority, at_s=at_s)
+        await self._require_standing(trade.party_id, said.chain[0])
         await self._agreements.declare(trade)
         return wire.DeclareResponse()
+
+    async def _require_standing(self, party_id: str, certificate: bytes) -> None:
+        """Refuse a revoked certificate, and a browser's through which the home does not act.
+
+        Others may rest: the utility signs for a home that has left, or that keeps its key in a browser.
+        """
+        name, stated = client_id(certificate), describe(certificate).membership
+        if stated is None or stated.attributes != IN_BROWSER:
+            party_id = f"{organisation_of(party_id)}.{name}"  # is bound to none, so only a revocation counts
+        asked = Binding(party_id=party_id, client_id=name)
+        found = await self._ledger.client.evaluate("registry:read_standing", asked, CertificateStanding)
+        if not found.accepted:
+            raise DeclarationRefused(f"the certificate {name} has ended; declare with the home's present key")
 
     async def ConfirmSales(self, request: wire.ConfirmSalesRequest) -> wire.ConfirmSalesResponse:  # noqa: N802
         """Tell another organisation's node which trades are sales of homes here."""

@@ -17,6 +17,7 @@ from identity.certificates import BACKDATE_S, Authority
 from identity.digests import agent_id
 from identity.signatures import VerifyingKey
 from market.agents.household import Household
+from market.holds.declarations import IN_BROWSER
 from market.portal.context import Portal
 from market.portal.signing import BrowserKey, ContractCall, client_of, submit
 from market.town.folder import KEY_DAYS
@@ -106,7 +107,9 @@ def certify(portal: Portal, home: str, public_key: VerifyingKey) -> BrowserKey:
     since_s = int(portal.ledger().clock()) - BACKDATE_S
     authority = Authority.load(portal.town.keys / "ca")
     key = BrowserKey(
-        authority.certify_client(public_key, home, role="home", not_before_s=since_s, days=KEY_DAYS)
+        authority.certify_client(
+            public_key, home, role="home", attributes=IN_BROWSER, not_before_s=since_s, days=KEY_DAYS
+        )
     )
     for old in sorted(_certificates(portal, home), key=lambda file: -file.stat().st_mtime)[
         KEPT_CERTIFICATES:

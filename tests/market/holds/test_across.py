@@ -6,20 +6,23 @@ import time
 from collections import Counter
 from contextlib import ExitStack, asynccontextmanager
 from fractions import Fraction
+from functools import partial
 
 import pytest
 
 from chaincode.accounts.debts import DebtDays, DebtStatement
+from chaincode.accounts.records import Party
 from chaincode.api.records import encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
 from chaincode.escrow.statements import commitment_id, purse_id
+from chaincode.registry.records import Binding, ClientId, HomeId
 from chaincode.registry.records import Home as HomeOfLedger
-from chaincode.registry.records import HomeId
 from identity.certificates import Authority
 from market.holds import holds_pb2 as wire
 from market.holds.across import STEP_WH, Agreements, SalesQuestion
 from market.holds.database import DeclaredTrades
+from market.holds.declarations import IN_BROWSER, TradeSide, declare
 from market.holds.errors import NodeRefused
 from market.holds.folder import HoldFolder, HoldSettings
 from market.holds.home import PurseOwner
@@ -42,7 +45,7 @@ from wattloom.ports import free_address
 HOUR_S = 3_600
 LIMIT_WH = 200_000
 """What Bob's connection carries in an hour; all trades are of the last one."""
-KILLED = 6
+KILLED = 5
 """Trades after which nodes are killed; the meter has keys for 16 in all."""
 VALE = Authority.create("vale CA", organisation="vale", not_before_s=START_S, path_length=1)
 
@@ -210,6 +213,35 @@ async def test_both_bills_leave_a_trade_out_and_the_sellers_organisation_owes_fo
     deals = [by_hand.Deal(Fraction(wh, 1_000), "0.0001", private=True) for wh in two.billed("hills").values()]
     assert {(e.contract, e.kind): by_hand.cents(e.amount_nano) for e in found.lines} == by_hand.debt(deals)
     assert two.debt_wh() >= sum(two.billed("hills").values())
+
+
+async def test_a_key_that_has_ended_declares_no_sale_in_its_homes_name(two):
+    """Else its holder would be paid for the home's energy. The utility's key signs while a browser's acts."""
+    hills, party_id = two.communities["hills"], "hills.dan"
+    issue = partial(hills.authority.issue_client, "dan", role="home", not_before_s=START_S)
+    kept, lost = hills.member("dan", "home"), issue()
+    browser, begun = issue(attributes=IN_BROWSER), issue(attributes=IN_BROWSER)
+    async with two.home("hills", "dan") as dan:
+        sale, nodes = await two.buy(1, dan.wallet.open_for_payments(1)), await dan.nodes(1)
+        await dan.client.submit("accounts:open", Party(party_id=party_id))
+        with two.client("hills", "office", "registrar") as office:
+            office.submit("registry:replace_client", Binding(party_id=party_id, client_id=browser.client_id))
+            office.submit("registry:revoke_client", ClientId(client_id=lost.client_id))
+        purse = dan.wallet.signer(dan.wallet.purse(sale.deal.payee))
+
+        async def declare_as(identity):
+            said = declare(
+                identity, purse, TradeSide.SOLD, sale.held.commitment, sale.deal, chain_id=CHAIN_ID
+            )
+            await nodes.declare("hills", said)
+
+        for ended in (lost, begun):
+            with pytest.raises(NodeRefused, match="has ended"):
+                await declare_as(ended)
+        assert name_of(sale) not in two.billed("hills")
+        for good in (kept, browser):
+            await declare_as(good)
+    assert name_of(sale) in two.billed("hills")
 
 
 async def test_a_purse_of_the_buyers_own_that_bears_another_organisation_changes_no_bill(two):

@@ -13,12 +13,13 @@ from chaincode.escrow.records import Commitment, Deal, Order
 from chaincode.escrow.statements import purpose_of
 from chaincode.registry.records import Client
 from identity.credentials import AgentIdentity, SigningKey
+from identity.parsing import describe
 from market.agents import pairing
 from market.agents.household import HomeBattery
 from market.agents.pairing import HomeEquipment, KnownBills, MarketFacts, NewBills, Nothing, Welcome
 from market.agents.private import facts
 from market.agents.private.desk import AskedOrder
-from market.holds.declarations import TradeSide
+from market.holds.declarations import IN_BROWSER, TradeSide
 from market.portal.home import moving
 from market.portal.people.accounts import Role
 from market.tariffs.spot import Spot
@@ -138,6 +139,8 @@ def test_a_new_computer_or_the_portal_ends_the_key_of_a_lost_one(app, portal, fa
 
 def test_a_browser_that_keeps_the_homes_key_signs_both_moves(app, portal, family):
     key, computer, hosted = take_over(family), Computer(app), portal.town.agent(HOME).key
+    [certificate] = (portal.town.keys / HOME).glob("*.der")
+    assert describe(certificate.read_bytes()).membership.attributes == IN_BROWSER
     assert "No computer waits" in family.post("/home/agent-admit").text
     assert not computer.join(family)
     asked = family.post("/home/agent-admit")
