@@ -248,6 +248,7 @@ async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
     if bound == NO_CERTIFICATE:
         raise RenewalRefused(f"{name}: has left, so all its keys have ended already")
     if bound is not None:
+        await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=bound))
         binding = Binding(party_id=town.party(name), client_id=own.client_id)
         await submit_once(renewal.registrar, "registry:replace_client", binding)
     for file in (town.keys / name).glob("*.der"):

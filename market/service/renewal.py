@@ -182,6 +182,8 @@ class KeyRenewal:
             return outcome
         if home is not None:
             _agent_of(self._town, home)  # a damaged key must show before the ledger ends the home's agents
+        if take_back and bound != old.client_id:  # else it could still declare private trades
+            await submit_once(self.registrar, "registry:revoke_client", ClientId(client_id=bound))
         pending = folder / f"{PENDING}{bound}.pem"
         files.replace(pending, to_pem(new.chain), mode=files.PUBLIC)
         files.sync_folder(folder)

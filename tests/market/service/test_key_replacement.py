@@ -133,6 +133,9 @@ async def test_taking_back_ends_the_keys_that_a_former_resident_has(tmp_path, in
         done = await replace_key(town, endpoint_of(market), "ann", take_back=True)
         assert done == (kept[0].client_id, town.agent("ann").client_id, True)
         assert not any([await is_taken(market, each) for each in kept])
+        for browser in kept[2:]:  # a hold node asks only this of a certificate that release 0.2.0 has issued
+            with pytest.raises(Refused, match="CLIENT_REVOKED"):
+                await market.utility.acting_as(browser).evaluate("registry:list_agents", {}, dict)
         assert (await as_agent(market, "ann", town.agent("ann").key)).mandate == MANDATE
         assert market.records.household("ann").is_hosted  # so the portal admits no key either
         assert not any(town.keys.glob("ann/*.der"))

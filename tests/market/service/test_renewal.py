@@ -183,6 +183,21 @@ def test_the_command_names_a_home_with_a_damaged_key_and_fails(tmp_path):
     assert "taken_back" not in run("market changes --json", town.path)
 
 
+async def test_taking_back_revokes_the_browsers_key_and_keeps_the_agent(tmp_path):
+    """A hold node asks only this of a certificate that release 0.2.0 has issued."""
+    town = make_town(tmp_path / "town")
+    async with opened(town) as market:
+        authority = Authority.load(town.keys / "ca")
+        browser = authority.issue_client("ann", role="home", not_before_s=start_s(OPENS))
+        binding = Binding(party_id="town.ann", client_id=browser.client_id)
+        await market.member("registrar").submit("registry:replace_client", binding)
+        await authorise(market.utility.acting_as(browser), town.agent("ann").key)
+        await renew_keys(town, endpoint_of(market), take_back=["ann"])
+        assert (await as_agent(market, "ann", town.agent("ann").key)).mandate == MANDATE
+        with pytest.raises(Refused, match="CLIENT_REVOKED"):
+            await authorise(market.utility.acting_as(browser), SigningKey.generate())
+
+
 async def test_a_home_that_was_away_returns_with_its_renewed_certificate_unless_revoked(
     tmp_path, monkeypatch
 ):
