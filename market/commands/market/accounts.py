@@ -99,14 +99,18 @@ def deposit(
         ),
     ],
     book: Annotated[bool, typer.Option("--book", help="Book it. Default: only show it.")] = False,
+    pay_back: Annotated[
+        bool, typer.Option("--pay-back", help="Take the amount out, so that you can send it to the family.")
+    ] = False,
 ) -> None:
     """Book a family's transfer into its account on the ledger, where it buys purses for private trades."""
     from market.commands.market.deposits import book_deposit
     from market.office.invoice_runs.single_documents import cents_of
 
     cents = cents_of(amount)
-    balance_cents = book_deposit(Town(folder), home, cents, reference, save=book)
-    typer.echo(f"{home}: {money(cents)} paid in; its balance on the ledger is then {money(balance_cents)}")
+    balance_cents = book_deposit(Town(folder), home, cents, reference, save=book, pays_back=pay_back)
+    way = "back" if pay_back else "in"
+    typer.echo(f"{home}: {money(cents)} paid {way}; its balance on the ledger is then {money(balance_cents)}")
     if not book:
         tell("nothing is booked yet; add --book")
 

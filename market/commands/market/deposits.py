@@ -9,7 +9,7 @@ from market.endpoint import LedgerClient
 from market.office.bank_files import as_bank
 from market.office.change_log import command_user, log_action
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
-from market.town.folder import Town
+from market.town.folder import OFFICERS, Town
 from market.town.ledger import endpoint_of
 from market.town.records.change_log import ChangeSubject
 from market.units import money
@@ -20,22 +20,30 @@ class DepositRefused(WattloomError):
     """A deposit cannot be booked; nothing has changed."""
 
 
-def book_deposit(town: Town, home: str, cents: int, reference: str, *, save: bool) -> int:
+def book_deposit(
+    town: Town, home: str, cents: int, reference: str, *, save: bool, pays_back: bool = False
+) -> int:
     """Put a transfer into a home's account, once for each reference; return the balance then, in cents.
+
+    With `pays_back` the transfer went to the family, whose home may be erased by now.
 
     Raises
     ------
     DepositRefused, ClientError
     """
     with closing(town.records()) as records:
-        if records.household(home) is None:
+        was_home = pays_back and home in {each.name for each in town.keys.iterdir()} - OFFICERS.keys()
+        if records.household(home) is None and not was_home:
             raise DepositRefused(f"{home[:64]}: is no home of this market; check its name")
     if cents <= 0:
         raise DepositRefused("amount: must be above zero")
     if not re.fullmatch("[0-9a-z-]{1,56}", reference):
         raise DepositRefused("--reference: write 1 to 56 lower-case letters, digits and hyphens")
     # The prefix keeps it apart from the references of invoices.
-    payment = PaymentRef(party_id=town.party(home), reference=f"deposit-{reference}")
+    payment = PaymentRef(
+        party_id=town.party(home), reference=f"{'repaid' if pays_back else 'deposit'}-{reference}"
+    )
+    change_cents = -cents if pays_back else cents
 
     async def book(client: LedgerClient) -> int:
         for known in await find_payments(client, [payment]):
@@ -43,16 +51,19 @@ def book_deposit(town: Town, home: str, cents: int, reference: str, *, save: boo
             raise DepositRefused(f"--reference {reference}: is booked for {home} already, with {amount}")
         party_id, amount_nano = payment.party_id, cents * NANO_PER_CENT
         before = await client.evaluate("accounts:statement", Party(party_id=party_id), Account)
+        if pays_back and amount_nano > before.own_nano:
+            own = money(before.own_nano // NANO_PER_CENT)
+            raise DepositRefused(f"amount: {home} has only {own} of its own free; pay back that at most")
         if save:
             paid = Amount(party_id=party_id, amount_nano=amount_nano, reference=payment.reference)
-            await client.submit("accounts:mint", paid, Account)
-        return to_cents(before.balance_nano + amount_nano)
+            await client.submit("accounts:burn" if pays_back else "accounts:mint", paid, Account)
+        return to_cents(before.balance_nano) + change_cents
 
     if save:
         town.require_log()
     balance_cents = as_bank(town, endpoint_of(town), book)
     if save:
         with closing(town.records()) as records:
-            texts = {"amount": money(cents), "transfer": reference}
+            texts = {"amount": money(change_cents), "transfer": reference}
             log_action(records, command_user(), ChangeSubject.DEPOSIT, home, {}, texts)
     return balance_cents

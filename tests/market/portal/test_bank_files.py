@@ -123,6 +123,23 @@ def test_no_payment_is_called_ready_while_a_restore_holds_the_invoices(town, sig
     assert ("are ready" in said.stdout, "resume-invoices" in said.stderr) == (False, True)
 
 
+def test_a_deposit_is_paid_back_once_also_to_an_erased_home(town, portal, app):
+    def deposit(amount, reference, *options, home="ann"):
+        return attempt("market deposit", town.path, home, amount, "--reference", reference, *options)
+
+    def balance_cents(said):
+        return round(100 * float(said.stdout.split()[-1]))
+
+    paid_in = balance_cents(deposit("500", "one", "--book"))
+    portal.records.erase("ann")
+    assert "is no home" in deposit("1", "two", "--book").stderr
+    assert "is no home" in deposit("1", "two", "--pay-back", home="bank").stderr
+    assert "of its own free" in deposit("900", "two", "--pay-back", "--book").stderr
+    assert balance_cents(deposit("20", "two", "--pay-back", "--book")) == paid_in - 2_000
+    assert "already" in deposit("20", "two", "--pay-back", "--book").stderr
+    assert balance_cents(deposit("1", "three", "--pay-back")) == paid_in - 2_100
+
+
 def test_a_family_hears_of_a_debit_that_its_invoice_does_not_announce(town, portal, app):
     def subjects():
         with app.test_request_context():
