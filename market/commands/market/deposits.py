@@ -9,7 +9,7 @@ from market.endpoint import LedgerClient
 from market.office.bank_files import as_bank
 from market.office.change_log import command_user, log_action
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
-from market.town.folder import OFFICERS, Town
+from market.town.folder import GRID_OPERATOR, OFFICERS, Town
 from market.town.ledger import endpoint_of
 from market.town.records.change_log import ChangeSubject
 from market.units import money
@@ -32,8 +32,8 @@ def book_deposit(
     DepositRefused, ClientError
     """
     with closing(town.records()) as records:
-        was_home = pays_back and home in {each.name for each in town.keys.iterdir()} - OFFICERS.keys()
-        if records.household(home) is None and not was_home:
+        pseudonyms = {each.name for each in town.keys.iterdir()} - {*OFFICERS, GRID_OPERATOR}
+        if records.household(home) is None and not (pays_back and home in pseudonyms):
             raise DepositRefused(f"{home[:64]}: is no home of this market; check its name")
     if cents <= 0:
         raise DepositRefused("amount: must be above zero")

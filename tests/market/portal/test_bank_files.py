@@ -133,7 +133,9 @@ def test_a_deposit_is_paid_back_once_also_to_an_erased_home(town, portal, app):
     paid_in = balance_cents(deposit("500", "one", "--book"))
     portal.records.erase("ann")
     assert "is no home" in deposit("1", "two", "--book").stderr
-    assert "is no home" in deposit("1", "two", "--pay-back", home="bank").stderr
+    (town.keys / "grid-operator").mkdir(exist_ok=True)
+    for officer in ("bank", "grid-operator"):
+        assert "is no home" in deposit("1", "two", "--pay-back", home=officer).stderr
     assert "of its own free" in deposit("900", "two", "--pay-back", "--book").stderr
     assert balance_cents(deposit("20", "two", "--pay-back", "--book")) == paid_in - 2_000
     assert "already" in deposit("20", "two", "--pay-back", "--book").stderr
