@@ -5,6 +5,7 @@ keys, homes, prices and bills that are newer on the ledger than in the backup.
 """
 
 import re
+from collections.abc import Mapping
 from contextlib import aclosing, closing, suppress
 from dataclasses import dataclass, field
 from datetime import date, timedelta
@@ -14,17 +15,19 @@ import numpy as np
 
 from chaincode.accounts.records import Amount
 from chaincode.api import Page
-from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
+from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period, Quality
 from chaincode.registry import keys
 from chaincode.registry.records import Client, ClientStatus, FormerHome, Home, PageOfAgents, PageOfHomes
 from identity.certificates import Authority
 from identity.digests import agent_id
 from identity.errors import IdentityError
+from identity.existence.receipts import reading_digest
 from market.backup.archive import BackupError, Facts
 from market.backup.lost_invoices import require_at_least
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time
+from market.office.moves import Move, move
 from market.service.duties.archive import copy_again
 from market.service.renewal import KeyRenewal, RenewalResult, homes_with_keys, officers_of
 from market.tariffs.sealed import digest_of, seal
@@ -33,6 +36,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.refusals import ChangeRefused
 from network.client import AsyncClient, Refused, list_all_async, whole
 
 REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")
@@ -48,6 +52,7 @@ class Missed:
     now_s : the ledger's time
     seen_number : the highest invoice number that payments name
     new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
+    stayed : homes that were billed for energy after the last day that the backup has
     replaced_officers : their keys may have been replaced as stolen, and the old ones act again
     other_agents : hosted homes whose agent has no mandate, while a key that the backup lacks has one
     ended_agents : homes whose agent at home has a revoked key; the market hosts their agent again
@@ -69,6 +74,32 @@ class Missed:
     replaced_officers: list[str] = field(default_factory=list)
     other_agents: list[str] = field(default_factory=list)
     ended_agents: list[str] = field(default_factory=list)
+    stayed: list[str] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class _Leaver:
+    """A home with a last day in the backup or on the ledger, and what its bills show of that day.
+
+    Attributes
+    ----------
+    until : its last day in the backup
+    latest : the latest day that can be its last, if the ledger has closed it
+    present : the newest day that is billed for energy
+    absent : the days that are billed for no energy, as those after a move are
+    """
+
+    until: date | None
+    latest: date | None = None
+    present: date = date.min
+    absent: list[date] = field(default_factory=list)
+    has_stayed: bool = False
+
+    def last_day(self) -> date | None:
+        """Return the last day by the ledger, which closes a home only once its move is entered."""
+        if self.latest is None:
+            return None
+        return min([self.latest, *(day - timedelta(days=1) for day in self.absent if day > self.present)])
 
 
 async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
@@ -99,7 +130,7 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             officers = officers_of(town, records.households())
             missed.replaced_officers = [name for name in officers if await _has_new_key(town, renewal, name)]
             await renewal.renew_members(officers, ())
-            await _match_homes(town, records, renewal, missed)
+            leavers = await _match_homes(town, records, renewal, missed)
             missed.ended_agents = await _forget_revoked_agents(town, records, renewal)
             hosted = [each.home for each in homes_with_keys(town, records) if each.is_hosted]
             missed.other_agents = [name for name in hosted if await _has_other_agent(town, renewal, name)]
@@ -107,7 +138,8 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             asked = PageOfPeriods(organisation=town.settings.organisation, limit=20)
             async for period in list_all_async(utility, "metering:list_periods", asked, whole(Period)):
                 if period.closes_s > missed.now_s:
-                    await _match_day(town, records, utility, period, missed)
+                    await _match_day(town, records, utility, period, missed, leavers)
+            _match_moves(town, records, leavers, missed)
             missed.dropped_days = await copy_again(town, records, utility)
     return missed
 
@@ -126,12 +158,15 @@ async def _seen_number(town: Town, client: AsyncClient, since: int, until: int) 
     return seen
 
 
-async def _match_homes(town: Town, records: Records, renewal: KeyRenewal, missed: Missed) -> None:
-    """Find the homes that have come, gone or changed their key; one that has gone gets its last day."""
+async def _match_homes(
+    town: Town, records: Records, renewal: KeyRenewal, missed: Missed
+) -> dict[str, _Leaver]:
+    """Find the homes that have come or changed their key; return those that go or have gone."""
     asked = PageOfHomes(organisation=town.settings.organisation, limit=1_000)
     listed = list_all_async(renewal.registrar, "registry:list_homes", asked, whole(Home))
     homes = {each.home: each for each in homes_with_keys(town, records)}
     missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
+    leavers = {name: _Leaver(each.until) for name, each in homes.items() if each.until}
     refused = [name for name in homes if not await _may_act(renewal, name)]
     for name, outcome in (await renewal.renew_members(refused, homes.values())).items():
         if outcome is RenewalResult.UNKNOWN_KEY:
@@ -141,10 +176,23 @@ async def _match_homes(town: Town, records: Records, renewal: KeyRenewal, missed
         elif outcome is RenewalResult.LEFT:
             former = await renewal.read(keys.former_home(town.party(name)), FormerHome)
             closed_on = local_time(former.until_s if former else missed.now_s, town.settings.zone).date()
-            last = closed_on - timedelta(days=2)  # a home stays on the ledger until its last day is billed
-            if last < (homes[name].until or date.max):
+            latest = closed_on - timedelta(days=2)  # a home stays on the ledger until its last day is billed
+            leavers[name] = _Leaver(homes[name].until, latest)
+    return leavers
+
+
+def _match_moves(town: Town, records: Records, leavers: Mapping[str, _Leaver], missed: Missed) -> None:
+    """Give the homes that have gone their last day, and name those that have stayed beyond theirs."""
+    today = local_time(missed.now_s, town.settings.zone).date()
+    for name, each in leavers.items():
+        if (last := each.last_day()) is not None and last < (each.until or date.max):
+            try:
+                move(town, records, Move(home=name, last_day=last), today=today)
+            except (ChangeRefused, BillingError):  # later days still must not be its own
                 records.change_household(name, until=last)
-                missed.left.append(name)
+            missed.left.append(name)
+        elif each.has_stayed:
+            missed.stayed.append(name)
 
 
 async def _has_new_key(town: Town, renewal: KeyRenewal, officer: str) -> bool:
@@ -189,21 +237,35 @@ async def _may_act(renewal: KeyRenewal, home: str) -> bool:
 
 
 async def _match_day(
-    town: Town, records: Records, utility: AsyncClient, period: Period, missed: Missed
+    town: Town,
+    records: Records,
+    utility: AsyncClient,
+    period: Period,
+    missed: Missed,
+    leavers: Mapping[str, _Leaver],
 ) -> None:
     day = local_time(period.slot_start_s, town.settings.zone).date()
     if missed.other_tariff is None and not _keep_prices(town, day, period):
         missed.other_tariff = day
     if period.end_s <= missed.now_s:
         asked = PageOfPeriod(organisation=period.organisation, slot_start_s=period.slot_start_s, limit=1_000)
-        billed = {
-            each.digest
-            async for each in list_all_async(utility, "metering:list_bills", asked, whole(HomeBill))
-        }
-        if billed - {
-            each.digest for each in records.statements(period.slot_start_s, period.slot_start_s + 1)
-        }:
+        bills = [
+            each async for each in list_all_async(utility, "metering:list_bills", asked, whole(HomeBill))
+        ]
+        known = {each.digest for each in records.statements(period.slot_start_s, period.slot_start_s + 1)}
+        if any(each.digest not in known for each in bills):
             missed.billed_days.append(day)
+        for bill in bills:
+            if (leaver := leavers.get(bill.party_id.partition(".")[2])) is None:
+                continue
+            no_energy = reading_digest(
+                [0] * period.slots, town.secret_of(f"{bill.party_id}/{period.slot_start_s}")
+            )
+            if bill.digest == no_energy and bill.quality is Quality.STATED:
+                leaver.absent.append(day)
+            else:
+                leaver.present = max(leaver.present, day)
+                leaver.has_stayed |= day > (leaver.until or date.max) and bill.digest not in known
 
 
 def _keep_prices(town: Town, day: date, period: Period) -> bool:

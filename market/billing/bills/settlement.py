@@ -8,7 +8,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array
-from chaincode.metering.billing import Billing, HomeEnergy
+from chaincode.metering.billing import Billing, HomeEnergy, leave_out
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -18,6 +18,8 @@ from chaincode.metering.records import (
     PeriodRef,
     StateSums,
     Summed,
+    Sums,
+    SumsRef,
 )
 from market.billing.bills.billed import read_trades
 from market.billing.bills.key import BillingError
@@ -75,11 +77,13 @@ async def settle(
     statements: Sequence[Statement],
     *,
     keep: Callable[[list[Statement]], None] | None = None,
+    sums_version: int | None = None,
 ) -> dict[str, int]:
     """Bill a period's homes, or correct their bills; return each home's amount in nano.
 
     The caller is the period's utility. A statement names the period's cap on gains if that changes its bill.
     `keep` gets the statements that have changed so, before anything is billed, and stores them.
+    With `sums_version`, those sums of the ledger count, and homes that they cannot include are not billed.
 
     Raises
     ------
@@ -90,7 +94,13 @@ async def settle(
     period = await client.evaluate("metering:read_period", ref, whole(Period))
     trades = await read_trades(client, period, statements)
     energy = [each.energy(trades[each.party_id]) for each in statements]
-    sums = await compute_sums(client, period, energy)
+    if sums_version is None:
+        sums = await compute_sums(client, period, energy)
+    else:
+        asked = SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=sums_version)
+        sums = await client.evaluate("metering:read_sums", asked, whole(Sums))
+        rows = [row for row, home in enumerate(energy) if not leave_out(sums, home, period)]
+        statements, energy = [statements[row] for row in rows], [energy[row] for row in rows]
     billing = await asyncio.to_thread(Billing, period, sums)
     if cap := await read_gain_cap(client, ref):
         capped = await asyncio.to_thread(_with_cap, cap, billing, statements, energy)
@@ -104,11 +114,12 @@ async def settle(
         energy = [
             home._replace(gain_cap=each.gain_cap or None) for each, home in zip(capped, energy, strict=True)
         ]
-    request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
-    stated = (await client.submit("metering:state_sums", request, whole(Summed))).result
+    if sums_version is None:
+        request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
+        sums_version = (await client.submit("metering:state_sums", request, whole(Summed))).result.version
     bills = await asyncio.to_thread(_amounts, billing, statements, energy)
     for some in _batches(bills):
-        batch = BillHomes(slot_start_s=ref.slot_start_s, sums=stated.version, bills=some)
+        batch = BillHomes(slot_start_s=ref.slot_start_s, sums=sums_version, bills=some)
         await client.submit("metering:bill_homes", batch, BilledTogether)
     return {each.party_id: each.amount_nano for each in bills}
 

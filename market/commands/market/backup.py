@@ -377,7 +377,11 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
             homes = _all(missed.damaged_keys)
             yield f"homes with a damaged key file; name each to replace-key: {homes}"
         if missed.left:
-            yield f"these homes have left, and have their last day again: {_all(missed.left)}"
+            homes = _all(missed.left)
+            yield f"these homes have left; check the last days, which are inferred from bills: {homes}"
+        if missed.stayed:
+            homes = _all(missed.stayed)
+            yield f"homes billed after their last day; before you serve, correct their moves: {homes}"
         if (day := missed.other_tariff) is not None:
             place = folder / "tariffs" / f"{day}.yaml"
             yield f"{day} has a newer tariff: make it the market's tariff, and copy it to {place}"

@@ -9,6 +9,7 @@ import numpy as np
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from chaincode.api.records import split_party
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef, Vouched
 from chaincode.metering.records import Quality as Vouching
@@ -97,6 +98,10 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
             f"no bills: no home's readings are complete{warning}", INCOMPLETE if warning else DONE
         )
     parties = [market.town.party(home) for home in known]
+    stored = market.records.billed_homes(slots.start).difference(lost)
+    sums_version, lacking = _standing_sums(before, parties, stored)
+    if lacking:
+        warning += f"; the sums stay until the readings of {_some(lacking)} are back"
     private = trades_of_day(market, declared, day, also_billed=parties)
     statements = make_statements(
         PeriodRef(organisation=market.settings.organisation, slot_start_s=slots.start),
@@ -118,8 +123,11 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     await _vouch(
         market, [each for each in statements if each.party_id in unsigned and each.digest not in vouched]
     )
-    amounts = await settle(market.utility, statements, keep=market.records.put_statements)
-    await keep_community_day(market, period, households, statements, sum(amounts.values()))
+    amounts = await settle(
+        market.utility, statements, keep=market.records.put_statements, sums_version=sums_version
+    )
+    if not lacking:
+        await keep_community_day(market, period, households, statements, sum(amounts.values()))
     counts = {
         "by their meters": len(measured),
         "of them signed": len(signed),
@@ -127,8 +135,23 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         "for nothing after a move": len(known.keys() & absent),
     }
     ways = "".join(f", {count} {way}" for way, count in counts.items() if count)
-    note = f"{len(known)} homes billed{ways}, {sum(amounts.values()) / NANO:.2f} in all{warning}"
+    note = f"{len(amounts)} homes billed{ways}, {sum(amounts.values()) / NANO:.2f} in all{warning}"
     return DutyResult(note + _void_note(set(declared) - set(private)), INCOMPLETE if warning else DONE)
+
+
+def _standing_sums(
+    bills: Mapping[str, HomeBill], parties: Collection[str], stored: Collection[str]
+) -> tuple[int | None, list[str]]:
+    """Return the version of a day's sums that has homes whose readings a restore has lost, and those homes.
+
+    New sums would lack them, and take the neighbours' rebate. `parties` have readings, and the homes in
+    `stored` have statements.
+    """
+    versions = {bills[each].sums for each in parties if each in bills}
+    others = (bills[each] for each in bills.keys() - set(parties))
+    lacking = {split_party(each.party_id)[1]: each.sums for each in others if each.sums in versions}
+    lacking = {home: version for home, version in lacking.items() if home not in stored}
+    return max(lacking.values(), default=None), sorted(lacking)
 
 
 def _void_note(void: Collection[PrivateTrade]) -> str:

@@ -18,6 +18,7 @@ from market.backup.lost_invoices import resume
 from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
 from market.grid.operator import read_event
+from market.office.moves import Move, move
 from market.service.duties.grid_services import audit_event, serve_grid
 from market.service.duties.opening import open_days, usual_mandate
 from market.service.duties.spot_prices import set_prices
@@ -42,7 +43,7 @@ from tests.market.replay.days import TARIFF
 from tests.market.service.duties import test_grid_services as grid
 from tests.market.service.duties import test_spot_prices as spot
 from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
-from tests.market.service.town import OPENS, bill_of, morning_after, start_s
+from tests.market.service.town import OPENS, bill_of, morning_after, start_s, write_readings
 from tests.releases.shell import run
 
 pytestmark = pytest.mark.long
@@ -183,6 +184,69 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
             assert market.records.household("bob").until == DAYS[0]
             for home in ("ann", "cleo"):
                 await market.agent(home).evaluate("registry:list_agents", {}, dict)
+
+
+WEEK = [DAYS[0] + timedelta(days=more) for more in range(7)]
+STAYING = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
+
+
+async def amounts_nano(market, days):
+    return [[(await bill_of(market, home, day)).amount_nano for day in days] for home in ("ann", "bob")]
+
+
+async def test_a_move_that_was_entered_late_gets_its_own_last_day_again(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, STAYING) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            await live(running, WEEK[:2])
+            file = back_up(old, tmp_path).file
+            await live(running, WEEK[2:3])
+            move(old, running.records, Move(home="ann", last_day=WEEK[0]), today=WEEK[3])
+            await live(running, WEEK[3:4])
+            before = await amounts_nano(running, WEEK[:3])
+        new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        async with connected(new, clock) as market:
+            assert (missed.left, market.records.household("ann").until) == (["ann"], WEEK[0])
+            for day in missed.billed_days:
+                deliver(new, day)
+            await live(market, WEEK[4:5])
+            assert await amounts_nano(market, WEEK[:3]) == before
+            [statement] = market.records.statements(start_s(WEEK[1]), start_s(WEEK[2]), home="ann")
+            assert statement.digest == (await bill_of(market, "ann", WEEK[1])).digest
+
+
+async def test_a_restore_names_a_home_whose_move_out_was_taken_back(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    homes = [Household(home="ann", meter="AT1", until=WEEK[0]), STAYING[1]]
+    with town_on_a_network(tmp_path, clock, homes) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            file = back_up(old, tmp_path).file
+            move(old, running.records, Move(home="ann", stays=True), today=OPENS)
+            await live(running, WEEK[:2])
+        _, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        assert (missed.stayed, missed.left) == (["ann"], [])
+
+
+async def test_a_home_whose_readings_are_lost_stays_in_the_sums_of_its_neighbours(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, STAYING) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            file = back_up(old, tmp_path).file
+            await live(running, WEEK[:1])
+            before = await amounts_nano(running, WEEK[:1])
+        new, _ = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        async with connected(new, clock) as market:
+            write_readings(new.inbox / "ann.csv", WEEK[0], meters=["AT1"])
+            note = await morning_after(market, WEEK[0])
+            assert await amounts_nano(market, WEEK[:1]) == before
+            assert "the sums stay until the readings of bob are back" in note
+
+            deliver(new, WEEK[0], ann_kwh="0.6")
+            await morning_after(market, WEEK[0])
+            assert [(await bill_of(market, home, WEEK[0])).sums for home in ("ann", "bob")] == [2, 2]
 
 
 async def test_days_that_the_old_machine_opened_get_their_spot_prices(tmp_path):
