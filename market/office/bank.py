@@ -23,6 +23,7 @@ from market.billing.bank.camt import Delivery, read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import OpenItem, Receivables
 from market.billing.bank.journal import JournalStep, Summary, append
+from market.billing.bank.reserves import renew_lapsing
 from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import (
@@ -256,13 +257,17 @@ async def catch_up(
 ) -> Receivables | None:
     """Reconcile the bank journal with the ledger's payments, and return the receivables.
 
-    Returns None without bank files, and while a restore holds the invoices.
+    Returns None without bank files, and while a restore holds the invoices; reservations go on then.
 
     Raises
     ------
     BillingError, ClientError : another writer is at work, a file is damaged, or the ledger is down
     """
-    if not (folder / BANK).is_dir() or read_gap(folder).held_since_s is not None:
+    if not (folder / BANK).is_dir():
+        return None
+    if read_gap(folder).held_since_s is not None:
+        if count:
+            await renew_lapsing(await asyncio.to_thread(Receivables, folder), client)
         return None
     with writing(folder):
         require_whole(folder)  # else the ledger would be made to follow a journal with a hole

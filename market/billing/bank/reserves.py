@@ -37,6 +37,11 @@ async def reserve_for_books(books: Receivables, client: LedgerClient) -> None:
     await _reserve(client, [*_credits(books), *_unpaid(books)])
 
 
+async def renew_lapsing(books: Receivables, client: LedgerClient) -> None:
+    """Renew only the reservations that lapse: after a restore, no payment may come to end the others."""
+    await _reserve(client, list(_unpaid(books)))
+
+
 async def reserve_for_run(
     client: LedgerClient, new: Iterable[IssuedInvoice], before: Mapping[str, Account]
 ) -> bool:

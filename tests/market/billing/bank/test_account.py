@@ -18,6 +18,7 @@ from market.billing.bank.waiting import doubt_waiting
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.corrections import whole_of
 from market.billing.invoicing.issued import Special
+from market.billing.invoicing.numbering import Gap, write_gap
 from market.office import bank_files
 from market.office.accounts import join
 from market.office.bank import catch_up
@@ -307,6 +308,16 @@ async def test_the_refund_of_a_written_off_invoice_is_reserved_until_that_is_no_
         await give_away(office, "tom", 1)
     office.market.ledger.advance_to(3 * DAY_S)
     await give_away(office, "tom", 3_000)
+
+
+async def test_a_reservation_is_renewed_while_a_restore_holds_the_invoices(office):
+    await office.desk().write_off([4], "insolvent", book=True)
+    write_gap(office.folder, Gap(held_since_s=0))
+    office.market.ledger.advance_to(3 * DAY_S)
+    assert await catch_up(office.folder, office.client, TODAY) is None
+    office.bill("tom", -3_000)
+    with pytest.raises(Refused, match="INSUFFICIENT_FUNDS"):
+        await give_away(office, "tom", 1)
 
 
 async def test_a_credit_note_whose_payout_waits_is_not_given_away(office, add):
