@@ -20,10 +20,12 @@ from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.texts import mail_text, reminder_title
 from market.billing.pdf.invoice_sentences import title_of
 from market.billing.wording import Wording
+from market.office.change_log import author_of, log_action
 from market.office.customers import customers_of
 from market.town.folder import Town
 from market.town.mail import MOST_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.town.records import Records
+from market.town.records.change_log import ChangeSubject
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom import DAY_S
 from wattloom.processes import check_stop
@@ -35,6 +37,7 @@ GIVE_UP_AFTER_S: Final = 7 * DAY_S
 
 
 class _Letter(NamedTuple):
+    home: str
     customer: Customer
     address: str
     title: str
@@ -54,11 +57,15 @@ def mailings_of(town: Town) -> list[Mailing]:
 
 @dataclass
 class PostRoom:
-    """Sends documents at one time. Its methods raise `BillingError` before they send anything."""
+    """Sends documents at one time. Its methods raise `BillingError` before they send anything.
+
+    The log of changes has each document that is sent by name; `by` is as in `author_of`.
+    """
 
     town: Town
     records: Records
     now_s: int
+    by: str = ""
 
     def chosen(self, documents: Sequence[str] = (), *, again: bool = False) -> list[Mailing]:
         """Return the named documents, or else all that wait. One that may have left needs `again`."""
@@ -92,6 +99,8 @@ class PostRoom:
         if (settings := self.town.settings.mail) is None:
             raise BillingError("there is no mail server; name one under [mail] in market.toml")
         require_resumed(self.town.invoices)
+        if documents:
+            self.records.require_writable()
         unanswered = 0
         with outbox.sending(self.town.invoices):
             for each in self.chosen(documents, again=again):
@@ -107,6 +116,9 @@ class PostRoom:
                     yield replace(each, reason=str(damage))
                     continue
                 done = outbox.record(self.town.invoices, self._send(settings, each, letter))
+                if documents:
+                    texts = {"document": done.document, "email": done.address}
+                    log_action(self.records, author_of(self.by), ChangeSubject.MAIL, letter.home, {}, texts)
                 unanswered = (
                     0 if done.state is MailState.SENT else unanswered + (done.state is MailState.UNSURE)
                 )
@@ -161,11 +173,13 @@ class PostRoom:
         words = Wording((reminder or issued).customer.language, issued.invoice.currency)
         if reminder is None:
             pdf = folder / issued.month / f"{issued.home}-{number}.pdf"
-            return _Letter(customer, address, title_of(issued, words), words, pdf)
+            return _Letter(issued.home, customer, address, title_of(issued, words), words, pdf)
         has_changed = any(self._open_cents.get(each.number) != each.open_cents for each in reminder.lines)
         is_outdated = has_changed or self._today > reminder.pay_by
         title = reminder_title(reminder, words)
-        return _Letter(customer, address, title, words, reminders.pdf_of(folder, number), is_outdated)
+        return _Letter(
+            issued.home, customer, address, title, words, reminders.pdf_of(folder, number), is_outdated
+        )
 
     @cached_property
     def _customers(self) -> Customers:

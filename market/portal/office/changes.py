@@ -133,6 +133,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.ERASURE: gettext("A resident has asked for erasure"),
         ChangeSubject.BANK: gettext("Payments"),
         ChangeSubject.DOCUMENT: gettext("Document written"),
+        ChangeSubject.MAIL: gettext("Document by e-mail"),
         ChangeSubject.GRID: gettext("For the grid operator"),
     }
 

@@ -14,7 +14,7 @@ from market.office.mailing import PostRoom, mailings_of
 from market.office.reminders import ListedReminder, ReminderRun, listed, preview_reminders, write_reminders
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.office.bank import SHOWN, at_desk
@@ -88,7 +88,9 @@ def send() -> ResponseReturnValue:
     named = [f"{form.get('kind')}-{form['number'].strip()}"] if "number" in form else []
     # The form says which attempt the clerk saw, so that a reload or a second click sends nothing.
     seen_s = form.get("seen_s", 0, type=int)
-    room = PostRoom(portal.town, portal.records, max(int(portal.now_s()), _mail().last_s + 1))
+    room = PostRoom(
+        portal.town, portal.records, max(int(portal.now_s()), _mail().last_s + 1), the_account().name
+    )
     if "again" in form and any(e.last_s > seen_s for e in mailings_of(portal.town) if e.document in named):
         raise ConsoleError(gettext("This document has been sent meanwhile. Open the page again."), 409)
     sent = list(islice(room.send(named, again="again" in form), MOST_SENT))

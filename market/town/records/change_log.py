@@ -50,6 +50,7 @@ class ChangeSubject(StrEnum):
     ERASURE = "erasure"
     BANK = "bank"
     DOCUMENT = "document"
+    MAIL = "mail"
     GRID = "grid"
     SHARING = "sharing"
     """Only for what the sharing key said at the last look; its changes are entries about the `TARIFF`."""

@@ -73,6 +73,17 @@ def test_a_clerk_reminds_and_sends_and_a_second_click_repeats_nothing(office):
         assert browser.post("/office/mail").status_code == status
 
 
+def test_the_log_names_the_clerk_who_sends_a_document(office):
+    office.staff.post("/office/mail", data={"kind": "invoice", "number": "1"})
+    with office.portal.records.change_log() as log:
+        [entry] = log.entries(home="ann", most=1)
+    assert (entry.subject, entry.by.way, bool(entry.by.name)) == ("mail", "portal", True)
+    assert [each.after for each in entry.fields] == ["invoice-1", "ann@example.org"]
+    assert (
+        "Dokument per E-Mail" in office.staff.get("/office/changes", headers={"Accept-Language": "de"}).text
+    )
+
+
 def test_commands_preview_write_and_send(office):
     assert "there is no mail server" in run(office, "mail", "--send").output
     mail = office.town.settings.mail
