@@ -91,6 +91,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     connection_kw : grid connection limit, in either direction
     car_wish : "charge now" or "ready by"; it goes before the car's usual times
     wants_erasure : its records are erased once its last day is billed for good
+    leaves_by : the day after it asked for erasure; its last day may be corrected up to this one
     since, until : first and last day on which it takes part; None: no end is known. A home whose
         move-in was taken back has its last day before its first
     trades_from : its agent makes no trades for days before; what is left over is shared all the same
@@ -111,6 +112,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     since: date | None = None
     until: date | None = None
     wants_erasure: bool = False
+    leaves_by: date | UnsetType = UNSET
     trades_from: date | None = None
     agent_orders: bool = False
     consents: tuple[Consent, ...] = ON_JOINING
@@ -120,6 +122,11 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     def is_hosted(self) -> bool:
         """Whether the utility runs the home's agent, rather than the home itself."""
         return not self.own_agent
+
+    @property
+    def latest_day(self) -> date:
+        """The latest last day that staff may enter; only a request for erasure limits it."""
+        return (self.leaves_by or self.until or date.max) if self.wants_erasure else date.max
 
     def allows(self, purpose: Purpose) -> bool:
         """Tell whether it consents to a use of its data."""

@@ -133,7 +133,7 @@ class ImportRoster:
             yield CellProblem(
                 "days before %(day)s cannot be billed any more; write a later one", "since", day=earliest
             )
-        if before and before.wants_erasure and (home.until or date.max) > (before.until or date.max):
+        if before and (home.until or date.max) > before.latest_day:
             yield CellProblem(
                 "the home has asked for erasure; leave its last day, %(day)s", "until", day=before.until
             )

@@ -72,8 +72,8 @@ def with_days(home: Household, *, until: date | None, since: date | None = None)
     since = since or home.since
     if since and until and (since - until).days > 1:
         raise ChangeRefused(RefusalReason.ENDS_BEFORE, home=home.home, until=until, since=since)
-    if home.wants_erasure and (until or date.max) > (home.until or date.max):
-        raise ChangeRefused(RefusalReason.ERASED, home=home.home, until=home.until)
+    if (until or date.max) > home.latest_day:
+        raise ChangeRefused(RefusalReason.ERASED, home=home.home, until=home.latest_day)
     return replace(home, since=since, until=until)
 
 

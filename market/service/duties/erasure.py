@@ -45,7 +45,10 @@ def erasure_day(last: date) -> date:
 
 def ask_for_erasure(records: Records, household: Household, today: date) -> None:
     """Set a home's last day, and mark it to be erased when its bills are final."""
-    records.change_household(household.home, until=last_day(household, today), wants_erasure=True)
+    leaves_by = min(household.latest_day, today + timedelta(days=1))
+    records.change_household(
+        household.home, until=last_day(household, today), wants_erasure=True, leaves_by=leaves_by
+    )
 
 
 def erase_due(town: Town, records: Records, today: date) -> list[str]:

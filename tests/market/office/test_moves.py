@@ -15,6 +15,7 @@ from market.commands.market.main import app
 from market.data.curves.quality import Quality
 from market.local_time import SlotCalendar, time_zone
 from market.office.moves import MeterChange, Move, _slot_start_s, change_meter, move
+from market.service.duties.erasure import ask_for_erasure
 from market.town.agenda import Duty, Event
 from market.town.folder import Town
 from market.town.periods import METERS, keep_readings
@@ -295,3 +296,21 @@ def test_a_next_tenant_gets_keys_on_the_day_on_which_the_market_was_made(tmp_pat
     with closing(town.records()) as records:
         assert Clerk(town, records).move(last_day=DAYS[1], next_home="cleo").new_homes == ["cleo"]
     assert parse(town.member("cleo").certificate).not_before_s <= noon_s
+
+
+def test_a_request_for_erasure_does_not_keep_a_wrong_last_day_from_being_corrected(read):
+    read.move(last_day=DAYS[0], next_home="cleo")
+    ask_for_erasure(read.records, read.records.household("ann"), DAYS[2])
+    ask_for_erasure(read.records, read.records.household("ann"), TODAY)  # as a restore repeats it
+    read.move(last_day=DAYS[3], next_home="cleo")
+    assert read.kept("ann") == [100, 200, 300, 400, None]
+    for fields in ({"last_day": DAYS[4], "next_home": "cleo"}, {"stays": True}):
+        with pytest.raises(ChangeRefused, match=f"leaves on {DAYS[3]} at the latest"):
+            read.move(**fields)
+
+
+def test_a_last_day_that_was_entered_too_early_after_a_request_for_erasure_can_be_put_back(read):
+    ask_for_erasure(read.records, read.records.household("ann"), DAYS[3])
+    read.move(last_day=DAYS[0])
+    read.move(last_day=DAYS[4])
+    assert read.kept("ann") == [100, 200, 300, 400, 500]
