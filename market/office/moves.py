@@ -85,6 +85,7 @@ class ChangeResult(msgspec.Struct, frozen=True, kw_only=True):
     ------
     homes : those that it changes, as they are afterwards
     new_homes : the names among them that had no home before
+    reused_homes : those whose move-in had been taken back; they keep their customer, accounts and devices
     days : days that are over, whose readings and bills follow
     files : names of the meter files that were imported again
     """
@@ -92,6 +93,7 @@ class ChangeResult(msgspec.Struct, frozen=True, kw_only=True):
     is_saved: bool
     homes: list[Tenancy]
     new_homes: list[str]
+    reused_homes: list[str]
     days: list[date]
     files: list[str]
 
@@ -231,7 +233,7 @@ def _moved(reported: Move, calendar: SlotCalendar, known: Mapping[str, Household
         return [old, replace(after, until=after.since - DAY)]
     if not reported.next_home:
         return [old]
-    if old.until is None:
+    if old.until is None or old.until == date.max:
         raise ChangeRefused(RefusalReason.NO_LAST_DAY, home=old.home, other=reported.next_home)
     since = reported.next_first_day or old.until + DAY
     if since <= old.until:
@@ -243,7 +245,7 @@ def _moved(reported: Move, calendar: SlotCalendar, known: Mapping[str, Household
         return [old, with_days(new, since=since, until=new.until)]
     if new is not None and (new.home == old.home or not _is_taken_back(new)):
         raise NameTaken(home=new.home)
-    new = new or Household(home=reported.next_home, meter=old.meter, connection_kw=old.connection_kw)
+    new = replace(new or Household(home=reported.next_home, meter=old.meter), connection_kw=old.connection_kw)
     new = replace(new, meter=old.meter, feed_in_meter=old.feed_in_meter, former_meters=old.former_meters)
     return [old, with_days(new, since=since, until=None)]
 
@@ -282,10 +284,12 @@ def _change(
     log = partial(log_homes, town, by or command_user(), {})
     change = town.change_periods(records, plan, today=today, now_s=now_s, save=save, log=log)
     changed: Sequence[Household] = [each for each in change.homes if each != change.before.get(each.home)]
+    taken_back = {each.home for each in change.before.values() if _is_taken_back(each)}
     return ChangeResult(
         is_saved=save,
         homes=[tenancy_of(each, town.settings.calendar) for each in changed],
         new_homes=[each.home for each in changed if each.home not in change.before],
+        reused_homes=[each.home for each in changed if each.home in taken_back and not _is_taken_back(each)],
         days=[day for day in change.days if min(town.tariffs.first_days(), default=today) <= day < today],
         files=[],
     )

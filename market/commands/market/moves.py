@@ -12,7 +12,7 @@ from market.office import moves
 from market.office.moves import ChangeResult, MeterChange, MeterTime, Move
 from market.office.today import market_today
 from market.town.folder import Town
-from wattloom.terminal import AsJson, fail, show_json
+from wattloom.terminal import AsJson, fail, show_json, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Name = Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")]
@@ -130,6 +130,11 @@ def _show(town: Town, outcome: ChangeResult, *, as_json: bool) -> None:
         typer.echo(f"{_span(outcome.days)}: readings follow at once, bills the next morning, then invoices")
     for name in outcome.files:
         typer.echo(f"{name}: is taken again")
+    for name in outcome.reused_homes:
+        warn(
+            f"{name}: was taken back, and keeps its customer, portal accounts and devices. If somebody else "
+            "moves in, take this move back with --stays, and enter it with a new name"
+        )
     if not outcome.homes:
         typer.echo("nothing changes: this is entered already")
     elif not outcome.is_saved:

@@ -314,3 +314,19 @@ def test_a_last_day_that_was_entered_too_early_after_a_request_for_erasure_can_b
     read.move(last_day=DAYS[0])
     read.move(last_day=DAYS[4])
     assert read.kept("ann") == [100, 200, 300, 400, 500]
+
+
+def test_a_name_that_was_taken_back_is_pointed_out_and_gets_the_connection_of_its_new_place(clerk):
+    clerk.records.change_household("bob", connection_kw=30.0)
+    assert clerk.move(last_day=DAYS[1], next_home="cleo").reused_homes == []
+    clerk.move(stays=True)
+    assert clerk.move(home="bob", last_day=DAYS[1], next_home="cleo", save=False).reused_homes == ["cleo"]
+    clerk.move(home="bob", last_day=DAYS[1], next_home="cleo")
+    assert clerk.records.household("cleo").connection_kw == 30.0
+    assert clerk.move(home="bob", last_day=DAYS[2], next_home="cleo").reused_homes == []
+
+
+def test_nobody_follows_a_home_whose_last_day_is_the_last_of_the_calendar(clerk):
+    clerk.records.change_household("ann", until=date.max)
+    with pytest.raises(ChangeRefused, match="has no last day"):
+        clerk.move(next_home="cleo")
