@@ -84,6 +84,8 @@ def pair() -> Response:
         _refuse(
             403, "the pairing code is wrong, used, or older than ten minutes; get a new one in the portal"
         )
+    if moving.has_left(portal, household):
+        _refuse(403, "the home has left the market, so no agent can run for it")
     now_s = int(portal.now_s())
     days = portal.records.readings(
         now_s - (HISTORY_DAYS + 1) * DAY_S, now_s + 1, source=Source.LIVE, home=household.home

@@ -44,9 +44,11 @@ def place() -> PageResponse[AgentPlace]:
 @bp.post("/home/agent-code")
 def new_code() -> ResponseReturnValue:
     """Show a new pairing code, once."""
-    home = own_household().home
+    household = own_household()
     require_password()
-    code = moving.begin(the_portal(), home, the_account())
+    if moving.has_left(the_portal(), household):
+        raise FormRefused(gettext("Your home has left the market, so no agent can run for it."))
+    code = moving.begin(the_portal(), household.home, the_account())
     return render_template("agent.html", figures=_place(), code=code, url=request.url_root.rstrip("/"))
 
 

@@ -6,6 +6,7 @@ the household's record says where its agent runs. A browser that keeps the home'
 
 import hmac
 import time
+from datetime import timedelta
 from hashlib import sha256
 from pathlib import Path
 from typing import Annotated, Final
@@ -50,6 +51,11 @@ class Pairing(msgspec.Struct, frozen=True, kw_only=True):
     is_ready: bool = False
     account: str = ""
     sessions: int = 0
+
+
+def has_left(portal: Portal, household: Household) -> bool:
+    """Tell whether a home's keys have ended, as they do on the second day after its last."""
+    return household.until is not None and household.until < portal.today() - timedelta(days=1)
 
 
 def begin(portal: Portal, home: str, by: Account) -> str:

@@ -1,6 +1,7 @@
 # ruff: noqa: F811 - fixtures of other files
 import re
 import time
+from datetime import timedelta
 from decimal import Decimal
 from unittest.mock import patch
 
@@ -227,3 +228,11 @@ def test_an_agent_gets_no_signature_for_a_trade_that_it_could_make_after_its_key
 
     assert ask(-1).status_code == 200
     assert (ask(900).status_code, ask(900).json["is_final"]) == (422, False)
+
+
+def test_a_home_whose_keys_have_ended_with_its_move_neither_gets_a_code_nor_uses_one(app, portal, family):
+    code = code_of(family)
+    portal.records.change_household(HOME, until=portal.today() - timedelta(days=2))
+    refused = family.post("/home/agent-code", data=KNOWN)
+    assert (refused.status_code, "pairing-code" in refused.text) == (422, False)
+    assert Computer(app).pair(code).status_code == 403
