@@ -40,8 +40,16 @@ def changes() -> PageResponse[ChangesList]:
     found = list_changes(portal.town, portal.records, home=home, before=before, most=SHOWN)
     shown = {each.home for each in found.changes} | {each.home for each in found.unapproved}
     note_visits((shown | {each.home for each in found.notices}) - {""}, CUSTOMER)
+    erased = shown - portal.records.households_of(shown).keys()
     return show(
-        "changes.html", found, home=home, most=SHOWN, me=the_author(), subjects=_subjects(), ways=_ways()
+        "changes.html",
+        found,
+        home=home,
+        most=SHOWN,
+        me=the_author(),
+        subjects=_subjects(),
+        ways=_ways(),
+        erased=erased,
     )
 
 

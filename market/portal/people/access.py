@@ -64,8 +64,9 @@ def sees_customer() -> bool:
 
 
 def sign_in_names(home: str) -> list[str]:
-    """Return the names of a home's accounts; none for an auditor, since many are e-mail addresses."""
-    return [each.name for each in the_portal().accounts.of_home(home)] if sees_customer() else []
+    """Return the names of a home's accounts to residents and staff; many are e-mail addresses."""
+    is_told = the_account().role in {Role.HOME, Role.STAFF}
+    return [each.name for each in the_portal().accounts.of_home(home)] if is_told else []
 
 
 def first_page(account: Account) -> str:

@@ -169,3 +169,20 @@ def test_a_home_sees_the_name_of_todays_tariff_and_not_of_the_next(sign_in, port
     for name, first in (("Present prices", today), ("Coming prices", today + timedelta(days=1))):
         tariffs.add(structs.replace(tariffs.newest(), name=name), first)
     assert "Present prices" in sign_in("home0001").get("/home").text
+
+
+def test_a_guest_is_not_told_the_names_by_which_others_sign_in(sign_in):
+    home, guest = sign_in("home0001"), sign_in("home0001", Role.GUEST)
+    for page in ("/home", "/home.json", "/home/erasure", "/home/erasure.json"):
+        assert "guest@home0001" in home.get(page).text
+        assert "home@home0001" not in guest.get(page).text
+
+
+def test_the_log_has_no_link_to_the_page_of_an_erased_home(sign_in, portal, town):
+    sign_in("home0001").post("/home/erasure", data=ERASE)
+    staff, link = sign_in("", Role.STAFF), 'href="/office/homes/home0001"'
+    assert link in staff.get("/office/changes").text
+    erase_due(town, portal.records, date.max)
+    page = staff.get("/office/changes").text
+    assert "home0001" in page
+    assert link not in page
