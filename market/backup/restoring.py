@@ -32,6 +32,9 @@ from wattloom.errors import WattloomError
 SCRATCH: Final = ".restoring"
 """Inside the new folder, which may be a mount point whose parent the market's user cannot write."""
 
+MOVING: Final = ".moving"
+"""Inside `SCRATCH`: the names of the entries that are being moved into the new folder, one a line."""
+
 PATIENCE_S: Final = 2.0
 """Timeout of the check whether the old ledger still answers, s."""
 
@@ -122,25 +125,47 @@ def _filling(folder: Path) -> Iterator[Path]:
     """Yield a private folder; on success move its contents into `folder`, the settings last."""
     is_new = not folder.exists()
     if not is_new and (
-        not folder.is_dir() or {each.name for each in folder.iterdir()} - {SCRATCH, "lost+found"}
+        not folder.is_dir()
+        or {each.name for each in folder.iterdir()} - {SCRATCH, "lost+found", *_half_moved(folder)}
     ):
         raise BackupError(f"{folder}: is not empty, and nothing is overwritten; name a new folder")
     scratch = folder.absolute() / SCRATCH
     files.make_folder(folder)
-    shutil.rmtree(scratch, ignore_errors=True)  # of a restore that was killed
+    _clear_up(folder)  # after a restore that was killed
     try:
         folder.chmod(0o700)  # first: it fails in another user's folder, and databases cannot be unfilled
         scratch.mkdir(mode=0o700)
         yield scratch
+        entries = sorted(scratch.iterdir(), key=lambda each: each.name == SETTINGS)
+        (scratch / MOVING).write_bytes(b"\n".join(os.fsencode(each.name) for each in entries))
         _make_durable(scratch)
-        for each in sorted(scratch.iterdir(), key=lambda each: each.name == SETTINGS):
+        for each in entries:
             each.rename(folder / each.name)
     finally:
-        shutil.rmtree(scratch, ignore_errors=True)
+        _clear_up(folder)
         if is_new:
             with suppress(OSError):  # it is full, unless the restore has failed
                 folder.rmdir()
     files.sync_folder(folder)
+
+
+def _half_moved(folder: Path) -> set[str]:
+    """Return the names of the entries that an unfinished restore has moved into a folder."""
+    scratch = folder / SCRATCH
+    if not ((scratch / MOVING).exists() and (scratch / SETTINGS).exists()):  # the settings are moved last
+        return set()
+    listed = os.fsdecode((scratch / MOVING).read_bytes()).split("\n")
+    return {
+        each.name for each in folder.iterdir() if each.name in listed and not (scratch / each.name).exists()
+    }
+
+
+def _clear_up(folder: Path) -> None:
+    """Delete the private folder of a restore, and what an unfinished one has moved out of it."""
+    with suppress(OSError):
+        for name in _half_moved(folder):
+            (folder / name).rename(folder / SCRATCH / name)
+        shutil.rmtree(folder / SCRATCH, ignore_errors=True)
 
 
 def _make_durable(folder: Path) -> None:

@@ -5,6 +5,8 @@ import stat
 import time
 from contextlib import closing
 from datetime import date
+from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -254,3 +256,25 @@ async def test_a_move_that_only_the_copy_shows_holds_the_old_tenants_invoice_bac
     assert (held.home, "bills its meter to eve" in held.reasons[0]) == ("ann", True)
     enter_move(town)
     assert (await invoices(town), last_run(town).held) == (sent, [])
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_restore_that_ends_while_it_moves_the_files_does_not_block_the_next(lost, tmp_path, is_killed):
+    folder, rename = tmp_path / "town", Path.rename
+
+    def rename_until_the_settings(path, target):
+        if target == folder / "market.toml":
+            shutil.copytree(folder, tmp_path / "killed")
+            raise KeyboardInterrupt
+        return rename(path, target)
+
+    with patch.object(Path, "rename", rename_until_the_settings), pytest.raises(KeyboardInterrupt):
+        restored(lost.after, folder)
+    if is_killed:
+        folder = tmp_path / "killed"
+        (folder / "notes").touch()
+        with pytest.raises(BackupError, match="is not empty"):
+            restored(lost.after, folder)
+        (folder / "notes").unlink()
+    town, _ = restored(lost.after, folder)
+    assert not list(town.path.glob(".*"))
