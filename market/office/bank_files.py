@@ -15,7 +15,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction
 from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, preview, unbanked
 from market.billing.bank.renewing import BankFile
-from market.billing.invoicing.numbering import note_written, require_resumed, writing
+from market.billing.invoicing.numbering import note_written, read_gap, require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
 from market.office.change_log import log_bank_work
 from market.office.customers import customers_of
@@ -54,12 +54,14 @@ class BankFilesState(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     ready : the payments that will go into the next files, as far as the homes' accounts cover the payouts
+    is_held : whether no file can be written until `resume-invoices` has ended a restore
     """
 
     today: date
     files: list[BankFile]
     ready: list[ReadyPayment]
     waiting: list[WaitingPayment]
+    is_held: bool = False
 
 
 class Renewed(msgspec.Struct, frozen=True, kw_only=True):
@@ -85,6 +87,7 @@ def state_of(town: Town, records: Records, today: date) -> BankFilesState:
         files=renewing.list_files(folder, today=today),
         ready=_payments(plan.ready),
         waiting=_waiting(plan.waiting),
+        is_held=read_gap(folder).held_since_s is not None,
     )
 
 

@@ -63,7 +63,7 @@ def bank_files(
 
     The exit code is 1 while a payment waits for you.
     """
-    from market.billing.invoicing.numbering import InvoicesHeld, read_gap
+    from market.billing.invoicing.numbering import InvoicesHeld
     from market.billing.invoicing.ranges import name_invoices
     from market.office import bank_files as office
     from market.town.ledger import endpoint_of  # loads the service
@@ -97,12 +97,12 @@ def bank_files(
         if write:
             written = on_ledger(lambda bank: office.write_ready(town, records, bank, today))
         state = office.state_of(town, records, today)
-    if is_held := read_gap(town.invoices).held_since_s is not None:
+    if state.is_held:
         warn(f"the bank may have these payments already: {InvoicesHeld(town.invoices)}")
     if as_json:
         show_json(msgspec.to_builtins(state) | {"written": written})
     else:
-        _show_state(named, state, is_held=is_held)
+        _show_state(named, state)
         for name in written:
             typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
     raise typer.Exit(1 if state.waiting else 0)
@@ -156,7 +156,7 @@ def bookkeeping(
     raise typer.Exit(1 if export.problems else 0)
 
 
-def _show_state(named: Named, state: "BankFilesState", *, is_held: bool) -> None:
+def _show_state(named: Named, state: "BankFilesState") -> None:
     rows = []
     for each in state.files[:FILES]:
         is_late = each.hand_in_by < state.today
@@ -179,7 +179,7 @@ def _show_state(named: Named, state: "BankFilesState", *, is_held: bool) -> None
         )
     if state.ready:
         _show_payments(named, state.ready)
-        step = "wait for resume-invoices" if is_held else "are ready; put them into a file with --write"
+        step = "wait for resume-invoices" if state.is_held else "are ready; put them into a file with --write"
         typer.echo(f"these payments {step}")
     _show_waiting(named, state.waiting)
 
