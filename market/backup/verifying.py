@@ -90,7 +90,7 @@ def _check_databases(folder: Path) -> None:
 def _check_keys(folder: Path) -> None:
     town = Town(folder)
     homes = [row[0] for row in databases.ask(folder / "records.db", "SELECT home FROM households")]
-    erased = {folder.name for folder in town.keys.glob("*/") if folder.is_dir() and not any(folder.iterdir())}
+    erased = town.erased_homes()
     homes = [name for name in homes if name not in erased]
     for name in (*OFFICERS, *homes):
         town.member(name)

@@ -277,6 +277,10 @@ class Town:
         """Read the sharing key for days not yet opened, or the default key; raise `BillingError`."""
         return read_key(self.path / self.settings.sharing) if self.settings.sharing else SharingKey()
 
+    def erased_homes(self) -> set[str]:
+        """Return the pseudonyms of erased homes, which stay taken as empty folders of keys."""
+        return {each.name for each in self.keys.glob("*/") if each.is_dir() and not any(each.iterdir())}
+
     def party(self, name: str) -> str:
         """Return the party id of one of the organisation's members."""
         return f"{self.settings.organisation}.{name}"

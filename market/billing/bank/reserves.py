@@ -34,7 +34,12 @@ CORRECTED_DAYS: Final = 125
 
 async def reserve_for_books(books: Receivables, client: LedgerClient) -> None:
     """Reserve the credits that have not left the ledger, and what the ledger has counted without money."""
-    await _reserve(client, [*_credits(books), *_unpaid(books)])
+    await _reserve(client, reservations_of(books))
+
+
+def reservations_of(books: Receivables) -> list[Reservation]:
+    """Return the money on the ledger that the books count on."""
+    return [*_credits(books), *_unpaid(books)]
 
 
 async def renew_lapsing(books: Receivables, client: LedgerClient) -> None:

@@ -5,12 +5,14 @@ from contextlib import closing
 
 from chaincode.accounts.records import Account, Amount, Party, PaymentRef
 from market.billing.bank.collection import find_payments
+from market.billing.bank.items import Receivables
+from market.billing.bank.reserves import reservations_of
 from market.endpoint import LedgerClient
 from market.office.bank_files import as_bank
 from market.office.change_log import command_user, log_action
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
-from market.town.folder import GRID_OPERATOR, OFFICERS, Town
-from market.town.ledger import endpoint_of
+from market.town import ledger
+from market.town.folder import Town
 from market.town.records.change_log import ChangeSubject
 from market.units import money
 from wattloom.errors import WattloomError
@@ -25,15 +27,14 @@ def book_deposit(
 ) -> int:
     """Put a transfer into a home's account, once for each reference; return the balance then, in cents.
 
-    With `pays_back` the transfer went to the family, whose home may be erased by now.
+    With `pays_back` the transfer goes to the family. The home may be erased by now.
 
     Raises
     ------
     DepositRefused, ClientError
     """
     with closing(town.records()) as records:
-        pseudonyms = {each.name for each in town.keys.iterdir()} - {*OFFICERS, GRID_OPERATOR}
-        if records.household(home) is None and not (pays_back and home in pseudonyms):
+        if records.household(home) is None and home not in town.erased_homes():
             raise DepositRefused(f"{home[:64]}: is no home of this market; check its name")
     if cents <= 0:
         raise DepositRefused("amount: must be above zero")
@@ -44,6 +45,8 @@ def book_deposit(
         party_id=town.party(home), reference=f"{'repaid' if pays_back else 'deposit'}-{reference}"
     )
     change_cents = -cents if pays_back else cents
+    reserved = reservations_of(Receivables(town.invoices)) if pays_back else []
+    reserved_nano = sum(each.amount_nano for each in reserved if each.party_id == payment.party_id)
 
     async def book(client: LedgerClient) -> int:
         for known in await find_payments(client, [payment]):
@@ -51,9 +54,11 @@ def book_deposit(
             raise DepositRefused(f"--reference {reference}: is booked for {home} already, with {amount}")
         party_id, amount_nano = payment.party_id, cents * NANO_PER_CENT
         before = await client.evaluate("accounts:statement", Party(party_id=party_id), Account)
-        if pays_back and amount_nano > before.own_nano:
-            own = money(before.own_nano // NANO_PER_CENT)
-            raise DepositRefused(f"amount: {home} has only {own} of its own free; pay back that at most")
+        if pays_back and amount_nano > (spare_nano := max(before.own_nano - reserved_nano, 0)):
+            free = f"{money(spare_nano // NANO_PER_CENT)} of its own free"
+            if reserved_nano:
+                free += f", beside {money(to_cents(reserved_nano))} that its invoices count on"
+            raise DepositRefused(f"amount: {home} has only {free}; pay back that at most")
         if save:
             paid = Amount(party_id=party_id, amount_nano=amount_nano, reference=payment.reference)
             await client.submit("accounts:burn" if pays_back else "accounts:mint", paid, Account)
@@ -61,7 +66,7 @@ def book_deposit(
 
     if save:
         town.require_log()
-    balance_cents = as_bank(town, endpoint_of(town), book)
+    balance_cents = as_bank(town, ledger.endpoint_of(town), book)
     if save:
         with closing(town.records()) as records:
             texts = {"amount": money(change_cents), "transfer": reference}

@@ -20,6 +20,7 @@ from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import read_terms
 from market.billing.pdf.particulars import missing_particulars
 from market.office.invoice_runs import after_restore
+from market.office.invoice_runs.former_homes import report_former_homes
 from market.office.invoice_runs.months import (
     MorePrices,
     Office,
@@ -153,7 +154,7 @@ async def make_plan(
         run.small.extend(Pending(home=home, month=each.month, cents=each.total_cents) for each in waiting)
     plan.new.extend(issuer.new)
     run.invoices.extend(Document.of(each.issued) for each in plan.new)
-    run.unpaid.extend(_unpaid(issuer, customers, through))
+    await report_former_homes(office, customers, issuer.sent, accounts, run)
     run.warnings.extend(old.warnings)
     if not town.settings.is_official and plan.new:
         run.warnings.extend(dict.fromkeys(one for each in plan.tariffs.values() for one in no_prices(each)))
@@ -219,11 +220,3 @@ def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: b
             f"{', '.join(name_days(early))}: not invoiced, because invoices begin on {from_day}; "
             f"see bill_closed_days_from in {SETTINGS}"
         )
-
-
-def _unpaid(issuer: Issuer, customers: Customers, through: date) -> Iterator[Pending]:
-    """Yield the credit that is still to be paid out to each home that has left."""
-    for home, sent in sorted(issuer.sent.items()):
-        until = customers.homes[home].until if home in customers.homes else None
-        if sent and until and until < months_later(through, 1) and sent[-1].payment.credit_cents > 0:
-            yield Pending(home=home, month=until.replace(day=1), cents=-sent[-1].payment.credit_cents)

@@ -22,6 +22,7 @@ from market.service.health.checks import town_checks
 from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
 from market.town.agenda import Duty, events_of
+from market.town.folder import SALT_KEY
 from tests.market.backup.towns import WITH_BANKS, june_town, live, restored
 from tests.market.portal.conftest import with_ledger
 from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
@@ -121,6 +122,8 @@ def test_no_payment_is_called_ready_while_a_restore_holds_the_invoices(town, sig
     write_gap(town.invoices, Gap(held_since_s=start_s(JULY)))
     said = attempt("market bank-files", town.path)
     assert ("are ready" in said.stdout, "resume-invoices" in said.stderr) == (False, True)
+    page = sign_in("", Role.STAFF).get("/office/bank-files").text
+    assert ('id="ready"' in page, "resume-invoices" in page) == (False, True)
 
 
 def test_a_deposit_is_paid_back_once_also_to_an_erased_home(town, portal, app):
@@ -132,10 +135,10 @@ def test_a_deposit_is_paid_back_once_also_to_an_erased_home(town, portal, app):
 
     paid_in = balance_cents(deposit("500", "one", "--book"))
     portal.records.erase("ann")
-    assert "is no home" in deposit("1", "two", "--book").stderr
-    (town.keys / "grid-operator").mkdir(exist_ok=True)
-    for officer in ("bank", "grid-operator"):
-        assert "is no home" in deposit("1", "two", "--pay-back", home=officer).stderr
+    shutil.rmtree(town.keys / "ann")
+    (town.keys / "ann").mkdir()
+    for name in ("bank", "nobody", SALT_KEY):
+        assert "is no home" in deposit("1", "two", "--pay-back", home=name).stderr
     assert "of its own free" in deposit("900", "two", "--pay-back", "--book").stderr
     assert balance_cents(deposit("20", "two", "--pay-back", "--book")) == paid_in - 2_000
     assert "already" in deposit("20", "two", "--pay-back", "--book").stderr
