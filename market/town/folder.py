@@ -377,7 +377,7 @@ class Town:
         return change
 
     def _checked(self, known: Mapping[str, Household], plan: HomesEdit, today: date) -> PeriodChange:
-        homes, calendar = plan(known), self.settings.calendar
+        homes, calendar = periods.with_meters_as_stored(known, plan(known)), self.settings.calendar
         opened, earliest = min(self.tariffs.first_days(), default=today), self.earliest_day(today)
         periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)
         for each in homes:
@@ -439,8 +439,10 @@ class Town:
         """
 
         def plan(known: Mapping[str, Household]) -> list[Household]:
+            nonlocal meter
             home = periods.with_days(periods.named(known, name), until=until or known[name].until)
-            renamed = replace(home, meter=meter or home.meter)
+            [renamed] = periods.with_meters_as_stored(known, [replace(home, meter=meter or home.meter)])
+            meter = meter and renamed.meter
             periods.require_own_meters({**known, name: renamed}.values(), self.settings.calendar)
             return [home]
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from market.agents.household import Household, MeterPeriod
 from market.agents.store import Reading, Source
 from market.data.curves.quality import Quality
+from market.data.meter_ids import ByMeter
 from market.local_time import SlotCalendar, local_time
 from market.town.records.changes import DayRows, Owner, Transaction
 from market.town.refusals import ChangeRefused, RefusalReason
@@ -86,6 +87,34 @@ def own_meters(
     if home.until is not None and home.until < date.max:
         end_s = min(end_s, calendar.slots_of(home.until).stop)
     return home.meters_between(start_s, end_s)
+
+
+def with_meters_as_stored(known: Mapping[str, Household], homes: Sequence[Household]) -> Sequence[Household]:
+    """Return changed homes in which an ID that is only grouped otherwise is spelled as it is stored.
+
+    Else one meter would pass for two, and files would bring readings for only one of them.
+    """
+    before = _meter_ids(known.values())
+    if _meter_ids(homes) <= before:
+        return homes
+    stored = ByMeter(dict.fromkeys(before & _meter_ids({**known, **{it.home: it for it in homes}}.values())))
+    return [
+        replace(
+            each,
+            meter=stored.spelling(each.meter),
+            feed_in_meter=stored.spelling(each.feed_in_meter),
+            former_meters=tuple(replace(it, meter=stored.spelling(it.meter)) for it in each.former_meters),
+        )
+        for each in homes
+    ]
+
+
+def _meter_ids(homes: Iterable[Household]) -> set[str]:
+    return {
+        meter
+        for each in homes
+        for meter in (each.meter, each.feed_in_meter, *(it.meter for it in each.former_meters))
+    }
 
 
 def require_own_meters(homes: Iterable[Household], calendar: SlotCalendar) -> None:

@@ -3,6 +3,7 @@
 import json
 from contextlib import closing
 from datetime import UTC, date, datetime, timedelta
+from functools import partial
 
 import pytest
 from typer.testing import CliRunner
@@ -330,3 +331,20 @@ def test_nobody_follows_a_home_whose_last_day_is_the_last_of_the_calendar(clerk)
     clerk.records.change_household("ann", until=date.max)
     with pytest.raises(ChangeRefused, match="has no last day"):
         clerk.move(next_home="cleo")
+
+
+def test_a_known_meter_that_is_typed_in_other_groups_is_the_same_meter(clerk):
+    clerk.town.change_home(clerk.records, "ann", until=DAYS[0], meter="AT0010001", today=TODAY)
+    with pytest.raises(ChangeRefused, match="ann has the meter AT0010001"):
+        clerk.change("AT 0010001", DAYS[0], 11, home="bob", feed_in=True)
+    clerk.town.add_homes([Household(home="cleo", meter="AT 001 0001", since=DAYS[1])], now_s=start_s(TODAY))
+    clerk.hand_in(DAYS[1], ["AT0010001"], "0.2")
+    assert clerk.kept("cleo")[1] == 200
+
+
+def test_a_home_may_regroup_its_own_meter_id_but_takes_no_other_homes(clerk):
+    rename = partial(clerk.town.change_home, clerk.records, until=None, today=TODAY)
+    for meter in ("AT 001 0001", "AT0010001"):
+        assert rename("ann", meter=meter).meter == meter
+    with pytest.raises(ChangeRefused, match="has the meter AT0010001"):
+        rename("bob", meter="AT 0010001")
