@@ -23,7 +23,7 @@ from market.billing.bank.camt import Delivery, read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import OpenItem, Receivables
 from market.billing.bank.journal import JournalStep, Summary, append
-from market.billing.bank.reserves import renew_lapsing
+from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import (
@@ -267,7 +267,7 @@ async def catch_up(
         return None
     if read_gap(folder).held_since_s is not None:
         if count:
-            await renew_lapsing(await asyncio.to_thread(Receivables, folder), client)
+            await reserve_for_books(await asyncio.to_thread(Receivables, folder), client)
         return None
     with writing(folder):
         require_whole(folder)  # else the ledger would be made to follow a journal with a hole

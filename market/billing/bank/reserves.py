@@ -28,6 +28,9 @@ AT_ONCE: Final = 16
 LAPSE_S: Final = 2 * DAY_S
 """Life of a reservation that no payment may end, s; the service renews it each morning."""
 
+CREDIT_LAPSE_S: Final = 60 * DAY_S
+"""Life of a credit's reservation, s: it outlasts an outage, and ends if a restore has lost its document."""
+
 CORRECTED_DAYS: Final = 125
 """Days after an invoice's period within which it may get a credit note."""
 
@@ -40,11 +43,6 @@ async def reserve_for_books(books: Receivables, client: LedgerClient) -> None:
 def reservations_of(books: Receivables) -> list[Reservation]:
     """Return the money on the ledger that the books count on."""
     return [*_credits(books), *_unpaid(books)]
-
-
-async def renew_lapsing(books: Receivables, client: LedgerClient) -> None:
-    """Renew only the reservations that lapse: after a restore, no payment may come to end the others."""
-    await _reserve(client, list(_unpaid(books)))
 
 
 async def reserve_for_run(
@@ -71,7 +69,9 @@ def _credits(books: Receivables) -> Iterator[Reservation]:
         head, nano = claim.head, -claim.head.payment.ledger_nano
         may_pay = claim.set_off_cents or head.corrects or books.terms.set_off_until is None
         if nano > 0 and may_pay and (number in waiting or number > done):
-            yield Reservation(party_id=head.party_id, amount_nano=nano, reference=f"invoice-{number}")
+            yield Reservation(
+                party_id=head.party_id, amount_nano=nano, reference=f"invoice-{number}", for_s=CREDIT_LAPSE_S
+            )
 
 
 def _unpaid(books: Receivables) -> Iterator[Reservation]:

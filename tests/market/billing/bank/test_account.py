@@ -320,11 +320,16 @@ async def test_a_reservation_is_renewed_while_a_restore_holds_the_invoices(offic
         await give_away(office, "tom", 1)
 
 
-async def test_a_credit_note_whose_payout_waits_is_not_given_away(office, add):
+async def test_a_credit_note_whose_payout_waits_is_not_given_away_until_a_restore_has_lost_it(office, add):
     await office.desk().settle([4], "cash", book=True)
     await add(("tom", -3_900, -3_000, 4))
+    office.market.ledger.advance_to(50 * DAY_S)
+    await catch_up(office.folder, office.client, TODAY)
+    office.market.ledger.advance_to(100 * DAY_S)
     with pytest.raises(Refused, match="INSUFFICIENT_FUNDS"):
         await give_away(office, "tom", 1)
+    office.market.ledger.advance_to(111 * DAY_S)  # no books have renewed it
+    await give_away(office, "tom", 3_000)
 
 
 async def test_charges_that_spent_earnings_were_to_pay_are_kept_from_the_next_earnings(office, sample):
