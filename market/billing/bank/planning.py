@@ -39,6 +39,7 @@ UNAPPROVED: Final = FieldFault(
 ERASED: Final = FieldFault(
     "erased", "the approvals of the IBAN are erased with the home; check it, and pay from your online banking"
 )
+NO_CUSTOMER: Final = FieldFault("customer", "is missing, so nobody can approve the IBAN; enter it again")
 
 
 class HeldPayment(NamedTuple):
@@ -118,8 +119,8 @@ class Checker:
             it.invoice.home, ()
         ):
             found.append(UNAPPROVED)
-        if it.cents < 0 and self._payable is not None and it.invoice.home not in self._payable:
-            found.append(ERASED)
+        if it.cents < 0 and self._payable is not None and it.invoice.home not in self.customers.homes:
+            found.append(NO_CUSTOMER if it.invoice.home in self._payable else ERASED)
         return found
 
     def _customer(self, invoice: IssuedInvoice) -> Customer:

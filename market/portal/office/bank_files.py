@@ -119,6 +119,7 @@ def _remedies() -> dict[str, str]:
         "mandate.returned": gettext("An earlier debit came back because of the mandate. Enter a new one."),
         "utility": gettext("Correct the utility's details in customers.yaml."),
         "amount": gettext("Settle this amount by hand."),
+        "customer": gettext("Enter the home's customer again, so that a second person can approve the IBAN."),
         "erased": gettext("Settle this amount by hand."),
         "account": gettext("The home has spent this money on the ledger. It is paid out once it is back."),
         "mark-paid": gettext(

@@ -66,3 +66,14 @@ async def test_no_clerk_alone_pays_out_to_an_erased_home_whose_approvals_are_gon
     assert faults() == []
     monkeypatch.setattr("market.office.second_person.read_once", lambda *_: [(2,)])  # two staff accounts
     assert faults() == ["erased"]
+
+
+async def test_no_clerk_alone_pays_out_to_an_iban_that_only_an_invoice_has(leaving, monkeypatch):
+    (leaving.town.path / "customers.yaml").write_text(UTILITY)
+    leaving.records.erase("sun")  # a restore has lost the home, and a clerk adds it again
+    leaving.records.put_households([Household(home="sun", meter="AT1")])
+    monkeypatch.setattr("market.office.second_person.read_once", lambda *_: [(2,)])
+    [payout] = read_invoices(leaving.folder, [3])
+    checker = Checker(leaving.folder, customers_of(leaving.town, leaving.records), JULY)
+    faults = checker.faults(checker.instruction(payout, -100, "invoice-3"))
+    assert [each.field for each in faults] == ["customer"]
