@@ -352,6 +352,7 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
     if (missed := restored.missed) is None:
         yield f"its ledger goes on after block {restored.facts.height}; the old one's later blocks are void"
         yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"
+        yield "repeat each `deposit --pay-back` since the backup, without sending the money again"
     else:
         yield "the ledger refuses the old machine's officers from now on"
         if missed.billed_days:

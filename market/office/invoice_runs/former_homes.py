@@ -5,7 +5,8 @@ and charges whose earnings the home has spent.
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
+from datetime import timedelta
 from typing import Final, NamedTuple
 
 from chaincode.accounts.records import Account
@@ -15,8 +16,10 @@ from market.billing.bank.posting import uncounted
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
+from market.billing.invoicing.numbering import Gap, read_gap
 from market.office.invoice_runs.months import Office, read_known_accounts
 from market.office.invoice_runs.report import Pending, RunReport
+from market.office.invoice_runs.uneven_accounts import evening_reference, find_uneven
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
 
@@ -37,13 +40,18 @@ async def report_former_homes(
     sent: Mapping[str, Sequence[IssuedInvoice]],
     accounts: Mapping[str, Account],
     run: RunReport,
+    *,
+    unsettled: Set[str],
 ) -> None:
     """Add to a run the earnings that former homes still get, and warnings of other money in their accounts.
+
+    It also warns of any home's earnings that wait in an account which a restore may have left uneven.
 
     Parameters
     ----------
     sent : by home, its invoices, the run's new ones included
     accounts : of the homes that are not erased, before the run
+    unsettled : the homes with bills whose money has not moved, or which a restored ledger lacks
     """
     town, end = office.town, months_later(run.through, 1)
     known = {each.home: each.until for each in office.records.households()}
@@ -52,7 +60,9 @@ async def report_former_homes(
     erased = town.erased_homes() - known.keys()
     accounts = {**accounts, **await read_known_accounts(office, sorted(erased))}
     unfinished = {each.home for each in run.invoices} | {each.home for each in run.held}
-    unfinished |= {each.home for each in run.small}
+    unfinished |= {each.home for each in run.small} | unsettled
+    for days in range((office.today - end).days + 1):  # after a late move, the next run invoices their trades
+        unfinished |= office.records.billed_homes(town.settings.slots_of(end + timedelta(days=days)).start)
     last = {home: invoices[-1].payment for home, invoices in sent.items() if invoices}
     credited = {home: max(last[home].credit_cents, 0) for home in left if home in last}
     differing: dict[str, _Leftover] = {}
@@ -61,9 +71,19 @@ async def report_former_homes(
             cents = to_cents(account.balance_nano) - (last[home].set_off_cents if home in last else 0)
             if abs(cents - credited.get(home, 0)) > ROUNDING_CENTS:
                 differing[home] = _Leftover(credited.get(home, 0), cents)
-    if differing:
-        books = await asyncio.to_thread(Receivables, town.invoices)
-        for home in sorted(differing.keys() - _with_open_payments(books)):
+    withheld = {
+        home: each.credit_cents
+        for home, each in last.items()
+        if home not in left and each.credit_cents > ROUNDING_CENTS and town.party(home) in accounts
+        if accounts[town.party(home)].balance_nano < each.left_nano
+    }
+    if differing or withheld:
+        books, gap = await asyncio.to_thread(Receivables, town.invoices), read_gap(town.invoices)
+        settled = differing.keys() - _with_open_payments(books, gap)
+        uneven = await find_uneven(office, gap, books, {*settled, *withheld})
+        for home in sorted(uneven):
+            run.warnings.append(_doubt(home, differing.get(home), withheld.get(home, 0), gap))
+        for home in sorted(settled - uneven):
             credited[home] = min(differing[home].credited_cents, max(differing[home].held_cents, 0))
             run.warnings.extend(_warnings(home, differing[home], books))
     for home, cents in sorted(credited.items()):
@@ -71,11 +91,25 @@ async def report_former_homes(
             run.unpaid.append(Pending(home=home, month=left[home].replace(day=1), cents=-cents))
 
 
-def _with_open_payments(books: Receivables) -> set[str]:
+def _with_open_payments(books: Receivables, gap: Gap) -> set[str]:
     """Return the homes whose account on the ledger a payment has yet to change."""
     numbers = {number for number, each in books.claims.items() if each.open_cents or each.collecting_cents}
-    numbers.update(uncounted(books), (each.number for each in unbanked(books.folder)))
+    numbers.update(uncounted(books), gap.unbooked, (each.number for each in unbanked(books.folder)))
     return {books.heads[each].home for each in numbers if each in books.heads}
+
+
+def _doubt(home: str, leftover: _Leftover | None, withheld_cents: int, gap: Gap) -> str:
+    if leftover is None:
+        fact = f"{money(withheld_cents)} of its earnings stay in its account, which lacks the money"
+    elif (cents := leftover.held_cents - leftover.credited_cents) > 0:
+        fact = f"has left, and its account has {money(cents)}"
+    else:
+        fact = f"has left, and its account lacks {money(-cents)}"
+    return (
+        f"{home}: {fact}; invoices from before a restore, or your own, may have settled that; "
+        "compare with them before you ask or pay; "
+        f"even the account out with `wattloom market deposit --reference {evening_reference(gap)}`"
+    )
 
 
 def _warnings(home: str, leftover: _Leftover, books: Receivables) -> Iterator[str]:

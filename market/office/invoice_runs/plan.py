@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
@@ -38,6 +38,7 @@ from market.office.invoice_runs.report import (
     last_run,
 )
 from market.office.invoice_runs.split_bills import make_split_bills, settle_split
+from market.office.invoice_runs.uneven_accounts import VoidBill, void_bills
 from market.office.tariff_entry import follow_tariff_file
 from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
@@ -65,6 +66,7 @@ class RunPlan:
     tariffs: dict[date, Tariff]
     prices: MorePrices
     accounts: dict[str, Account]
+    void: list[VoidBill] = field(default_factory=list)
 
 
 async def make_plan(
@@ -112,6 +114,7 @@ async def make_plan(
     plan = RunPlan(report, [], {}, MorePrices(town.spot_prices), accounts)
     run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
     of_lost_homes = after_restore.of_lost_homes(town, issued, homes)
+    unsettled = set[str]()
     for done, first in enumerate(months):
         progress(False, done, len(months))
         is_lost = gap.may_cover(first)
@@ -125,6 +128,11 @@ async def make_plan(
             run.notes.extend([f"{first:%Y-%m}: {LOST}"] if has_bills else [])
             continue
         lost = after_restore.lost_on_ledger(issuer, found)
+        unsettled |= lost
+        unsettled.update(
+            e.statement.home for e in found.month.billed if e.bill.amount_nano != e.bill.paid_nano
+        )
+        plan.void.extend(void_bills(town, issuer, found, lost))
         in_doubt = after_restore.in_lost_period(customers, terms, first, gap)
         is_early = first < (town.settings.day.first_invoiced_month or first).replace(day=1)
         no_first = {
@@ -154,7 +162,7 @@ async def make_plan(
         run.small.extend(Pending(home=home, month=each.month, cents=each.total_cents) for each in waiting)
     plan.new.extend(issuer.new)
     run.invoices.extend(Document.of(each.issued) for each in plan.new)
-    await report_former_homes(office, customers, issuer.sent, accounts, run)
+    await report_former_homes(office, customers, issuer.sent, accounts, run, unsettled=unsettled)
     run.warnings.extend(old.warnings)
     if not town.settings.is_official and plan.new:
         run.warnings.extend(dict.fromkeys(one for each in plan.tariffs.values() for one in no_prices(each)))
@@ -163,7 +171,7 @@ async def make_plan(
     unfinished = {each.month for each in uninvoiced} | {each.month for each in run.small}
     run.open_months.extend(sorted(unfinished | issuer.waiting_months))
     run = replace(run, invoiced_later=len(issuer.invoiced_later))
-    return RunPlan(run, plan.new, plan.tariffs, plan.prices, accounts)
+    return RunPlan(run, plan.new, plan.tariffs, plan.prices, accounts, plan.void)
 
 
 async def _split_month(

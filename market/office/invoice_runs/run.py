@@ -34,6 +34,7 @@ from market.office.invoice_runs.report import (
     last_run,
 )
 from market.office.invoice_runs.single_documents import finish_reissue
+from market.office.invoice_runs.uneven_accounts import book_void_bills
 from market.office.waiting_days import bill_waiting_days
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
@@ -104,6 +105,7 @@ async def write_run(
             if await reserve_for_run(office.bank, (each.issued for each in plan.new), plan.accounts):
                 break
         plan.prices.store()
+        await book_void_bills(office, plan.void)
         unbooked = await book_payouts(folder, office.bank)  # bills by the official split are only back now
         months = sorted({*plan.run.open_months, *(one for each in plan.new for one in each.issued.months)})
         keep_run(town, replace(plan.run, is_finished=False, open_months=months, bank_files=names))

@@ -11,10 +11,11 @@ from market.office.bank import BankDesk
 from market.office.invoice_runs.run import preview_run
 from market.service.duties.erasure import erase_due
 from market.service.market import Market
+from market.town.folder import Town
 from tests.market.office.invoice_runs.test_run import JULY_5, office_of
 from tests.market.service.duties.test_monthly_invoices import invoices_of
 from tests.market.service.duties.test_opening import june, open_on, state, town_of
-from tests.market.service.town import TARIFF, morning_after, opened
+from tests.market.service.town import TARIFF, bill_of, morning_after, opened, write_readings
 from tests.releases.shell import attempt
 
 pytestmark = pytest.mark.long
@@ -74,3 +75,34 @@ async def test_money_that_no_invoice_evens_out_is_named_until_it_is_paid_in_or_b
         assert await named() == ([], [])
         accounts = await read_accounts(market.member("bank"), ["town.ann", "town.bob"])
         assert [each.balance_nano for each in accounts.values()] == [40_000_000, 0]
+
+
+async def test_bills_that_a_later_invoice_will_have_are_no_difference(tmp_path):
+    town = town_of(tmp_path, june(30), date(2024, 7, 1))
+    state(town, TARIFF)
+    async with opened(town) as market:
+        await open_on(market, 26)
+        for day in (june(30), date(2024, 7, 1)):
+            write_readings(town.inbox / f"{day}.csv", day)
+            await morning_after(market, day)
+        _, issued = await invoices_of(market, JULY_5)
+        desk = BankDesk(town, market.records, market.member("bank"), JULY_5)
+        await desk.settle([each.number for each in issued], "cash", book=True)
+        market.records.change_household("ann", until=june(30))  # reported late: the ledger has billed 1 July
+        run = await preview_run(office_of(market))
+    assert [each for each in run.warnings if "has left" in each] == []
+
+
+async def test_a_bill_whose_money_has_yet_to_move_is_no_difference(tmp_path):
+    town, day = town_of(tmp_path, june(20), june(20)), june(20)
+    file = town.path / "market.toml"
+    file.write_text(file.read_text().replace("# open_late = true", "open_late = true"))
+    async with opened(Town(town.path)) as market:
+        write_readings(town.inbox / "day.csv", day)
+        await morning_after(market, date(2024, 7, 4))
+        _, issued = await invoices_of(market, JULY_5)
+        desk = BankDesk(town, market.records, market.member("bank"), JULY_5)
+        await desk.settle([each.number for each in issued], "cash", book=True)
+        assert (await bill_of(market, "ann", day)).paid_nano == 0
+        run = await preview_run(office_of(market))
+    assert [each for each in run.warnings if "has left" in each] == []

@@ -1,0 +1,88 @@
+"""Ledger accounts that differ from the invoices because of a restore, or of months that were billed by hand.
+
+The ledger has bills whose payment it never counts, or counts payments whose bills it has lost.
+"""
+
+from collections.abc import Container, Iterable, Iterator
+from datetime import date
+from typing import Final
+
+from chaincode.accounts.errors import InsufficientFunds
+from chaincode.accounts.records import Account, Amount, PaymentRef
+from chaincode.api import AlreadyExists, NotFound
+from chaincode.api.errors import UnknownFunction
+from market.billing.bank.collection import find_payments
+from market.billing.bank.items import Receivables
+from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.issuer import Issuer
+from market.billing.invoicing.numbering import Gap
+from market.billing.invoicing.terms import read_terms
+from market.office.invoice_runs.months import Office, TownMonth
+from market.town.folder import Town
+from network.client import Refused
+
+PASSED_OVER: Final = {each.code for each in (AlreadyExists, InsufficientFunds, NotFound, UnknownFunction)}
+"""Refusals of a void bill's money that stop no run: it is booked, or the next run tries again."""
+
+VoidBill = tuple[PaymentRef, int]
+"""A home's month, and what the ledger had billed for its lost days, nano; negative: earnings."""
+
+
+def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str]) -> Iterator[VoidBill]:
+    """Yield the money of invoiced days that a restored solo ledger never opened, and never will."""
+    if town.settings.ledger.gateways or town.settings.day.open_late:
+        return
+    month, periods = found.month, {(e.period.slot_start_s, e.period.end_s) for e in found.month.billed}
+    starts_s = {day: town.settings.slots_of(day).start for day in found.never_opened}
+    void = {day for day, at_s in starts_s.items() if not any(start <= at_s < end for start, end in periods)}
+    for home in sorted(homes):
+        before = standing_of(issuer.sent[home], month.first)
+        days = [each for each in before.days if each.by_tariff_nano is None] if before else []
+        if nano := sum(each.ledger_nano for each in days if each.day in void):
+            yield _void(town.party(home), month.first), nano
+
+
+async def book_void_bills(office: Office, bills: Iterable[VoidBill]) -> None:
+    """Move their money on the ledger again, once, so that the invoices' payments even the accounts out."""
+    amounts_nano = dict(bills)
+    for each in await find_payments(office.bank, list(amounts_nano)):
+        del amounts_nano[PaymentRef(party_id=each.party_id, reference=each.reference)]
+    for ref, nano in amounts_nano.items():
+        amount = Amount(party_id=ref.party_id, amount_nano=abs(nano), reference=ref.reference)
+        try:
+            await office.bank.submit("accounts:take_back" if nano > 0 else "accounts:mint", amount, Account)
+        except Refused as refusal:
+            if refusal.code not in PASSED_OVER:
+                raise
+
+
+def evening_reference(gap: Gap) -> str:
+    """Return the reference of the deposit by which a clerk evens an account out; a restore renews it."""
+    return f"by-hand-{gap.last_number}"
+
+
+async def find_uneven(office: Office, gap: Gap, books: Receivables, homes: Container[str]) -> set[str]:
+    """Return those of some homes whose account may be uneven, and which no clerk has evened out."""
+    town, day = office.town, office.town.settings.day
+    terms, billed_s = read_terms(town.invoices, day.invoice_period), office.records.first_billed_days()
+    since = {each.home: each.since for each in office.records.households()}
+    found = set()
+    for home in (each for each in (*since, *town.erased_homes()) if each in homes):
+        billed = town.settings.calendar.day(billed_s[home]) if home in billed_s else None
+        first = min(filter(None, (billed, since.get(home))), default=date(2000, 1, 1)).replace(day=1)
+        is_early = first < (day.first_invoiced_month or first).replace(day=1)
+        if is_early or gap.may_cover(terms.span(home, first, None)[0]):
+            found.add(home)
+    heads = {number: each for number, each in books.heads.items() if each.home in homes}
+    found.update(each.home for number, each in heads.items() if number <= gap.last_number)
+    voided = {_void(each.party_id, month) for each in heads.values() for month in (each.first, each.last)}
+    parties = {town.party(home) for home in found}
+    parties.update(each.party_id for each in await find_payments(office.bank, list(voided)))
+    references = [f"{way}-{evening_reference(gap)}" for way in ("deposit", "repaid")]
+    asked = [PaymentRef(party_id=party, reference=each) for party in sorted(parties) for each in references]
+    parties.difference_update(each.party_id for each in await find_payments(office.bank, asked))
+    return {each.removeprefix(town.party("")) for each in parties}
+
+
+def _void(party_id: str, month: date) -> PaymentRef:
+    return PaymentRef(party_id=party_id, reference=f"void-{month:%Y-%m}")
