@@ -101,6 +101,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         last_number=last_invoice if lost or unbanked else gap.last_number,
         lost_months=tuple(sorted({*gap.lost_months, *months})),
         unbooked=gap.unbooked,
+        void_months=gap.void_months,
     )
     doubt_unsent(folder, town.settings.mail.invoices_from if town.settings.mail else None)
     numbering.write_gap(folder, resumed)

@@ -16,6 +16,7 @@ from datetime import date
 from pathlib import Path
 from typing import Final
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from chaincode.api import Record
@@ -82,6 +83,7 @@ class Gap(Record, frozen=True, kw_only=True):
     last_number : numbers up to it are taken, and have had their bank files
     lost_months : the last ones that lost invoices may cover; see `may_cover`
     unbooked : invoices that were paid out, of which a restored solo ledger does not know
+    void_months : a run has booked the money of their days that such a ledger never opened
     """
 
     held_since_s: int | None = None
@@ -90,6 +92,11 @@ class Gap(Record, frozen=True, kw_only=True):
     last_number: int = 0
     lost_months: tuple[str, ...] = ()
     unbooked: tuple[int, ...] = ()
+    void_months: tuple[str, ...] | UnsetType = UNSET
+
+    def is_void(self, day: date) -> bool:
+        """Tell whether a day that was never opened must stay so: its bills would move money again."""
+        return f"{day:%Y-%m}" in (self.void_months or ())
 
     def may_cover(self, month: date) -> bool:
         """Tell whether lost invoices may cover a month: a run invoices and corrects months of any age."""

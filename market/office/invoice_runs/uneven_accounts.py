@@ -7,6 +7,8 @@ from collections.abc import Container, Iterable, Iterator
 from datetime import date
 from typing import Final
 
+from msgspec.structs import replace
+
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, PaymentRef
 from chaincode.api import AlreadyExists, NotFound
@@ -15,7 +17,7 @@ from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Receivables
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issuer import Issuer
-from market.billing.invoicing.numbering import Gap
+from market.billing.invoicing.numbering import Gap, read_gap, write_gap
 from market.billing.invoicing.terms import read_terms
 from market.office.invoice_runs.months import Office, TownMonth
 from market.town.folder import Town
@@ -24,13 +26,17 @@ from network.client import Refused
 PASSED_OVER: Final = {each.code for each in (AlreadyExists, InsufficientFunds, NotFound, UnknownFunction)}
 """Refusals of a void bill's money that stop no run: it is booked, or the next run tries again."""
 
+VOID: Final = "void-"
+"""With the month, the reference of a void bill's money."""
+
 VoidBill = tuple[PaymentRef, int]
 """A home's month, and what the ledger had billed for its lost days, nano; negative: earnings."""
 
 
 def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str]) -> Iterator[VoidBill]:
     """Yield the money of invoiced days that a restored solo ledger never opened, and never will."""
-    if town.settings.ledger.gateways or town.settings.day.open_late:
+    may_open = town.settings.day.open_late and not read_gap(town.invoices).is_void(found.month.first)
+    if town.settings.ledger.gateways or may_open:
         return
     month, periods = found.month, {(e.period.slot_start_s, e.period.end_s) for e in found.month.billed}
     starts_s = {day: town.settings.slots_of(day).start for day in found.never_opened}
@@ -44,7 +50,10 @@ def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str
 
 async def book_void_bills(office: Office, bills: Iterable[VoidBill]) -> None:
     """Move their money on the ledger again, once, so that the invoices' payments even the accounts out."""
-    amounts_nano = dict(bills)
+    amounts_nano, gap = dict(bills), read_gap(office.town.invoices)
+    if months := {each.reference.removeprefix(VOID) for each in amounts_nano} - {*(gap.void_months or ())}:
+        void_months = tuple(sorted({*months, *(gap.void_months or ())}))
+        write_gap(office.town.invoices, replace(gap, void_months=void_months))
     for each in await find_payments(office.bank, list(amounts_nano)):
         del amounts_nano[PaymentRef(party_id=each.party_id, reference=each.reference)]
     for ref, nano in amounts_nano.items():
@@ -85,4 +94,4 @@ async def find_uneven(office: Office, gap: Gap, books: Receivables, homes: Conta
 
 
 def _void(party_id: str, month: date) -> PaymentRef:
-    return PaymentRef(party_id=party_id, reference=f"void-{month:%Y-%m}")
+    return PaymentRef(party_id=party_id, reference=f"{VOID}{month:%Y-%m}")

@@ -8,6 +8,7 @@ from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.split_records import LateWindow, OpenLatePeriod
 from market.billing.bills.key import BillingError, make_period
 from market.billing.invoicing.months import months_later
+from market.billing.invoicing.numbering import read_gap
 from market.office.invoice_runs.months import first_closed_day
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import invoiced_through
@@ -27,6 +28,8 @@ async def open_late(market: Market, day: date) -> Period | None:
     if not await _may_be_late(market, day) or day < first_closed_day(town):
         return None
     try:
+        if read_gap(town.invoices).is_void(day):
+            return None
         tariff = town.tariff(before=day + timedelta(days=1))
         if tariff.follows_spot(day):
             return None

@@ -8,6 +8,7 @@ from chaincode.accounts.records import Amount
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.office.invoice_runs.run import preview_run, write_run
+from market.service.duties.late_days import open_late
 from market.town.folder import Town
 from tests.market.backup.towns import balance_nano, deliver, june_town, live, restored
 from tests.market.office.invoice_runs.test_run import office_of
@@ -95,6 +96,12 @@ async def test_accounts_get_the_money_of_invoiced_days_that_the_restored_ledger_
             balances = [await balance_nano(market, home) for home in ("ann", "bob")]
             assert balances == [-anns.payment.ledger_nano, 0]  # Ann's debit is still to come
             assert not [each for each in report.notes if "accounts lack" in each]
+
+    settings = town.path / "market.toml"
+    settings.write_text(settings.read_text().replace("# open_late = true", "open_late = true"))
+    async with opened(Town(town.path)) as market:
+        await market.clock.wait_until(start_s(JULY) + 3_600)
+        assert await open_late(market, days[0]) is None  # its bills would take the money again
 
 
 def test_a_restore_of_an_own_ledger_says_that_deposits_which_were_paid_back_are_there_again(lost, tmp_path):
