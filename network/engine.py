@@ -243,6 +243,10 @@ class Engine(ABC):
         """Return the member who signed; raise a `MembershipRefusal` if it is no member any more."""
         return self._application.require_member(reader)
 
+    def find_client(self, creator: bytes) -> Client | None:
+        """Return the client of a certificate or an agent's key; None before its first transaction."""
+        return self._application.find_client(creator)
+
     def anybody_may_read(self) -> bool:
         """Tell whether the consortium lets everybody follow the ledger."""
         return self._application.anybody_may_follow()

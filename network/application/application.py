@@ -413,6 +413,11 @@ class Application:
         with self._committed() as overlay:
             return admit(overlay, tx.creator, tx.certificates, at_s=self.time_s())
 
+    def find_client(self, creator: bytes) -> Client | None:
+        """Return the client of a certificate or an agent's key; None before its first transaction."""
+        with self._committed() as overlay:
+            return find_client(overlay, creator)
+
     def prove(self, contract: str, key: str, *, height: int) -> StateProof:
         """Return a value of the state at a height with its proof up to that height's root."""
         return self._world.prove(contract, key, height=height)

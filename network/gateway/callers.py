@@ -18,6 +18,31 @@ CHECK_AGAIN_S: Final = 60.0
 
 STATE_ALONE_S: Final = 60.0
 
+REMEMBERED_KEYS: Final = 50_000
+
+
+class MemberNames:
+    """The name under which a key counts against the limits: its party, or that party's agents.
+
+    A home can make any number of keys, so they get no places of their own. Its agents count apart from it,
+    so that none can keep it from revoking them.
+    """
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+        self._names: dict[bytes, str] = {}
+
+    def of(self, creator: bytes) -> str:
+        """Return the name of an admitted key; a certificate that is new to the ledger counts by itself."""
+        if (name := self._names.get(creator)) is not None:
+            return name
+        if (client := self._engine.find_client(creator)) is None:
+            return creator.hex()
+        if len(self._names) >= REMEMBERED_KEYS:
+            self._names.clear()
+        name = self._names[creator] = f"{'party' if client.mandate is None else 'agents'} {client.party_id}"
+        return name
+
 
 class Caller:
     """A member, or a network address from which a stranger reads; all strangers share their turns."""
@@ -30,15 +55,15 @@ class Caller:
 class Callers:
     """The callers that have something under way."""
 
-    def __init__(self, limits: Limits) -> None:
-        self._limits = limits
+    def __init__(self, limits: Limits, names: MemberNames) -> None:
+        self._limits, self._names = limits, names
         self._callers = WeakValueDictionary[str, Caller]()
         self._strangers_turns = Turns()
         self._streams = {True: 0, False: 0}
 
     def member(self, creator: bytes) -> Caller:
-        """Return the member with this certificate."""
-        return self._caller(creator.hex(), is_member=True)
+        """Return the member with this certificate or key."""
+        return self._caller(self._names.of(creator), is_member=True)
 
     def stranger(self) -> Caller:
         """Return whoever calls, by the network address."""

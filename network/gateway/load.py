@@ -26,7 +26,7 @@ class Limits:
     Attributes
     ----------
     pending : transactions received and not in a block yet
-    pending_per_member : of these, by one certificate, so that one member cannot take every place
+    pending_per_member : of these, by one member, so that none can take every place; see `MemberNames`
     streams : Events and Blocks calls at a time; strangers have a quarter, where they may read at all
     streams_per_caller : of these, by one member or, of strangers, from one network address
     questions_per_caller : Evaluate and Prove calls at a time

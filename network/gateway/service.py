@@ -13,7 +13,7 @@ from chaincode.governance.records import Rules
 from network.application.rules import RuleBook, WrongRules
 from network.block_records import committed_transaction
 from network.engine import Engine, NewBlock
-from network.gateway.callers import Caller, Callers, Provers, Reader
+from network.gateway.callers import Caller, Callers, MemberNames, Provers, Reader
 from network.gateway.errors import (
     BadRequest,
     FollowerTooSlow,
@@ -199,7 +199,7 @@ class GatewayService:
         self._engine = engine
         self._limits = limits
         self._open_reading = open_reading
-        self._callers, self._refusals = Callers(limits), Turns()
+        self._callers, self._refusals = Callers(limits, MemberNames(engine)), Turns()
         self._programs = Programs()
         self._provers = Provers()
         self._submissions = Submissions(engine, limits)

@@ -14,6 +14,7 @@ from chaincode.registry.errors import CertificateExpired, ClientRevoked
 from network import engine
 from network.block_records import committed_transaction
 from network.engine import Engine, EngineStopped, NewBlock
+from network.gateway.callers import MemberNames
 from network.gateway.errors import Busy, MemberBusy, OutcomeUnknown, RefusedForGood, status_of
 from network.gateway.load import Limits, Metrics
 from network.transactions import SignedTransaction, TransactionExpired, decode
@@ -42,7 +43,9 @@ class Submissions:
         self._limits = limits
         self._loop = asyncio.get_running_loop()
         self._pending: dict[bytes, SignedTransaction] = {}
-        self._places_taken: Counter[bytes] = Counter()
+        self._names = MemberNames(engine)
+        self._senders: dict[bytes, str] = {}
+        self._places_taken: Counter[str] = Counter()
         self._waiting: dict[bytes, list[Waiter]] = {}
         self._block_time_s = 0
         self._overdue: set[bytes] = set()
@@ -130,20 +133,22 @@ class Submissions:
             for waiter in self._waiting.pop(tx_id):
                 waiter(OutcomeUnknown())
         self._pending.clear()
+        self._senders.clear()
         self._places_taken.clear()
 
     def _take(self, tx: SignedTransaction) -> None:
         if len(self._pending) >= self._limits.pending:
             raise Busy
-        if self._places_taken[tx.creator] >= self._limits.pending_per_member:
+        sender = self._names.of(tx.creator)
+        if self._places_taken[sender] >= self._limits.pending_per_member:
             raise MemberBusy(limit=self._limits.pending_per_member)
         try:
             self._engine.enqueue(tx)
         except EngineStopped:
             self.fail()
             raise
-        self._pending[tx.tx_id] = tx
-        self._places_taken[tx.creator] += 1
+        self._pending[tx.tx_id], self._senders[tx.tx_id] = tx, sender
+        self._places_taken[sender] += 1
 
     def _known(self, raw: bytes, refusal: ChaincodeError) -> bytes | Committed:
         """Answer for a refused transaction that is on its way or recorded all the same, else raise."""
@@ -161,12 +166,12 @@ class Submissions:
         return recorded
 
     def _release(self, tx_id: bytes) -> None:
-        tx = self._pending.pop(tx_id, None)
-        if tx is None:
+        if self._pending.pop(tx_id, None) is None:
             return
-        self._places_taken[tx.creator] -= 1
-        if not self._places_taken[tx.creator]:
-            del self._places_taken[tx.creator]
+        sender = self._senders.pop(tx_id)
+        self._places_taken[sender] -= 1
+        if not self._places_taken[sender]:
+            del self._places_taken[sender]
 
     def _give_up(self, tx_id: bytes, refusal: ChaincodeError | RefusedForGood) -> None:
         self._release(tx_id)

@@ -32,7 +32,7 @@ LIMITS = {
     ],
     "records in a page; bytes of them": [state.MAX_PAGE, state.MAX_PAGE_BYTES],
     "nesting of a call's arguments; digits of a number in them": [records.MAX_DEPTH, records.MAX_DIGITS],
-    "transactions pending in the gateway; of one certificate": [
+    "transactions pending in the gateway; of one caller": [
         load.DEFAULT_LIMITS.pending,
         load.DEFAULT_LIMITS.pending_per_member,
     ],

@@ -9,13 +9,20 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2_grpc
 
+from chaincode.api import Mandate
+from chaincode.api.records import encode
 from chaincode.registry.errors import ClientRevoked
+from chaincode.registry.records import AgentKey, ClientId
+from chaincode.services.messages import ProgrammeId
+from identity.credentials import AgentIdentity, SigningKey
 from network.gateway import GatewayThread, Limits, callers
+from network.transactions import READING, sign
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
 from tests.network.waiting import PATIENCE_S
 from wattloom.rpc.calls import Turns
 
+from ..community import CHAIN_ID
 from ..notes import Name, Note, key
 from .refused_calls import refused_call
 
@@ -278,3 +285,67 @@ async def test_a_watcher_that_reads_nothing_does_not_hold_up_the_end(engine, tls
         calls = await open_calls(channel, "health", 3)
     assert all([await ending(call) for call in calls])
     await channel.close()
+
+
+@pytest.fixture
+def agents(stub, community):
+    """Three keys that one home has authorised."""
+
+    def submit(name, role, function, argument):
+        tx = community.sign(name, function, argument, role=role)
+        stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S)
+
+    party_id, keys = community.party("greedy"), [SigningKey.generate() for _ in range(3)]
+    mandate = Mandate(limit_wh=1, highest_nano_per_wh=0, lowest_nano_per_wh=0)
+    for each in keys:
+        agent = AgentKey(public_key=each.public_key.spki, mandate=mandate, until_s=int(time.time()) + 3_600)
+        submit("greedy", "home", "registry:authorise_agent", agent)
+    return [AgentIdentity(each, party_id) for each in keys]
+
+
+def signed_by(agent, function, arguments=b""):
+    until_s = int(time.time()) + 60
+    return sign(
+        agent,
+        chain_id=CHAIN_ID,
+        function=function,
+        arguments=arguments,
+        valid_until_s=until_s,
+        introduce=False,
+    ).raw
+
+
+def test_a_home_gets_no_more_streams_by_making_keys(stub, community, agents):
+    streams = [
+        stub.Blocks(wire.BlocksRequest(from_height=1, reader=signed_by(each, READING)), timeout=PATIENCE_S)
+        for each in agents[:2] * 2
+    ]
+    for stream in streams:
+        next(stream)
+    with refused_call() as refusal:
+        READS["Blocks"](stub, reader=signed_by(agents[2], READING))
+    assert refusal.metadata == {"limit": "4", "whose": "this caller"}
+    assert READS["Blocks"](stub, reader=community.reader("greedy", role="home"))
+    for stream in streams:
+        stream.cancel()
+
+
+def test_a_home_gets_no_more_pending_transactions_by_making_keys_and_can_still_revoke_them(
+    stub, community, engine, agents
+):
+    def submit(raw):
+        return stub.Submit.future(wire.SubmitRequest(transaction=raw), timeout=PATIENCE_S)
+
+    engine.holds, leaving = True, encode(ProgrammeId(programme_id="evening"))
+    waiting = [submit(signed_by(each, "services:opt_out", leaving)) for each in agents]
+    engine.wait_held(3)
+    with refused_call() as refusal:
+        stub.Submit(
+            wire.SubmitRequest(transaction=signed_by(agents[0], "services:opt_out", leaving)), timeout=5
+        )
+    assert refusal.reason == "MEMBER_BUSY"
+    revocation = ClientId(client_id=agents[0].client_id)
+    waiting.append(submit(community.sign("greedy", "registry:revoke_agent", revocation, role="home").raw))
+    engine.wait_held(4)
+    engine.release()
+    assert all(each.result().committed.height for each in waiting)
