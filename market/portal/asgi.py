@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from tempfile import SpooledTemporaryFile
 from typing import IO, Any, Final, cast
 
@@ -31,11 +31,12 @@ async def show_page(
     *,
     upload_bytes: int = 0,
     folder: str | None = None,
+    turns: asyncio.Semaphore | None = None,
 ) -> None:
     """Receive the whole request, then run the page in a thread; slow senders thus hold no thread.
 
     `upload_bytes` raises the size limit, and allows more time than for a form. A long request waits in a
-    file without a name in `folder`.
+    file without a name in `folder`. It goes to the threads once it has one of the `turns`.
     """
     timeout_s = max(UPLOAD_S, upload_bytes / UPLOAD_BYTES_PER_S) if upload_bytes else FORM_S
     form = SpooledTemporaryFile(IN_MEMORY_BYTES, dir=folder)  # noqa: SIM115 - closing may fail, see below
@@ -46,7 +47,9 @@ async def show_page(
         except OSError as fault:
             await refuse(send, 408 if isinstance(fault, TimeoutError) else 507)
             return
-        for message in await asyncio.wrap_future(threads.submit(_answer, app, scope, form)):
+        async with turns or nullcontext():
+            messages = await asyncio.wrap_future(threads.submit(_answer, app, scope, form))
+        for message in messages:
             await send(message)
     finally:
         with suppress(OSError):  # a full disk

@@ -3,8 +3,10 @@
 import asyncio
 import socket
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, cast
+from weakref import WeakValueDictionary
 
 import uvicorn
 from flask import Flask
@@ -15,7 +17,8 @@ from market.portal.formats import EXTENSION
 from market.portal.office.split_upload import LONGEST_SPLIT_UPLOAD
 from market.portal.office.uploads import LONGEST_UPLOAD
 from market.portal.people.access import current_account
-from market.portal.people.accounts import Account, Role
+from market.portal.people.accounts import OFFICE, Account, Role
+from market.portal.people.throttle import network_of
 from market.portal.proxies import THIS_MACHINE
 from market.portal.today.page_cache import KEPT_S
 from wattloom.health import Part, State
@@ -28,6 +31,8 @@ TODAY: Final = frozenset({"/today", "/today.json"})
 LIVE: Final = "/live"
 OFFICE_PAGES, READINGS = "/office/", "/office/readings"
 MOST_LISTENERS: Final = 5_000
+LISTENERS_OF_HOME: Final = 100
+"""Open pages of a home's residents and guests together, or of one account of the office."""
 LOOK_S: Final = 1.0
 NOTIFIED_PER_S: Final = 20
 """Open pages notified per second: each reloads itself, and all at once would overload the portal."""
@@ -60,6 +65,8 @@ class PortalServer:
         # The Today page is CPU-bound. Threads would contend for the GIL, or wait behind ledger calls.
         self._today_thread = StoppableThreads(1)
         self._listeners: dict[asyncio.Queue[int], asyncio.Future[None]] = {}
+        self._listening = Counter[str]()
+        self._turns = WeakValueDictionary[tuple[str, bool], asyncio.Semaphore]()
         self._untold: dict[asyncio.Queue[int], None] = {}
         self._newest: int | None = None
         self._cached_until_s = 0.0
@@ -77,7 +84,16 @@ class PortalServer:
                 town = cast("Portal", self._app.extensions[EXTENSION]).town
                 is_split = scope["path"] == READINGS and town.settings.is_official
                 longest, folder = LONGEST_SPLIT_UPLOAD if is_split else LONGEST_UPLOAD, str(town.path)
-            await show_page(self._app, threads, scope, receive, send, upload_bytes=longest, folder=folder)
+            turns = self._turns_of(scope)
+            await show_page(
+                self._app, threads, scope, receive, send, upload_bytes=longest, folder=folder, turns=turns
+            )
+
+    def _turns_of(self, scope: Message) -> asyncio.Semaphore:
+        """Return the turns of a visitor's network: enough to use all threads, and too few to queue far."""
+        address, _ = scope.get("client") or ("", 0)
+        visitor = network_of(address), scope["path"] in TODAY
+        return self._turns.setdefault(visitor, asyncio.Semaphore(THREADS))
 
     async def _may_upload(self, scope: Message) -> bool:
         """Tell whether a request is a staff member's POST to the office, which may carry a large upload."""
@@ -101,17 +117,26 @@ class PortalServer:
         await asyncio.get_running_loop().shutdown_default_executor()
 
     async def _stream(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
-        status = 200
         if len(self._listeners) >= MOST_LISTENERS:
-            status = 503
-        elif await asyncio.to_thread(self._account, headers) is None:
-            status = 401
-        if status != 200:
-            await refuse(send, status)
+            await refuse(send, 503)
             return
+        if (account := await asyncio.to_thread(self._account, headers)) is None:
+            await refuse(send, 401)
+            return
+        whose = f"office {account.name}" if account.role in OFFICE else f"home {account.home}"
+        if self._listening[whose] >= LISTENERS_OF_HOME:
+            await refuse(send, 429)
+            return
+        self._listening[whose] += 1
+        try:
+            await self._tell_news(headers, receive, send)
+        finally:
+            self._listening[whose] -= 1
+
+    async def _tell_news(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
         kind = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store")]
         kind.append((b"x-accel-buffering", b"no"))  # else nginx holds news back until its buffer is full
-        await send({"type": "http.response.start", "status": status, "headers": kind, "trailers": False})
+        await send({"type": "http.response.start", "status": 200, "headers": kind, "trailers": False})
         gone = asyncio.ensure_future(_gone(receive))
         queue: asyncio.Queue[int] = asyncio.Queue(maxsize=1)
         self._listeners[queue] = gone

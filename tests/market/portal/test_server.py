@@ -1,6 +1,10 @@
 import asyncio
+import threading
 from itertools import count
 from urllib.request import Request, urlopen
+
+import pytest
+from flask import Flask, request
 
 from market.portal.server import THREADS, PortalServer
 from tests.market.portal.browsers import running_portal
@@ -92,3 +96,48 @@ async def test_an_open_page_hears_no_news_once_its_session_has_ended(app, portal
     bodies = [sent.get_nowait().get("body", b"") for _ in range(sent.qsize())]
     assert len(bodies) >= 2
     assert b"event" not in b"".join(bodies)
+
+
+async def test_one_home_cannot_take_all_places_for_open_pages(app, sign_in, monkeypatch):
+    monkeypatch.setattr("market.portal.server.MOST_LISTENERS", 3)
+    monkeypatch.setattr("market.portal.server.LISTENERS_OF_HOME", 2)
+    server, pages = PortalServer(app, lambda: 0), []
+    greedy, neighbour = (sign_in(home).get_cookie("session").value for home in ("home0001", "home0002"))
+
+    async def open_page(session):
+        told, asked = asyncio.Queue(), _asked("GET", "/live", (b"cookie", f"session={session}".encode()))
+        pages.append(asyncio.create_task(server(asked, asyncio.Queue().get, told.put)))
+        return (await told.get())["status"]
+
+    assert [await open_page(each) for each in (greedy, greedy, greedy, neighbour)] == [200, 200, 429, 200]
+    pages[0].cancel()
+    await asyncio.wait(pages[:1])
+    assert await open_page(greedy) == 200
+    for each in pages:
+        each.cancel()
+
+
+@pytest.mark.parametrize("path", ["/money", "/today"])
+async def test_a_visitors_many_requests_do_not_all_go_before_a_neighbours(path):
+    app, served, may_end, has_come = Flask(__name__), [], threading.Event(), threading.Event()
+    app.config["MAX_CONTENT_LENGTH"] = 100
+
+    @app.get(path)
+    def page():
+        served.append(request.remote_addr)
+        may_end.wait(120)
+        if request.remote_addr == "192.0.2.2" or (len(served) > 3 * THREADS and not has_come.wait(30)):
+            has_come.set()  # else a slow thread would decide the order
+        return ""
+
+    async def receive():
+        return {"type": "http.request"}
+
+    server, addresses = PortalServer(app, lambda: 0), ["192.0.2.1"] * 10 * THREADS + ["192.0.2.2"]
+    asked = [_asked("GET", path) | {"client": (each, 1)} for each in addresses]
+    pages = [asyncio.create_task(server(each, receive, asyncio.Queue().put)) for each in asked]
+    await asyncio.sleep(0)  # all have arrived
+    may_end.set()
+    await asyncio.gather(*pages)
+    assert len(served) == len(addresses)
+    assert served.index("192.0.2.2") < 5 * THREADS
