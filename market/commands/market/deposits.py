@@ -4,6 +4,7 @@ import re
 from contextlib import closing
 
 from chaincode.accounts.records import Account, Amount, Party, PaymentRef
+from chaincode.api import NotFound
 from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Receivables
 from market.billing.bank.reserves import reservations_of
@@ -15,6 +16,7 @@ from market.town import ledger
 from market.town.folder import Town
 from market.town.records.change_log import ChangeSubject
 from market.units import money
+from network.client import Refused
 from wattloom.errors import WattloomError
 
 
@@ -53,7 +55,14 @@ def book_deposit(
             amount = money(to_cents(known.amount_nano))
             raise DepositRefused(f"--reference {reference}: is booked for {home} already, with {amount}")
         party_id, amount_nano = payment.party_id, cents * NANO_PER_CENT
-        before = await client.evaluate("accounts:statement", Party(party_id=party_id), Account)
+        try:
+            before = await client.evaluate("accounts:statement", Party(party_id=party_id), Account)
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+            raise DepositRefused(
+                f"{home}: has no account on the ledger yet; book it once the home takes part"
+            ) from None
         if pays_back and amount_nano > (spare_nano := max(before.own_nano - reserved_nano, 0)):
             free = f"{money(spare_nano // NANO_PER_CENT)} of its own free"
             if reserved_nano:

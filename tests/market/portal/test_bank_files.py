@@ -10,6 +10,7 @@ from datetime import date
 
 import pytest
 
+from market.agents.household import Household
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.billing.bank.orders import read_orders
@@ -134,6 +135,8 @@ def test_a_deposit_is_paid_back_once_also_to_an_erased_home(town, portal, app):
         return round(100 * float(said.stdout.split()[-1]))
 
     paid_in = balance_cents(deposit("500", "one", "--book"))
+    portal.records.put_households([Household(home="cleo", meter="AT9")])
+    assert "has no account on the ledger yet" in deposit("1", "one", home="cleo").stderr
     portal.records.erase("ann")
     shutil.rmtree(town.keys / "ann")
     (town.keys / "ann").mkdir()
