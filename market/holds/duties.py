@@ -19,6 +19,8 @@ from chaincode.escrow.records import (
     PageOfPayments,
     Paid,
     Purse,
+    PurseRef,
+    PurseView,
     ReportConflict,
     SignOrder,
     Term,
@@ -63,7 +65,7 @@ class Duties:
     ) -> None:
         self._folder, self._ledger, self._client, self._tree = folder, ledger, ledger.client, tree
         self._trades, self._agreements = trades, agreements
-        self._sales: dict[str, set[str]] = {}
+        self._sales: dict[str, dict[str, int]] = {}  # by purse and commitment: what was paid, nano
         self._organisation = folder.registration().organisation
         self._amounts = folder.settings.amounts_nano
         self.tasks: Final = Supervisor()
@@ -177,7 +179,7 @@ class Duties:
 
     def _note_sale(self, paid: Paid) -> None:
         if organisation_of(paid.payee) == self._organisation:
-            self._sales.setdefault(paid.payee, set()).add(paid.commitment_id)
+            self._sales.setdefault(paid.payee, {})[paid.commitment_id] = paid.amount_nano
 
     async def _sign_orders(self) -> None:
         while True:
@@ -195,8 +197,7 @@ class Duties:
         if block_time_s > ordered.made_at_s + IN_TIME_S:
             log.error("order too old to be signed", order_id=ordered.order_id)
             return
-        sold = self._sales.get(ordered.payer, set())
-        if sold and sold - await asyncio.to_thread(self._trades.sold_by, ordered.payer):
+        if await self._takes_undeclared(ordered):
             log.info("order waits: its purse has earned undeclared money", order_id=ordered.order_id)
             self._loop.call_later(RETRY_S, self._orders.put_nowait, ordered)
             return
@@ -208,6 +209,20 @@ class Duties:
             return
         signing = SignOrder(term=order.term, order_id=ordered.order_id, signatures=signatures)
         await self._submit("escrow:sign_order", signing)
+
+    async def _takes_undeclared(self, ordered: Ordered) -> bool:
+        """Tell whether an order has left less in its purse than undeclared sales have brought.
+
+        Anybody can pay into a purse, for a deal that its holder never sees and so cannot declare.
+        """
+        if not (sold := self._sales.get(ordered.payer)):
+            return False
+        declared = await asyncio.to_thread(self._trades.sold_by, ordered.payer)
+        if sold.keys() <= declared:
+            return False
+        asked = PurseRef(purse=ordered.payer, term=ordered.order.term)  # the balance is that of any term
+        view = await self._client.evaluate("escrow:read_purse", asked, PurseView)
+        return view.balance_nano < sum(nano for name, nano in sold.items() if name not in declared)
 
     async def _record_holds(self) -> None:
         """Every `record_s`, put the Merkle root of the certified commitments on the ledger, if it is new."""

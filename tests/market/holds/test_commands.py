@@ -130,3 +130,32 @@ def test_two_homes_trade_and_only_one_transaction_pays(town):
         purses = json.loads(run(commands.app, "list", ann, "--look", "--json"))
         assert [purse["free_nano"] for purse in purses] == [820_000_000]
         assert run(commands.app, "settle", ann, payment, receipt).startswith("180000000 nano paid")  # once
+
+
+@pytest.mark.long
+def test_a_payment_that_the_seller_cannot_declare_holds_up_no_other_money(town):
+    folder, address = make_node(town)
+    ann, bob = make_wallet(town, "ann"), make_wallet(town, "bob")
+    with town.office() as office, HoldThread(HoldFolder(folder), address=address):
+        meter = vouched_meter(town, office)
+        run(node_commands.app, "register", folder, "--as", town.path / "admin")
+        run(node_commands.app, "open-term", folder, "--as", town.path / "admin")
+        next(office.events(1, contract="escrow", name="series_opened"))
+        run(commands.app, "order", ann, "--amount-nano", UNIT)
+        payee, receipt = run(commands.app, "receive", bob).strip(), town.path / "receipt.json"
+        meters.run("reading", meter, "--slot-start-s", 0, "--net-wh", 900)
+        for name, price in (("sale", SMALL), ("unasked", 1)):
+            terms = ("--energy-wh", 1, "--price-nano-per-wh", price, "--lasts-s", 1)
+            (payment := town.path / name).write_text(run(commands.app, "pay", ann, "--to", payee, *terms))
+            subject = json.loads(run(commands.app, "check", bob, payment, "--json"))["subject"]
+            signed = meters.run(
+                *("receipt", meter, "--epoch", 1, "--subject", subject, "--contract", "escrow"),
+                *("--energy-wh", 1, "--starts-at-s", 0, "--ends-at-s", 1_800),
+            )
+            receipt.write_text(signed)
+            wait_until(office, int(time.time()) + 2, 1)
+            run(commands.app, "settle", ann, payment, receipt)
+        run(commands.app, "declare", bob, town.path / "sale")
+        run(commands.app, "list", bob, "--look")
+        told = run(commands.app, "renew", bob, payee, "--amount-nano", SMALL, "--wait-s", 20)
+    assert told.endswith("all purses are filled\n")
