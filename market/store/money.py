@@ -1,7 +1,7 @@
 """Account movements, derived from ledger events."""
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import Any, Final, NamedTuple
 
 from chaincode.accounts.records import Amount, Transferred
 from chaincode.api.records import is_bearer, organisation_of
@@ -13,10 +13,18 @@ from chaincode.services.messages import Settled
 from chaincode.transactive.messages import WithdrawalsPaid
 from market.store import database as tables
 from market.store.records import MovementKind
-from market.store.rows import Rows, fact
+from market.store.rows import Rows, Values, fact
 from market.store.trades import HomeTrade
 from network.client import Event
 from wattloom import DAY_S
+
+MADE_BY_MEMBERS: Final = tuple(
+    each.value for each in (MovementKind.TRANSFER, MovementKind.PURSES, MovementKind.AGREEMENT)
+)
+"""The kinds of which a member can cause any number, also in another's account."""
+
+LISTED_IN_A_DAY: Final = 20
+"""How many movements of those kinds an account lists singly in a day (UTC)."""
 
 
 class Moved(NamedTuple):
@@ -79,24 +87,59 @@ def moved_by(event: Event) -> Iterator[Moved]:
 
 def write_movements(rows: Rows, organisation: str, movements: Iterable[tuple[Event, Moved]]) -> None:
     """Write the movements of the accounts of an organisation's members."""
-    rows.put(
-        tables.movements,
-        [
-            {
-                "party_id": moved.party_id,
-                "at_s": event.block_time_s,
-                "place": f"{event.height:010d}.{event.sequence:06d}",
-                "kind": moved.kind.value,
-                "subject": moved.subject,
-                "amount_nano": moved.amount_nano,
-                **fact("moved", event),
-            }
-            for event, moved in movements
-            if moved.amount_nano
-            and organisation_of(moved.party_id) == organisation
-            and not is_bearer(moved.party_id)
-        ],
-    )
+    found = [
+        {
+            "party_id": moved.party_id,
+            "at_s": event.block_time_s,
+            "place": f"{event.height:010d}.{event.sequence:06d}",
+            "kind": moved.kind.value,
+            "subject": moved.subject,
+            "amount_nano": moved.amount_nano,
+            **fact("moved", event),
+        }
+        for event, moved in movements
+        if moved.amount_nano
+        and organisation_of(moved.party_id) == organisation
+        and not is_bearer(moved.party_id)
+    ]
+    listed, sums = _sum_up_excess(rows, found)
+    rows.put(tables.movements, listed)
+    rows.put(tables.movements, sums, adds="amount_nano")
+
+
+def _sum_up_excess(rows: Rows, movements: Iterable[Values]) -> tuple[list[Values], list[Values]]:
+    """Return the movements to list singly, and the others as one sum for each account, day and kind.
+
+    A sum has the time of the day's last single movement.
+    """
+    listed, times, sums = list[Values](), dict[tuple[str, int], list[int]](), dict[tuple[Any, ...], Values]()
+    for each in movements:
+        if each["kind"] not in MADE_BY_MEMBERS:
+            listed.append(each)
+            continue
+        day = each["party_id"], each["at_s"] // DAY_S * DAY_S
+        if day not in times:
+            times[day] = _stored_times(rows, *day)
+        if len(times[day]) < LISTED_IN_A_DAY:
+            times[day].append(each["at_s"])
+            listed.append(each)
+            continue
+        key, place = (*day, each["kind"]), f"sum/{each['kind']}"
+        amount_nano = each["amount_nano"] + (sums[key]["amount_nano"] if key in sums else 0)
+        sums[key] = {
+            **each,
+            "at_s": times[day][-1],
+            "place": place,
+            "subject": "",
+            "amount_nano": amount_nano,
+        }
+    return listed, list(sums.values())
+
+
+def _stored_times(rows: Rows, party_id: str, day_s: int) -> list[int]:
+    column = tables.movements.c
+    of_day = column.party_id == party_id, column.at_s >= day_s, column.at_s < day_s + DAY_S
+    return [each.at_s for each in rows.find(tables.movements, *of_day, column.kind.in_(MADE_BY_MEMBERS))]
 
 
 def write_orders(rows: Rows, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:

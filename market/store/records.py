@@ -148,8 +148,8 @@ class AccountMovement(Record, frozen=True, kw_only=True):
     ------
     at_s : when it moved; for orders the day (UTC) that they deliver on, which has one movement
     subject : the bank's reference, the other party, the session, the market, the period's beginning, or
-        an event of the grid as PROGRAMME/START_S
-    moved : where it stands on the ledger; of orders the last book
+        an event of the grid as PROGRAMME/START_S; empty for the sum of a day's many transfers or the like
+    moved : where it stands on the ledger; of orders the last book, of a sum the last part
     """
 
     at_s: int
