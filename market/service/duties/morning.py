@@ -17,7 +17,7 @@ from market.service.duties.community_day import is_coordinated
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
-from market.service.duties.private_trades import billed_otherwise, declared_trades, still_paid
+from market.service.duties.private_trades import days_to_bill_again, declared_trades, still_paid
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
 from market.town.agenda import INCOMPLETE, DutyResult, Event
@@ -101,12 +101,12 @@ async def _estimate_savings(morning: Morning) -> None:
 
 
 async def _mark_private_trades_due(morning: Morning) -> None:
-    """Read the declared private trades, and mark each day whose bills differ from them for billing again."""
+    """Read the declared private trades, and mark days whose bills differ from them for billing again."""
     market = morning.market
     with declared_trades(market.town) as declared:
         trades = declared.list_complete() if declared else []
     morning.private_trades = await still_paid(market, trades)
-    for day_start_s in billed_otherwise(market, morning.private_trades, at_s=morning.event.at_s):
+    for day_start_s in days_to_bill_again(market, morning.private_trades, at_s=morning.event.at_s):
         market.records.make_due(day_start_s)
 
 

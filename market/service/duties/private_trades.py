@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from datetime import date, timedelta
+from typing import Final
 
 from sqlalchemy.exc import SQLAlchemyError
 
@@ -18,6 +19,10 @@ from market.town.folder import Town
 from market.town.periods import LATE_DAYS
 from network.client import list_all_async
 from wattloom import DAY_S
+
+NEWEST_DAYS: Final = 4
+OLDEST_DAYS: Final = 3
+"""How many of the days that private trades have changed one morning bills again."""
 
 
 @contextmanager
@@ -69,8 +74,18 @@ def trades_of_day(
     return [each for each in found if each.commitment_id not in void]
 
 
+def days_to_bill_again(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> list[int]:
+    """Return the starts of the few days that a morning corrects for private trades; the others wait.
+
+    One trade can span all open days, and each is billed for all homes. The oldest days are always among the
+    few, so none closes while it waits.
+    """
+    days = list(billed_otherwise(market, trades, at_s=at_s))
+    return days[:NEWEST_DAYS] + days[NEWEST_DAYS:][-OLDEST_DAYS:]
+
+
 def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> Iterator[int]:
-    """Yield the start of each day whose statements do not match these private trades."""
+    """Yield the start of each day whose statements do not match these private trades, the newest first."""
     for back in range(1, LATE_DAYS + 1):
         day = market.day(at_s) - timedelta(days=back)
         if not delivered_in(slots := market.slots_of(day), trades):

@@ -101,3 +101,25 @@ async def test_a_trade_whose_payment_a_restore_has_undone_stays_on_the_bills(tmp
         write_readings(town.inbox / "day.csv")
         await morning_after(market, FIRST)
         assert [any(each.private_wh) for each in market.records.statements(0, 2**40)] == [False, False]
+
+
+@pytest.mark.long
+async def test_a_trade_over_many_past_days_is_billed_over_several_mornings(tmp_path):
+    town = make_town(tmp_path / "town")
+    prepare_private_trades([town])
+    town, days = Town(town.path), [FIRST + timedelta(days=more) for more in range(13)]
+    async with opened(town) as market:
+
+        async def corrected_after(day):
+            write_readings(town.inbox / f"{day}.csv", day)
+            await morning_after(market, day)
+            past = [each for each in days[:10] if each <= day]
+            return [days.index(each) for each in past if (await bill_of(market, "ann", each)).version > 1]
+
+        for day in days[:10]:
+            await corrected_after(day)
+        with declared_trades(town) as declared:
+            for each in BOB_SELLS_ALL_THAT_ANN_USES:
+                declared.add(replace(each, ends_at_s=start_s(days[10])))
+        assert await corrected_after(days[10]) == [0, 1, 2, 6, 7, 8, 9]
+        assert await corrected_after(days[11]) == list(range(10))
