@@ -91,6 +91,11 @@ def commitment(party_id: str, slot_start_s: int, quality: str) -> str:
     return keys.join("commitment", organisation, keys.number(slot_start_s), name, quality)
 
 
+def withdrawn(party_id: str, slot_start_s: int) -> str:
+    """`commitment/<organisation>/<start>/<name>/withdrawn`: the signed hash that a registrar took back."""
+    return commitment(party_id, slot_start_s, "withdrawn")
+
+
 def bill(party_id: str, slot_start_s: int) -> str:
     """`bill/<organisation>/<start>/<name>`, so that a period's bills are one range."""
     organisation, name = split_party(party_id)

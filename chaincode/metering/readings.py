@@ -40,6 +40,9 @@ def commit_readings(ctx: Context, request: CommitReadings) -> None:
     for each, quality in checked:
         key = keys.commitment(each.party_id, period.slot_start_s, quality)
         ctx.state.put(key, Commitment(digest=each.digest))
+        is_restored = ctx.rules_version >= 3 and quality is Quality.SIGNED and ctx.caller.role == METER_AGENT
+        if is_restored and ctx.state.exists(withdrawn := keys.withdrawn(each.party_id, period.slot_start_s)):
+            ctx.state.delete(withdrawn)
 
 
 def withdraw_readings(ctx: Context, request: WithdrawReadings) -> None:
@@ -61,7 +64,8 @@ def withdraw_signed(ctx: Context, request: WithdrawReadings) -> None:
     """Take back what meters have signed for homes, after a move that was entered late or a revocation.
 
     Only the registrar may, who says which meter measures which home. The event names each home that has
-    lost a signature, so no signed reading is replaced unseen.
+    lost a signature, so no signed reading is replaced unseen. A signature that the home itself hands in
+    afterwards keeps no bill from being replaced.
 
     Raises
     ------
@@ -85,6 +89,8 @@ def _withdraw(ctx: Context, request: WithdrawReadings, quality: Quality) -> list
     lost = []
     for party_id in request.homes:
         if ctx.state.exists(key := keys.commitment(party_id, period.slot_start_s, quality)):
+            if quality is Quality.SIGNED:
+                ctx.state.put(keys.withdrawn(party_id, period.slot_start_s), ctx.state.get(key, Commitment))
             ctx.state.delete(key)
             lost.append(party_id)
     return lost

@@ -318,6 +318,8 @@ def _still_vouched(ctx: Context, bill: HomeBill | None) -> Quality:
         return Quality.STATED
     if bill.quality is Quality.STATED or ctx.rules_version < (3 if bill.quality is Quality.SIGNED else 2):
         return bill.quality
+    if bill.quality is Quality.SIGNED and ctx.state.exists(keys.withdrawn(bill.party_id, bill.slot_start_s)):
+        return Quality.STATED  # else the home could hand the signature in again, and hold up all bills
     is_vouched = ctx.state.exists(keys.commitment(bill.party_id, bill.slot_start_s, bill.quality))
     return bill.quality if is_vouched else Quality.STATED
 

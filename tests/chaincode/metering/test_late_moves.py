@@ -60,6 +60,25 @@ def test_what_a_meter_has_signed_is_withdrawn_by_its_registrar_alone_and_in_publ
     assert world.bill_for(home, [0]).quality is Quality.STATED
 
 
+def test_a_withdrawn_signature_protects_a_bill_again_only_from_the_metering_agent(world):
+    home = world.homes[0]
+    meter = world.install(home)
+    world.deliver(world.open_period())
+    request = WithdrawReadings(slot_start_s=DELIVERY_S, homes=[home.party_id])
+
+    def withdraw_and_sign_again(by):
+        world.vouch(home, [900], meter=meter)
+        world.bill_for(home, [900])
+        world.submit(caller("north.desk", "registrar"), "metering:withdraw_signed", request)
+        world.vouch(home, [900], meter=meter, by=by)
+
+    withdraw_and_sign_again(home)
+    assert world.bill_for(home, [0]).quality is Quality.STATED
+    withdraw_and_sign_again(AGENT)
+    with pytest.raises(AlreadyMeasured):
+        world.bill_for(home, [0])
+
+
 class TestMoveBack:
     HOME, NAME = Home(party_id="north.h1", limit_wh=14_000), HomeId(party_id="north.h1")
 

@@ -7,7 +7,7 @@ from datetime import date, datetime, time, timedelta
 import pytest
 
 from chaincode.existence.records import MeterRef
-from chaincode.metering.records import Quality
+from chaincode.metering.records import CommitReadings, Quality, Vouched
 from identity.client import Refused
 from identity.credentials import ClientIdentity
 from identity.wire import identity_pb2 as wire
@@ -20,6 +20,7 @@ from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Wording
 from market.commands.bill import proof_report
 from market.office.moves import MeterChange, Move, change_meter, move
+from market.service.duties import bills
 from market.town.folder import Town
 from market.town.meters import enrol_meters, revoke_meter
 from market.town.periods import METERS
@@ -235,3 +236,25 @@ async def test_invoice_and_proof_name_the_signed_days_and_a_restored_market_take
     async with fitted(Town(town.path)) as own:
         assert own.market.records.days_signed_by(own.meter.lfdi) == {start_s(FIRST)}
         assert await own.sign(date(2024, 7, 5), 100) == 1
+
+
+async def test_a_home_cannot_bring_back_the_signature_of_its_revoked_meter(town, monkeypatch):
+    async with fitted(town) as own:
+        market = own.market
+        await own.sign(FIRST, 10)
+        write_readings(town.inbox / "first.csv", kwh="0.7")
+        await morning_after(market, FIRST)
+        sent, settle = json.loads(own.sent(FIRST)), bills.settle
+        old = Vouched(party_id="town.ann", digest=sent["digest"], signature=bytes.fromhex(sent["signature"]))
+
+        async def settle_after_ann(*arguments, **options):
+            again = CommitReadings(slot_start_s=start_s(FIRST), readings=[old])
+            await market.member("ann").submit("metering:commit_readings", again)
+            return await settle(*arguments, **options)
+
+        monkeypatch.setattr(bills, "settle", settle_after_ann)
+        revoke_meter(town, market.records, own.record, now_s=own.now_s, distrust_from=FIRST)
+        write_readings(town.inbox / "bob.csv", meters=["AT2"], kwh="0.1")
+        await morning_after(market, SECOND)
+        assert await billed(market, "ann") == (Quality.MEASURED, 700)
+        assert await billed(market, "bob") == (Quality.MEASURED, 100)
