@@ -71,8 +71,8 @@ def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range)
         if trade.party_id in rows:
             length_s = trade.ends_at_s - trade.starts_at_s
             elapsed_s = np.clip(bounds - trade.starts_at_s, 0, length_s)
-            flowed_wh = abs(trade.energy_wh) * elapsed_s // length_s
-            bought_wh[rows[trade.party_id]] += np.sign(trade.energy_wh) * np.diff(flowed_wh)
+            flowed_wh = abs(trade.energy_wh) * elapsed_s.astype(object) // length_s  # may pass 64 bits
+            bought_wh[rows[trade.party_id]] += np.sign(trade.energy_wh) * np.diff(flowed_wh).astype(np.int64)
     return bought_wh
 
 

@@ -123,3 +123,18 @@ async def test_a_trade_over_many_past_days_is_billed_over_several_mornings(tmp_p
                 declared.add(replace(each, ends_at_s=start_s(days[10])))
         assert await corrected_after(days[10]) == [0, 1, 2, 6, 7, 8, 9]
         assert await corrected_after(days[11]) == list(range(10))
+
+
+@pytest.mark.long
+async def test_a_trade_over_decades_counts_evenly_and_holds_up_no_bills(tmp_path):
+    energy_wh = 2**63 // (start_s(FIRST) + DAY_S // 2)  # times the seconds so far, it passes 64 bits at noon
+    trades = [
+        replace(each, starts_at_s=0, energy_wh=side * energy_wh, price_nano_per_wh=0)
+        for each, side in zip(BOB_SELLS_ALL_THAT_ANN_USES, (1, -1), strict=True)
+    ]
+    async with opened(make_town(tmp_path / "town")) as market:
+        write_readings(market.town.inbox / "day.csv")
+        await morning_after(market, FIRST)
+        await bill_day(market, start_s(FIRST), trades)
+        [ann] = market.records.statements(0, 2**40, home="ann")
+    assert max(ann.private_wh) - min(ann.private_wh) <= 1
