@@ -13,6 +13,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable
 from functools import partial
+from itertools import pairwise
 from typing import Annotated, Final
 
 from msgspec import Meta
@@ -28,7 +29,7 @@ from chaincode.registry.membership import rejections_as
 from chaincode.registry.records import Home, HomeId, Signature
 from identity.signatures import VerifyingKey
 from market.holds import holds_pb2 as wire
-from market.holds.database import DeclaredTrades
+from market.holds.database import DeclaredTrades, sold_within_wh
 from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import DeclarationRefused, HoldError
 from market.holds.ledger import LedgerViews
@@ -59,6 +60,13 @@ class SalesQuestion(Record, frozen=True, kw_only=True):
     term: TermNumber
     commitment_ids: Annotated[list[HexDigest], Meta(min_length=1, max_length=AT_ONCE)]
     signature: Signature
+
+
+def _require_within(home: Home, sold_wh: int, length_s: int) -> None:
+    if sold_wh > (most_wh := home.limit_wh * length_s // HOUR_S):
+        raise DeclarationRefused(
+            f"{home.party_id} sells {sold_wh} Wh in that time, its grid connection allows {most_wh}"
+        )
 
 
 class Agreements:
@@ -110,11 +118,15 @@ class Agreements:
                 trade, starts_at_s=first_s - first_s % QUARTER_S, ends_at_s=last_s + -last_s % QUARTER_S
             )
         sold_wh = self._trades.sold_during_wh(trade) - trade.energy_wh
-        most_wh = home.limit_wh * (trade.ends_at_s - trade.starts_at_s) // HOUR_S
-        if sold_wh > most_wh:
-            raise DeclarationRefused(
-                f"{trade.party_id} sells {sold_wh} Wh in that time, its grid connection allows {most_wh}"
-            )
+        _require_within(home, sold_wh, trade.ends_at_s - trade.starts_at_s)
+        # The mean over a long sale hides the hours that shorter ones have filled.
+        sales = [trade, *self._trades.sales_during(trade)]
+        edges = {at_s for each in sales for at_s in (each.starts_at_s, each.ends_at_s)}
+        cuts = {cut for at_s in edges for cut in (at_s - at_s % QUARTER_S, at_s + -at_s % QUARTER_S)}
+        for from_s, until_s in pairwise(sorted(cuts)):
+            if from_s < trade.ends_at_s and until_s > trade.starts_at_s:
+                sold_wh = sum(sold_within_wh(each, from_s, until_s) for each in sales)
+                _require_within(home, sold_wh, until_s - from_s)
 
     async def ask(self) -> None:
         """Ask sellers' hold nodes to confirm our homes' purchases, and mark the confirmed ones as agreed.

@@ -155,6 +155,12 @@ class SqlBooks:
             return [decode(held, Held) for held in connection.execute(_ALL, {"purse": purse}).scalars()]
 
 
+def sold_within_wh(sale: PrivateTrade, from_s: int, until_s: int) -> int:
+    """Return the Wh that a sale delivers within a time, assuming an even flow."""
+    overlap_s = max(min(sale.ends_at_s, until_s) - max(sale.starts_at_s, from_s), 0)
+    return -sale.energy_wh * overlap_s // (sale.ends_at_s - sale.starts_at_s)
+
+
 class DeclaredTrades:
     """The private trades that an organisation's homes have declared."""
 
@@ -178,14 +184,15 @@ class DeclaredTrades:
 
     def sold_during_wh(self, trade: PrivateTrade) -> int:
         """Return the Wh that the home's other sales deliver during `trade`, assuming an even flow."""
+        return sum(
+            sold_within_wh(each, trade.starts_at_s, trade.ends_at_s) for each in self.sales_during(trade)
+        )
+
+    def sales_during(self, trade: PrivateTrade) -> list[PrivateTrade]:
+        """Return the home's other sales that overlap `trade`."""
         others = trades.c.party_id == trade.party_id, trades.c.commitment_id != trade.commitment_id
         overlap = trades.c.starts_at_s < trade.ends_at_s, trades.c.ends_at_s > trade.starts_at_s
-        return sum(
-            -each.energy_wh
-            * (min(each.ends_at_s, trade.ends_at_s) - max(each.starts_at_s, trade.starts_at_s))
-            // (each.ends_at_s - each.starts_at_s)
-            for each in self._list(*others, *overlap, trades.c.energy_wh < 0)
-        )
+        return self._list(*others, *overlap, trades.c.energy_wh < 0)
 
     def sold_by(self, purse: str) -> set[str]:
         """Return the IDs of the commitments that were declared as sales paid into `purse`."""

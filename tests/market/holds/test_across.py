@@ -4,9 +4,10 @@ import asyncio
 import random
 import time
 from collections import Counter
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, closing
 from fractions import Fraction
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -21,9 +22,9 @@ from chaincode.registry.records import Home as HomeOfLedger
 from identity.certificates import Authority
 from market.holds import holds_pb2 as wire
 from market.holds.across import STEP_WH, Agreements, SalesQuestion
-from market.holds.database import DeclaredTrades
-from market.holds.declarations import IN_BROWSER, TradeSide, declare
-from market.holds.errors import NodeRefused
+from market.holds.database import DeclaredTrades, HoldDatabase
+from market.holds.declarations import IN_BROWSER, PrivateTrade, TradeSide, declare
+from market.holds.errors import DeclarationRefused, NodeRefused
 from market.holds.folder import HoldFolder, HoldSettings
 from market.holds.home import PurseOwner
 from market.holds.nodes import NodeConnection
@@ -319,6 +320,32 @@ async def test_a_home_sells_no_more_to_its_own_neighbours_than_its_connection_ca
         with pytest.raises(NodeRefused, match="its grid connection allows 1000"):
             await cat.declare(beyond)
     assert {name_of(carried), name_of(beyond)} & set(two.billed("hills")) == {name_of(carried)}
+
+
+async def test_a_long_sale_counts_in_each_hour_that_shorter_ones_have_filled(tmp_path):
+    async def read_home(*_):
+        return HomeOfLedger(party_id="hills.dan", limit_wh=1_000)
+
+    def sale(energy_wh, hours):
+        return PrivateTrade(
+            party_id="hills.dan",
+            commitment_id=f"{energy_wh:064x}",
+            purse="hills.purse",
+            partner="hills",
+            term=1,
+            energy_wh=-energy_wh,
+            starts_at_s=(10 - hours) * HOUR_S,
+            ends_at_s=10 * HOUR_S,
+        )
+
+    with closing(HoldDatabase(f"sqlite:///{tmp_path / 'hold.db'}")) as database:
+        database.migrate()
+        ledger = SimpleNamespace(client=SimpleNamespace(evaluate=read_home))
+        node = Agreements(CHAIN_ID, "hills", ledger, DeclaredTrades(database), bytes)
+        await node.declare(sale(700, hours=1))
+        with pytest.raises(DeclarationRefused, match="sells 1300 Wh in that time"):
+            await node.declare(sale(6_000, hours=10))
+        await node.declare(sale(3_000, hours=10))
 
 
 @pytest.mark.long
