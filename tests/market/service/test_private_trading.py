@@ -113,7 +113,7 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         assert "your account needs €1.00 more for a purse" in bea.page(noon)
 
         seen = kill_at_each_step(monkeypatch)
-        with patch("market.commands.market.deposits.endpoint_of", lambda _: town.apps[0][0].ledger()):
+        with patch("market.town.ledger.endpoint_of", lambda _: town.apps[0][0].ledger()):
             words = ["deposit", str(north.town.path), "bea", "3,00", "--reference", "march"]
             tried = [
                 await asyncio.to_thread(CliRunner().invoke, market_commands, words + more)
