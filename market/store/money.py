@@ -23,8 +23,11 @@ MADE_BY_MEMBERS: Final = tuple(
 )
 """The kinds of which a member can cause any number, also in another's account."""
 
+SMALL_NANO: Final = 10_000_000
+"""A cent. Movements below it cost their maker next to nothing, and pages show them as zero or one cent."""
+
 LISTED_IN_A_DAY: Final = 20
-"""How many movements of those kinds an account lists singly in a day (UTC)."""
+"""How many small movements of those kinds an account lists singly in a day (UTC)."""
 
 
 class Moved(NamedTuple):
@@ -114,7 +117,7 @@ def _sum_up_excess(rows: Rows, movements: Iterable[Values]) -> tuple[list[Values
     """
     listed, times, sums = list[Values](), dict[tuple[str, int], list[int]](), dict[tuple[Any, ...], Values]()
     for each in movements:
-        if each["kind"] not in MADE_BY_MEMBERS:
+        if each["kind"] not in MADE_BY_MEMBERS or abs(each["amount_nano"]) >= SMALL_NANO:
             listed.append(each)
             continue
         day = each["party_id"], each["at_s"] // DAY_S * DAY_S
@@ -139,7 +142,8 @@ def _sum_up_excess(rows: Rows, movements: Iterable[Values]) -> tuple[list[Values
 def _stored_times(rows: Rows, party_id: str, day_s: int) -> list[int]:
     column = tables.movements.c
     of_day = column.party_id == party_id, column.at_s >= day_s, column.at_s < day_s + DAY_S
-    return [each.at_s for each in rows.find(tables.movements, *of_day, column.kind.in_(MADE_BY_MEMBERS))]
+    small = column.kind.in_(MADE_BY_MEMBERS), column.amount_nano.between(1 - SMALL_NANO, SMALL_NANO - 1)
+    return [each.at_s for each in rows.find(tables.movements, *of_day, *small)]
 
 
 def write_orders(rows: Rows, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:

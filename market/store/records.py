@@ -148,7 +148,7 @@ class AccountMovement(Record, frozen=True, kw_only=True):
     ------
     at_s : when it moved; for orders the day (UTC) that they deliver on, which has one movement
     subject : the bank's reference, the other party, the session, the market, the period's beginning, or
-        an event of the grid as PROGRAMME/START_S; empty for the sum of a day's many transfers or the like
+        an event of the grid as PROGRAMME/START_S; empty for the sum of a day's many payments below a cent
     moved : where it stands on the ledger; of orders the last book, of a sum the last part
     """
 

@@ -1,4 +1,4 @@
-"""No member can make another's list of movements long."""
+"""No member can make another's list of movements long at no cost."""
 
 import pytest
 
@@ -14,7 +14,7 @@ ANN, BOB = "town.ann", "town.bob"
 GIFT = encode(Transferred(payer=ANN, payee=BOB, amount_nano=1))
 
 
-def gift(number, at_s):
+def gift(number, at_s, payload=GIFT):
     return Event(
         height=number + 1,
         sequence=0,
@@ -22,7 +22,7 @@ def gift(number, at_s):
         tx_id="ab" * 32,
         contract="accounts",
         name="transferred",
-        payload=GIFT,
+        payload=payload,
         is_last=True,
     )
 
@@ -40,3 +40,14 @@ def test_a_days_many_transfers_end_in_one_movement_with_their_sum(make_database,
     assert [(each.subject, each.amount_nano) for each in bobs] == [*[(ANN, 1)] * 20, ("", 80), (ANN, 1)]
     assert (bobs[20].at_s, bobs[20].moved_height) == (DAY_S + 19, 100)
     assert sum(each.amount_nano for each in anns) == -101
+
+
+def test_transfers_of_a_cent_are_listed_however_many_they_are(make_database):
+    cent = encode(Transferred(payer=ANN, payee=BOB, amount_nano=10_000_000))
+    events = [gift(number, DAY_S + number, cent) for number in range(30)]
+    with make_database().writing() as connection:
+        rows = Rows(connection, 1)
+        for event in (*events, gift(30, DAY_S + 30)):
+            write_movements(rows, "town", [(event, each) for each in moved_by(event)])
+        bobs = rows.find(tables.movements, tables.movements.c.party_id == BOB)
+    assert [each.subject for each in bobs] == [ANN] * 31
