@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering.billing import Billing, HomeEnergy, leave_out
+from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -26,7 +27,7 @@ from market.billing.bills.key import BillingError
 from market.billing.bills.statement import Statement, compute_sums, read_gain_cap
 from market.endpoint import LedgerClient
 from market.local_time import Ints
-from network.client import whole
+from network.client import Refused, whole
 
 SALT_BYTES = 16
 
@@ -78,12 +79,14 @@ async def settle(
     *,
     keep: Callable[[list[Statement]], None] | None = None,
     sums_version: int | None = None,
+    too_large: Callable[[str], None] | None = None,
 ) -> dict[str, int]:
     """Bill a period's homes, or correct their bills; return each home's amount in nano.
 
     The caller is the period's utility. A statement names the period's cap on gains if that changes its bill.
     `keep` gets the statements that have changed so, before anything is billed, and stores them.
     With `sums_version`, those sums of the ledger count, and homes that they cannot include are not billed.
+    `too_large` gets each party whose amount the ledger refuses; the others are then billed without it.
 
     Raises
     ------
@@ -118,10 +121,19 @@ async def settle(
         request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
         sums_version = (await client.submit("metering:state_sums", request, whole(Summed))).result.version
     bills = await asyncio.to_thread(_amounts, billing, statements, energy)
+    amounts = {each.party_id: each.amount_nano for each in bills}
     for some in _batches(bills):
-        batch = BillHomes(slot_start_s=ref.slot_start_s, sums=sums_version, bills=some)
-        await client.submit("metering:bill_homes", batch, BilledTogether)
-    return {each.party_id: each.amount_nano for each in bills}
+        while left := [each for each in some if each.party_id in amounts]:
+            batch = BillHomes(slot_start_s=ref.slot_start_s, sums=sums_version, bills=left)
+            try:
+                await client.submit("metering:bill_homes", batch, BilledTogether)
+                break
+            except Refused as refusal:
+                if too_large is None or refusal.code != AmountTooLarge.code:
+                    raise
+                del amounts[party_id := str(refusal.details["party_id"])]
+                too_large(party_id)
+    return amounts
 
 
 def _with_cap(

@@ -123,10 +123,17 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     await _vouch(
         market, [each for each in statements if each.party_id in unsigned and each.digest not in vouched]
     )
+    large: list[str] = []
+    keep = market.records.put_statements
     amounts = await settle(
-        market.utility, statements, keep=market.records.put_statements, sums_version=sums_version
+        market.utility, statements, keep=keep, sums_version=sums_version, too_large=large.append
     )
-    if not lacking:
+    if large:
+        names = _some([split_party(each)[1] for each in large])
+        warning += (
+            f"; check readings and private trades of these bills, too large for their connections: {names}"
+        )
+    if not (lacking or large):
         await keep_community_day(market, period, households, statements, sum(amounts.values()))
     counts = {
         "by their meters": len(measured),

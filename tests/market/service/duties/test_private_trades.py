@@ -3,13 +3,16 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
+from market.agents.household import Household
 from market.backup.lost_invoices import hold
 from market.holds.declarations import PrivateTrade
 from market.replay.holds import prepare_private_trades
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import gather
 from market.service.duties.private_trades import billed_otherwise, declared_trades
+from market.town.agenda import INCOMPLETE
 from market.town.folder import Town
+from market.town.readings.inbox import take_inbox
 from tests.market.service.duties.test_settlement_mode import changed
 from tests.market.service.town import (
     FIRST,
@@ -138,3 +141,19 @@ async def test_a_trade_over_decades_counts_evenly_and_holds_up_no_bills(tmp_path
         await bill_day(market, start_s(FIRST), trades)
         [ann] = market.records.statements(0, 2**40, home="ann")
     assert max(ann.private_wh) - min(ann.private_wh) <= 1
+
+
+@pytest.mark.long
+async def test_a_bill_that_is_too_large_for_the_ledger_holds_up_no_other(tmp_path):
+    homes = [Household(home=home, meter=f"AT{place}") for place, home in enumerate(("ann", "bob", "cleo"), 1)]
+    trades = [replace(each, price_nano_per_wh=10**12) for each in BOB_SELLS_ALL_THAT_ANN_USES]
+    async with opened(make_town(tmp_path / "town", homes)) as market:
+        write_readings(market.town.inbox / "day.csv", meters=["AT1", "AT2", "AT3"])
+        await morning_after(market, FIRST)
+        write_readings(market.town.inbox / "better.csv", meters=["AT3"], kwh="1.0")
+        before = await bill_of(market, "cleo")
+        take_inbox(market.town, market.records)
+        result = await bill_day(market, start_s(FIRST), trades)
+        assert (await bill_of(market, "cleo")).amount_nano == 2 * before.amount_nano
+    assert result.status == INCOMPLETE
+    assert "too large for their connections: bob" in result.note
