@@ -41,6 +41,8 @@ from wattloom.errors import WattloomError
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
 LINK_ID_DIGITS: Final = 12
+MOST_GUEST_LINKS: Final = 100
+"""Unused links for a home's guests; a further one ends the oldest, so that no home fills the database."""
 SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest", "visitor", "invited_by"})
 """Columns left out of every export; the last two may hold a staff member's sign-in name."""
 
@@ -157,6 +159,12 @@ class Accounts:
             connection.execute(delete(invitations).where(invitations.c.until_s <= now_s, ~first))
             if account:
                 connection.execute(delete(invitations).where(invitations.c.account == account))
+            elif role is Role.GUEST:
+                own = select(invitations.c.digest).where(
+                    _guests(invitations, home), invitations.c.account == ""
+                )
+                oldest = own.order_by(invitations.c.until_s.desc()).offset(MOST_GUEST_LINKS - 1)
+                connection.execute(delete(invitations).where(invitations.c.digest.in_(oldest)))
             return _invite(connection, AccountInvitation(role=role, home=home, account=account), now_s, by)
 
     def invite_once(self, home: str, *, now_s: int, again_before_s: int = 0, by: str = "") -> str | None:

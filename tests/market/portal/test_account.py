@@ -7,7 +7,7 @@ from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
 from market.portal.people import account, codes
-from market.portal.people.accounts import Role
+from market.portal.people.accounts import MOST_GUEST_LINKS, Role
 from tests.market.portal.conftest import PASSWORD
 
 
@@ -95,6 +95,19 @@ def test_a_home_invites_a_guest_who_cannot_invite_others(app, sign_in):
     guest.post(link, data={"name": "grandma", "password": PASSWORD})
     assert guest.get("/today.json").json["home"] == "home0001"
     assert guest.post("/account/guests", data={"password": PASSWORD}).status_code == 403
+
+
+def test_a_home_cannot_fill_the_database_with_links_for_guests(portal):
+    accounts, now_s = portal.accounts, int(time.time())
+    others = [
+        accounts.invite(Role.GUEST, "home0002", now_s=now_s),
+        accounts.invite(Role.HOME, "home0001", now_s=now_s),
+        accounts.invite(Role.GUEST, "home0001", now_s=now_s, account="grandma"),
+    ]
+    oldest = accounts.invite(Role.GUEST, "home0001", now_s=now_s)
+    newer = [accounts.invite(Role.GUEST, "home0001", now_s=now_s + 1) for _ in range(MOST_GUEST_LINKS)]
+    assert accounts.invitation(oldest, now_s=now_s) is None
+    assert all(accounts.invitation(code, now_s=now_s) for code in [*others, *newer])
 
 
 def test_a_home_removes_a_guest_whose_session_does_not_come_back_with_the_name(app, portal, sign_in):
