@@ -143,7 +143,8 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
     # An HTML page needs links, which cannot be built for an untrusted host.
     if isinstance(error, SecurityError):
         return "This portal has another name: see its --url.\n", code, {"Content-Type": "text/plain"}
-    if request.path.endswith(".json"):
+    is_agents_fault = request.blueprint == agent_api.bp.name and code >= HTTPStatus.INTERNAL_SERVER_ERROR
+    if request.path.endswith(".json") or is_agents_fault:  # else an agent takes an outage for another release
         return jsonify(error=HTTPStatus(code).phrase), code
     is_password, is_private = isinstance(error, WrongPassword), isinstance(error, consent.NoConsent)
     return render_template("error.html", code=code, is_password=is_password, is_private=is_private), code

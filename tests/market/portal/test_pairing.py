@@ -8,6 +8,7 @@ from unittest.mock import patch
 import msgspec
 import numpy as np
 import pytest
+from sqlalchemy.exc import OperationalError
 
 from chaincode.api import Page
 from chaincode.escrow.records import Commitment, Deal, Order
@@ -177,6 +178,14 @@ def test_an_agent_gets_its_own_bills_and_prices_by_fresh_signatures_alone(app, p
     assert msgspec.json.decode(told.data, type=MarketFacts).expected(today)[5] == 5_000
     computer.home = "home0002"
     assert computer.call(pairing.BILLS).status_code == 403
+
+
+def test_an_agent_is_told_of_an_outage_in_its_own_format(app, portal):
+    away = OperationalError("", {}, OSError("connection refused"))
+    with patch.object(portal.records, "household", side_effect=away):
+        answer = Computer(app).call(pairing.START)
+    assert answer.status_code == 503
+    assert msgspec.json.decode(answer.data, type=pairing.PortalProblem).error == "Service Unavailable"
 
 
 def test_a_revoked_agent_is_told_how_to_go_on_and_reads_again_with_a_new_mandate(app, family):
