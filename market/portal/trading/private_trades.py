@@ -5,6 +5,8 @@ because to ask for a home's payments together would link them. Negotiations of t
 here: `static/negotiations.js`.
 """
 
+from collections import Counter
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -189,10 +191,19 @@ def declared_by(portal: Portal, home: str) -> list[DeclaredTrade]:
     ]
 
 
+def fair_choice(offers: Sequence[Offered]) -> list[Offered]:
+    """Return the offers to show, in order: each purse's first ones, so that none crowds the others out."""
+    counts, turns = Counter[str](), []
+    for place, each in enumerate(offers):
+        counts[each.offer.purse] += 1
+        turns.append((counts[each.offer.purse], place))
+    return [offers[place] for place in sorted(place for _, place in sorted(turns)[:SHOWN])]
+
+
 def _offers(portal: Portal) -> list[Offered] | None:
     asked = PageOfOffers(from_s=int(portal.now_s()), limit=1_000)  # those that are sold out count as well
     try:
         with client_of(portal.town.member("utility")) as client:
-            return list(client.evaluate("escrow:list_offers", asked, Page[Offered]).items[:SHOWN])
+            return fair_choice(client.evaluate("escrow:list_offers", asked, Page[Offered]).items)
     except ClientError:
         return None

@@ -3,11 +3,23 @@ from dataclasses import replace
 
 import pytest
 
-from chaincode.escrow.offers import Offer, PlaceOffer
+from chaincode.escrow.offers import Offer, Offered, PlaceOffer
 from chaincode.escrow.statements import offer_statement, purpose_of
 from market.endpoint import Endpoint
+from market.portal.trading.private_trades import fair_choice
 from tests.market.holds.town import CHAIN, fill, member, running_nodes, running_town
 from tests.market.portal.conftest import patient_portal
+
+
+def test_one_purse_cannot_push_the_others_offers_off_the_page():
+    def offered(purse, from_s):
+        times = {"starts_at_s": from_s, "ends_at_s": from_s + 1}
+        offer = Offer(purse=purse * 64, term=1, energy_wh=1, price_nano_per_wh=1, **times)
+        return Offered(offer_id=purpose_of(offer), offer=offer, unsold_wh=1)
+
+    own, others = [offered("a", n) for n in range(100)], [offered("b", 200), offered("c", 300)]
+    assert fair_choice([*own, *others]) == [*own[:48], *others]
+    assert fair_choice([*own[:3], *others]) == [*own[:3], *others]
 
 
 @pytest.mark.long
