@@ -67,15 +67,19 @@ def take_signed(
     except MeterRefused as error:
         raise refuse(FindingKind.REFUSED, str(error)) from None
     # (2) of one whole day that is over, and can still be billed
+    fault = ""
     if not is_recent:
-        raise refuse(FindingKind.REFUSED, f"it is of no day from {first} until now")
-    if (reading.slot_start_s, reading.slot_s, len(reading.net_wh)) != (slots.start, slots.step, len(slots)):
-        raise refuse(FindingKind.REFUSED, "it is not one whole day; check the meter's time zone and slots")
-    if slots.stop > now_s + EARLY_S:
-        raise refuse(FindingKind.REFUSED, "its day is not over; check the meter's clock")
-    # (3) signed by it for this ledger, this day and these values
+        fault = f"it is of no day from {first} until now"
+    elif (reading.slot_start_s, reading.slot_s, len(reading.net_wh)) != (slots.start, slots.step, len(slots)):
+        fault = "it is not one whole day; check the meter's time zone and slots"
+    elif slots.stop > now_s + EARLY_S:
+        fault = "its day is not over; check the meter's clock"
+    # (3) signed by it for this ledger, this day and these values; else anybody could have a meter blamed
     if not _is_signed(reading, key, town.settings.chain_id):
-        raise refuse(FindingKind.REPLAYED, "the signature is not for this day and these values")
+        unsigned = refuse(FindingKind.REPLAYED, "the signature is not for this day and these values")
+        raise MeterRefused(fault) if fault else unsigned
+    if fault:
+        raise refuse(FindingKind.REFUSED, fault)
     # (4) for the first time
     if (before := records.add_signed(reading)) is not None:
         same = before.digest == reading.digest
@@ -88,19 +92,19 @@ def take_signed(
 
 
 def _is_signed(reading: SignedReading, key: VerifyingKey, chain_id: str) -> bool:
-    statement = reading_statement(
-        chain_id,
-        lfdi=reading.lfdi,
-        slot_start_s=reading.slot_start_s,
-        slot_s=reading.slot_s,
-        digest=reading.digest,
-    )
     try:
+        statement = reading_statement(
+            chain_id,
+            lfdi=reading.lfdi,
+            slot_start_s=reading.slot_start_s,
+            slot_s=reading.slot_s,
+            digest=reading.digest,
+        )
         key.verify(bytes.fromhex(reading.signature), statement)
         is_formed = max(map(abs, reading.net_wh)) <= MOST_WH and 32 <= len(reading.salt) <= 64
         salt = bytes.fromhex(reading.salt).hex()  # statements take it in this form alone
         return is_formed and salt == reading.salt and reading_digest(reading.net_wh, salt) == reading.digest
-    except (IdentityError, ValueError):
+    except (IdentityError, ValueError, OverflowError):
         return False
 
 

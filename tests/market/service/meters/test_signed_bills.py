@@ -137,6 +137,13 @@ async def test_replayed_and_changed_readings_are_refused_and_the_first_counts_on
         assert own.market.records.billed_homes(start_s(SECOND)) == set()
         assert f"AT1 on {FIRST} (it came before)" in own.warnings()["replayed_readings"]
         assert f"AT1 on {SECOND} (the signature is not" in own.warnings()["replayed_readings"]
+        assert "signed_readings" not in own.warnings()  # whoever lacks the meter's key cannot blame the meter
+        with own.meter.open() as meter:
+            late = meter.read(slot_start_s=start_s(SECOND) + 3_600, slot_s=3_600, net_wh=[400] * 24)
+        with pytest.raises(Refused, match="not one whole day"):
+            await own.deliver(
+                reading=json.dumps(late._asdict() | {"signature": late.signature.hex()}).encode()
+            )
         assert f"AT1 on {SECOND} (it is not one whole day" in own.warnings()["signed_readings"]
 
 
