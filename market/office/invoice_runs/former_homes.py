@@ -83,9 +83,12 @@ async def report_former_homes(
         uneven = await find_uneven(office, gap, books, {*settled, *withheld})
         for home in sorted(uneven):
             run.warnings.append(_doubt(home, differing.get(home), withheld.get(home, 0), gap))
+            run.uneven_accounts.append(home)
         for home in sorted(settled - uneven):
             credited[home] = min(differing[home].credited_cents, max(differing[home].held_cents, 0))
-            run.warnings.extend(_warnings(home, differing[home], books))
+            for warning in _warnings(home, differing[home], books):
+                run.warnings.append(warning)
+                run.uneven_accounts.append(home)
     for home, cents in sorted(credited.items()):
         if cents:
             run.unpaid.append(Pending(home=home, month=left[home].replace(day=1), cents=-cents))

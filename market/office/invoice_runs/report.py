@@ -102,6 +102,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     unpaid : earnings that are still in the account of a home that has left
     notes : days that are not invoiced, and sums that do not balance
     warnings : details that invoices lack, and days whose bills are about to change
+    uneven_accounts : homes whose account a clerk must even out; `warnings` say how
     payments_waiting : why payments are in no bank file
     bank_files : names of the bank files that it has written
     open_months : later runs look at these, however old they are
@@ -119,6 +120,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     unpaid: list[Pending] = []
     notes: list[str] = []
     warnings: list[str] = []
+    uneven_accounts: list[str] = []
     payments_waiting: list[str] = []
     bank_files: list[str] = []
     open_months: list[date] = []
@@ -140,6 +142,8 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
             parts.append(
                 f"have left, and have earnings to get: {', '.join(each.home for each in self.unpaid)}"
             )
+        if self.uneven_accounts:
+            parts.append(f"accounts need a clerk, see Invoices: {', '.join(self.uneven_accounts)}")
         note = "; ".join([*parts, *self.notes]) or "no invoices: nothing is new"
         return DutyResult(note, INCOMPLETE if self.held else DONE)
 
