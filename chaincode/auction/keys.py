@@ -64,6 +64,16 @@ def request(market_id: str, slot_start_s: int, request_id: str) -> str:
     return keys.join("request", market_id, keys.number(slot_start_s), request_id)
 
 
+def timed(party_id: str, until_s: int, request_id: str) -> str:
+    """`timed/<party>/<timeout>/<id>`: an open request that has its timer."""
+    return keys.join("timed", party_id, keys.number(until_s), request_id)
+
+
+def queued(party_id: str, until_s: int, request_id: str) -> str:
+    """`queued/<party>/<timeout>/<id>`: an open request that waits for a timer."""
+    return keys.join("queued", party_id, keys.number(until_s), request_id)
+
+
 def offer(market_id: str, request_id: str, offer_id: str) -> str:
     """`offer/<market>/<request>/<id>`: a request's offers are one range."""
     return keys.join("offer", market_id, request_id, offer_id)

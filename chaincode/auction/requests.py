@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
-from chaincode.auction import clearing, guests, keys, markets, prices, results, retention, slots
+from chaincode.auction import clearing, guests, keys, markets, prices, results, retention, slots, turns
 from chaincode.auction.errors import TooLateToBid
 from chaincode.auction.matching import accept_cheapest
 from chaincode.auction.merit import Quote
@@ -22,6 +22,7 @@ def close_request(ctx: Context, due: RequestRef) -> None:
     market = markets.load_market(ctx, due.market_id)
     asked = ctx.state.get(keys.request(due.market_id, due.slot_start_s, due.request_id), Request)
     ctx.take_work(1 + asked.offers * clearing.OFFER_WORK)
+    turns.pass_turn(ctx, asked)
     offers = [offer for _, offer in ctx.state.range(Offer, "offer", due.market_id, due.request_id)]
     slot = slots.add_energy(slots.load_slot(ctx, due.market_id, due.slot_start_s), Side.BUY, -asked.need_wh)
     slot = slots.add_energy(slot, Side.SELL, -sum(offer.energy_wh for offer in offers))
@@ -165,7 +166,7 @@ def request_energy(ctx: Context, request: RequestEnergy) -> Request:
     slots.save_home_slot(ctx, home)
     ctx.state.put(keys.request(market.market_id, asked.slot_start_s, asked.request_id), asked)
     due = RequestRef(market_id=market.market_id, slot_start_s=asked.slot_start_s, request_id=asked.request_id)
-    ctx.schedule(asked.until_s, "close_request", due)
+    turns.schedule_closing(ctx, asked, due)
     _announce(ctx, summarise_request(market.market_id, asked))
     return asked
 

@@ -1,8 +1,10 @@
+from unittest.mock import patch
+
 import pytest
 from msgspec.structs import replace
 
 from chaincode.accounts.errors import InsufficientFunds
-from chaincode.api import Forbidden, InvalidArgument, NotFound
+from chaincode.api import Forbidden, InvalidArgument, NotFound, execution
 from chaincode.auction.errors import (
     BiddingClosed,
     BookFull,
@@ -17,6 +19,7 @@ from chaincode.testing import caller
 from tests.chaincode.auction.neighbourhood import (
     DAY_S,
     FEED_IN,
+    GATE_S,
     GRID,
     SLOT_S,
     START_S,
@@ -251,3 +254,38 @@ def test_neighbours_learn_what_is_needed_and_not_by_whom(street, asked):
     [event] = [event for event in street.events if event.name == "energy_requested"]
     assert b'"need_wh":1000' in event.payload
     assert street.homes[0].party_id.encode() not in event.payload
+
+
+def test_a_homes_many_requests_delay_neither_a_book_nor_a_neighbours_request(street):
+    anna, bert, cleo = street.homes
+    waits_s = SLOT_S - GATE_S - START_S - 1
+    many = [street.ask_for(anna, 1, offers_s=waits_s) for _ in range(100)]
+    own = street.ask_for(bert, 500, offers_s=waits_s)
+    street.bid(bert, 100, 200)
+    street.ask(cleo, 100, 200)
+    with patch.object(execution, "TIMERS_PER_BLOCK", 30):
+        street.advance_to(SLOT_S - GATE_S + 1)
+        assert (street.request(own).status, street.slot().volume_wh) == (RequestStatus.SETTLED, 100)
+        for _ in range(4):
+            street.advance_to(street.time_s)
+    assert {street.request(each).status for each in many} == {RequestStatus.SETTLED}
+    assert street.locked_nano() == 0
+
+
+def test_a_homes_many_requests_close_on_time_if_few_are_due_at_once(street):
+    waits_s = [60 * (1 + number * 7 % 10) for number in range(150)]
+    many = [street.ask_for(street.homes[0], 1, offers_s=each) for each in waits_s]
+    for time_s in range(START_S + 1, START_S + 602, 60):
+        street.advance_to(time_s)
+        is_open = [street.request(each).status is RequestStatus.BIDDING for each in many]
+        assert is_open == [time_s <= each.until_s for each in many]
+    assert not [key for key in street.state()["auction"] if key.startswith(("timed/", "queued/"))]
+
+
+def test_short_requests_bring_a_home_no_more_timers_for_its_later_ones(street):
+    anna = street.homes[0]
+    many = [street.ask_for(anna, 1, offers_s=600) for _ in range(40)]
+    for _ in range(10):
+        street.time_out(street.ask_for(anna, 1, offers_s=1))
+    street.time_out(many[0])
+    assert sum(street.request(each).status is RequestStatus.SETTLED for each in many) == 20
