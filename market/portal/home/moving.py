@@ -108,10 +108,13 @@ def end(portal: Portal, home: str) -> None:
 
 def mandate_for(portal: Portal, household: Household, found: custody.Custody, own_agent: str) -> ContractCall:
     """Build the call that gives the agent's mandate to the key `own_agent`; if empty, to the hosted key."""
-    mandate = (found.agent and found.agent.mandate) or usual_mandate(
+    public_key = custody.agent_key(portal, replace(household, own_agent=own_agent))
+    new_id = agent_id(portal.town.party(household.home), public_key)
+    # A move that broke off has revoked the old key, and left the mandate with the new one.
+    holder = found.agent or next((each for each in found.agents if each.client_id == new_id), None)
+    mandate = (holder and holder.mandate) or usual_mandate(
         household, portal.tariff, now_s=int(portal.now_s())
     )
-    public_key = custody.agent_key(portal, replace(household, own_agent=own_agent))
     return custody.authorisation(portal, household.home, mandate, public_key=public_key)
 
 

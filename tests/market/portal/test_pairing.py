@@ -245,3 +245,14 @@ def test_a_home_whose_keys_have_ended_with_its_move_neither_gets_a_code_nor_uses
     refused = family.post("/home/agent-code", data=KNOWN)
     assert (refused.status_code, "pairing-code" in refused.text) == (422, False)
     assert Computer(app).pair(code).status_code == 403
+
+
+def test_a_move_that_is_repeated_after_an_outage_keeps_the_agents_limits(app, portal, family):
+    confirm(family, "/home/keys/limits", LIMITS, **KNOWN)
+    computer, away = Computer(app), OperationalError("UPDATE", {}, OSError("database is locked"))
+    computer.pair(code_of(family))
+    for path, record in ((pairing.START, Nothing()), (pairing.LEAVE, HomeEquipment())):
+        with patch.object(moving, "record_move", side_effect=away):
+            assert computer.call(path, record).status_code == 503
+        assert computer.call(path, record).status_code == 200
+        assert [each["mandate"]["limit_wh"] for each in keys(family)["agents"]] == [2_000]
