@@ -12,7 +12,7 @@ from chaincode.installed import RULES
 from tests.market.service.town import make_town
 from wattloom.cli import COMMANDS, SUMMARIES, LazyCommand, app
 from wattloom.processes import STARTERS
-from wattloom.terminal import EXTRAS, show_table
+from wattloom.terminal import EXTRAS, show_facts, show_table, warn
 
 ROOT = Path(__file__).parent.parent
 RUN = CliRunner()
@@ -180,3 +180,12 @@ def test_a_table_that_is_piped_cuts_no_name(capsys):
 def test_a_day_at_the_edge_of_the_calendar_is_refused_in_one_line(tmp_path, line):
     result = CliRunner().invoke(app, line.format(make_town(tmp_path / "town").path))
     assert (result.exit_code, "check the year" in result.output) == (2, True)
+
+
+def test_no_text_of_a_user_steers_the_terminal(capsys):
+    name = "new\x1b[8m\x9b2K\0 prices"
+    show_facts({"tariff": name}, as_json=False)
+    show_table(["what"], [[name]])
+    warn(name)
+    shown = capsys.readouterr()
+    assert (shown.out + shown.err).count("new?[8m?2K? prices") == 3

@@ -64,6 +64,9 @@ MAX_PORT = 65_535
 NUMBER = re.compile(r"-?[0-9]*(\.[0-9]+)?")
 """What stands in a column of numbers; also nothing, or a dash in its place."""
 
+CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+"""Characters that a terminal obeys, other than tab and line feed."""
+
 WIDTH = 100_000
 """Columns where output is no terminal: whatever a row takes, because programs look for whole names."""
 
@@ -145,10 +148,15 @@ def print_errors() -> Iterator[None]:
         raise
 
 
+def harmless(text: object) -> str:
+    """Return a text that cannot hide or overwrite other output; it may quote what a user has written."""
+    return CONTROLS.sub("?", str(text))
+
+
 def fail(sentence: str, *, exit_code: int = 2) -> NoReturn:
     """Print an error and end the command; the exit code is 2 for a user's mistake, else 1."""
     typer.secho("error", err=True, nl=False, fg="red", bold=True)
-    typer.echo(f": {sentence}", err=True)
+    typer.echo(f": {harmless(sentence)}", err=True)
     raise typer.Exit(exit_code)
 
 
@@ -205,12 +213,12 @@ def whole_numbers(option: str, text: str, *, low: int, high: int) -> list[int]:
 def warn(sentence: str) -> None:
     """Print a warning."""
     typer.secho("warning", err=True, nl=False, fg="yellow", bold=True)
-    typer.echo(f": {sentence}", err=True)
+    typer.echo(f": {harmless(sentence)}", err=True)
 
 
 def tell(sentence: str) -> None:
     """Print a note or a step of the work."""
-    typer.secho(sentence, err=True, dim=True)
+    typer.secho(harmless(sentence), err=True, dim=True)
 
 
 def show(drawing: "RenderableType") -> None:
@@ -227,7 +235,7 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, titl
     from rich.table import Column, Table
     from rich.text import Text
 
-    texts = [[str(cell) for cell in row] for row in rows]
+    texts = [[harmless(cell) for cell in row] for row in rows]
     sides: list[Literal["left", "right"]] = [
         "right" if all(map(NUMBER.fullmatch, cells)) else "left" for cells in zip(*texts, strict=True)
     ] or ["left"] * len(columns)
@@ -251,7 +259,7 @@ def show_facts(facts: Mapping[str, object], *, as_json: bool) -> None:
         typer.echo(json.dumps(facts, indent=2))
         return
     for name, value in facts.items():
-        typer.echo(f"{name.replace('_', ' '):>13}  {value}")
+        typer.echo(f"{name.replace('_', ' '):>13}  {harmless(value)}")
 
 
 class Check(Protocol):

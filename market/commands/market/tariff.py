@@ -13,7 +13,7 @@ from market.office.today import bank_today
 from market.tariffs.files import read_tariff, tariff_file
 from market.town.folder import Town
 from market.units import money
-from wattloom.terminal import AsJson, show_json, show_table, tell, warn
+from wattloom.terminal import AsJson, harmless, show_json, show_table, tell, warn
 
 
 def change_tariff(
@@ -36,7 +36,9 @@ def change_tariff(
         show_json(found)
         return
     is_late = found.first > found.valid_from
-    typer.echo(f"{found.name} holds from {found.first}" + "; earlier days keep their tariff" * is_late)
+    typer.echo(
+        f"{harmless(found.name)} holds from {found.first}" + "; earlier days keep their tariff" * is_late
+    )
     if found.changes:
         rows = [(str(each.first), each.what, each.before, each.after) for each in found.changes]
         show_table(("from", "what", "so far", "new"), rows)
