@@ -57,7 +57,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
     RenewalRefused : it is neither, or the market cannot do it; nothing has changed
     ClientError : the old key may be refused by now, and the next call does the rest
     """
-    known = (*OFFICERS, GRID_OPERATOR, METER_ADMIN, METER_RELAY)
+    known = (*OFFICERS, GRID_OPERATOR, *map(town.late_officer_name, (METER_ADMIN, METER_RELAY)))
     officers = [each for each in known if (town.keys / each).is_dir()]
     with closing(town.records()) as records:
         records.require_writable()  # for the log

@@ -306,6 +306,16 @@ class Town:
             self.certify_grid_operator(GRID_OPERATOR).save(self.keys / GRID_OPERATOR)
         return self.member(GRID_OPERATOR)
 
+    def late_officer_name(self, usual: str) -> str:
+        """Return the name of an officer that is made at first use: with a number if a home has or had it."""
+        name, number = usual, 1
+        while (folder := self.keys / name).is_dir() and (
+            (folder / "agent.key").exists() or not any(folder.iterdir())
+        ):
+            number += 1
+            name = f"{usual}-{number}"
+        return name
+
     def certify_grid_operator(self, name: str) -> ClientIdentity:
         """Return a new key in the role of a grid operator, valid as long as the utility's own."""
         authority, utility = Authority.load(self.keys / "ca"), self.member("utility")

@@ -211,8 +211,7 @@ def relayer(town: Town) -> ClientIdentity:
 def late_officer(town: Town, name: str, role: str) -> ClientIdentity:
     """Return an officer's key that is made at first use, and valid as long as the utility's own."""
     with files.lock(town.path / "keys.lock", wait=True):
-        if (town.keys / name / "agent.key").exists():
-            raise MeterRefused(f"a home is named {name}, as an officer for certified meters must be")
+        name = town.late_officer_name(name)
         if not (town.keys / name).exists():
             draft, since_s = town.keys / "officer.new", parse(town.member("utility").certificate).not_before_s
             shutil.rmtree(draft, ignore_errors=True)

@@ -1,9 +1,15 @@
 import stat
 from datetime import timedelta
 
+import pytest
+
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
+from identity.parsing import parse
+from market.agents.household import Household
 from market.service.duties.opening import open_days
+from market.town.folder import METER_RELAY
+from market.town.meters import relayer
 from tests.market.service.town import OPENS, make_town, opened, start_s
 
 
@@ -22,3 +28,13 @@ async def test_keys_of_officers_homes_and_agents_outlast_the_first_years(tmp_pat
         order = PlaceOrder(market_id="town", slot_start_s=slot_start_s, terms=terms)
         placed = await market.agent("ann").submit("auction:place_order", order, Order)
         assert placed.result.terms == terms
+
+
+@pytest.mark.parametrize("is_erased", [False, True])
+def test_an_officer_for_certified_meters_takes_another_name_if_a_home_has_its_own(tmp_path, is_erased):
+    town = make_town(tmp_path / "town", [Household(home=METER_RELAY, meter="AT9")])
+    for file in (town.keys / METER_RELAY).iterdir() if is_erased else ():
+        file.unlink()
+    first = relayer(town)
+    assert parse(first.certificate).common_name == "meter-relay-2"
+    assert relayer(town).client_id == first.client_id
