@@ -40,6 +40,7 @@ from market.town.records import Records
 from market.town.records.changes import Transaction
 from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.settings import SettingsError, parse_settings, read_settings
+from network.consortium.layout import ADMIN_NAME
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
 from wattloom.databases import DatabaseUnusable, read_once
@@ -419,6 +420,8 @@ class Town:
         A crash between keys and record leaves a home's keys, which the next attempt uses.
         """
         if name == GRID_OPERATOR or self.handed_note(name).exists():  # they may have no folder
+            return False
+        if name == ADMIN_NAME and self.settings.ledger.gateways:  # the first to act under a name keeps it
             return False
         return not (self.keys / name).exists() or (self.keys / name / "agent.key").exists()
 

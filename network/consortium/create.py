@@ -29,12 +29,11 @@ from network.chain.encoding import Timestamp
 from network.chain.genesis import ConsensusParams, Genesis, GenesisValidator
 from network.consortium import topology
 from network.consortium.errors import FolderError
-from network.consortium.layout import NetworkFolder, NodeKind, NodeSettings
+from network.consortium.layout import ADMIN_NAME, NetworkFolder, NodeKind, NodeSettings
 from network.consortium.new_node import KnownNode, NodeKeys, write_node
 from network.consortium.spec import NetworkSpec, PlannedNode
 from wattloom.ports import LOOPBACK
 
-ADMIN_NAME = "admin"
 ADMIN_ROLE = "consortium-admin"
 ANYWHERE = "0.0.0.0"  # noqa: S104 - nodes on several machines must reach each other
 

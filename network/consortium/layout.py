@@ -20,6 +20,9 @@ from network.cometbft.rpc import NO_SOCKET_PATH, SOCKET_PATH
 from network.consortium.errors import FolderError
 from wattloom.formats import FolderFormat
 
+ADMIN_NAME = "admin"
+"""The name on the ledger with which an organisation votes."""
+
 SAFE_VALIDATORS = 4
 """Fewer than these cannot go on when one of them fails."""
 
@@ -242,7 +245,7 @@ class NetworkFolder:
 
     def admin_path(self, organisation: str) -> Path:
         """Return where an organisation's administrator's identity stands."""
-        return self.organisation_path(organisation) / "admin"
+        return self.organisation_path(organisation) / ADMIN_NAME
 
 
 def read_genesis(path: Path) -> Genesis:

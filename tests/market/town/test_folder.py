@@ -8,8 +8,9 @@ from chaincode.auction.records import Order, OrderTerms, Side
 from identity.parsing import parse
 from market.agents.household import Household
 from market.service.duties.opening import open_days
-from market.town.folder import METER_RELAY
+from market.town.folder import METER_RELAY, Town
 from market.town.meters import relayer
+from market.town.refusals import NameTaken
 from tests.market.service.town import OPENS, make_town, opened, start_s
 
 
@@ -28,6 +29,16 @@ async def test_keys_of_officers_homes_and_agents_outlast_the_first_years(tmp_pat
         order = PlaceOrder(market_id="town", slot_start_s=slot_start_s, terms=terms)
         placed = await market.agent("ann").submit("auction:place_order", order, Order)
         assert placed.result.terms == terms
+
+
+def test_no_new_home_on_a_network_takes_the_name_of_the_organisations_administrator(tmp_path):
+    home, now_s = Household(home="admin", meter="AT9"), start_s(OPENS)
+    make_town(tmp_path / "solo").add_homes([home], now_s=now_s)
+    file = make_town(tmp_path / "town").path / "market.toml"
+    gateways = 'gateways = ["127.0.0.1:1"]\ngateway_ca = "tls-ca.pem"'
+    file.write_text(file.read_text().replace('address = "127.0.0.1:0"', gateways, 1))
+    with pytest.raises(NameTaken):
+        Town(file.parent).add_homes([home], now_s=now_s)
 
 
 @pytest.mark.parametrize("is_erased", [False, True])
