@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 SETTINGS_FILE: Final = "hold.yaml"
 KEY_FILE: Final = "hold.key"
 SERIES: Final = "series"
+HAS_DATABASE: Final = "has-database"
+"""An empty file, made after the database: it tells a lost database from that of a new node."""
 
 
 class HoldSettings(LedgerAccess, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -98,15 +100,26 @@ class HoldFolder:
         return self.settings.connect(self.path, self._password)
 
     def database(self, *, migrate: bool = True) -> "HoldDatabase":
-        """Open the database and, for the node itself, bring it up to date; raise `DatabaseUnusable`."""
+        """Open the database and, for the node itself, bring it up to date.
+
+        Raises
+        ------
+        DatabaseUnusable
+        HoldNodeUnusable : it is lost; with an empty one the node would sign commitment numbers again
+        """
         from market.holds.database import HoldDatabase  # loads SQLAlchemy, which only servers need
 
         url = self.settings.database
         if url.startswith("sqlite:///") and not url.startswith("sqlite:////"):
             url = f"sqlite:///{self.path.resolve() / url.removeprefix('sqlite:///')}"
-        database = HoldDatabase(url)
+        database, mark = HoldDatabase(url), self.path / HAS_DATABASE
+        if mark.exists() and database.is_empty():
+            database.close()
+            remedy = "see that `database` in hold.yaml names it, or make a new node for the next term"
+            raise HoldNodeUnusable(f"{self.path}: its database is lost; {remedy}")
         if migrate:
             database.migrate()
+            mark.touch(mode=files.PRIVATE)
         else:
             database.require_known()
         return database

@@ -25,7 +25,7 @@ from market.holds.declarations import PrivateTrade
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late
 from market.service.duties.opening import AHEAD, admit_late, was_registered
-from market.service.duties.private_trades import delivered_in, trades_of_day
+from market.service.duties.private_trades import delivered_in, trades_of_day, with_lost_trades
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
@@ -111,6 +111,8 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         private_wh=per_slot(private, parties, slots) if private else None,
         private_nano=paid_per_slot(private, slots) if period.by_meter else None,
     )
+    stored_statements = market.records.statements(slots.start, slots.start + 1)
+    statements = with_lost_trades(statements, stored_statements, declared)
     pairs = list(zip(statements, known.values(), strict=True))
     statements = [replace(statement, estimated=reading.is_estimated or UNSET) for statement, reading in pairs]
     measured = {

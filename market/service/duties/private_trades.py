@@ -5,10 +5,12 @@ from contextlib import closing, contextmanager
 from datetime import date, timedelta
 from typing import Final
 
+from msgspec.structs import replace
 from sqlalchemy.exc import SQLAlchemyError
 
 from chaincode.escrow.records import PageOfPayments, Paid
 from market.billing.bills.inputs import per_slot
+from market.billing.bills.statement import Statement
 from market.billing.invoicing.numbering import GAP
 from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
@@ -74,6 +76,27 @@ def trades_of_day(
     return [each for each in found if each.commitment_id not in void]
 
 
+def with_lost_trades(
+    statements: Sequence[Statement], stored: Sequence[Statement], declared: Sequence[PrivateTrade]
+) -> list[Statement]:
+    """Return a day's new statements with the private trades that only the stored ones have.
+
+    A hold node drops no trade, so these are of a lost database. Without them, buyers would pay twice.
+    """
+    lost = _of_lost_trades(stored, declared)
+    return [
+        replace(each, private_wh=old.private_wh, private_nano=old.private_nano)
+        if (old := lost.get(each.party_id))
+        else each
+        for each in statements
+    ]
+
+
+def _of_lost_trades(stored: Sequence[Statement], declared: Sequence[PrivateTrade]) -> dict[str, Statement]:
+    known = {each.party_id for each in declared}
+    return {each.party_id: each for each in stored if any(each.private_wh) and each.party_id not in known}
+
+
 def days_to_bill_again(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> list[int]:
     """Return the starts of the few days that a morning corrects for private trades; the others wait.
 
@@ -88,13 +111,16 @@ def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: in
     """Yield the start of each day whose statements do not match these private trades, the newest first."""
     for back in range(1, LATE_DAYS + 1):
         day = market.day(at_s) - timedelta(days=back)
-        if not delivered_in(slots := market.slots_of(day), trades):
+        if not (declared := delivered_in(slots := market.slots_of(day), trades)):
             continue
         statements = market.records.statements(slots.start, slots.start + 1)
         parties, eve = [each.party_id for each in statements], day - timedelta(days=1)
         leaving = [market.town.party(each.home) for each in market.records.households() if each.until == eve]
         # The ledger's period still has a home whose last day was the day before, so its sale can be billed.
         own = trades_of_day(market, trades, day, also_billed=[*parties, *leaving])
-        billed = [list(each.private_wh) or [0] * len(slots) for each in statements]
+        lost, nothing = _of_lost_trades(statements, declared), [0] * len(slots)
+        billed = [
+            nothing if each.party_id in lost else list(each.private_wh) or nothing for each in statements
+        ]
         if own and billed != per_slot(own, parties, slots).tolist():
             yield slots.start

@@ -6,6 +6,8 @@ from msgspec.structs import replace
 from market.agents.household import Household
 from market.backup.lost_invoices import hold
 from market.holds.declarations import PrivateTrade
+from market.holds.errors import HoldNodeUnusable
+from market.holds.folder import HoldFolder
 from market.replay.holds import prepare_private_trades
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import gather
@@ -157,3 +159,29 @@ async def test_a_bill_that_is_too_large_for_the_ledger_holds_up_no_other(tmp_pat
         assert (await bill_of(market, "cleo")).amount_nano == 2 * before.amount_nano
     assert result.status == INCOMPLETE
     assert "too large for their connections: bob" in result.note
+
+
+@pytest.mark.long
+async def test_a_correction_keeps_the_billed_trades_that_a_new_hold_node_lacks(tmp_path):
+    trades = [replace(each, price_nano_per_wh=150_000) for each in BOB_SELLS_ALL_THAT_ANN_USES]
+    async with opened(make_town(tmp_path / "town")) as market:
+        write_readings(market.town.inbox / "day.csv")
+        await morning_after(market, FIRST)
+        await bill_day(market, start_s(FIRST), trades)
+        before = market.records.statements(0, 2**40)
+        amounts = [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")]
+        await bill_day(market, start_s(FIRST), [])
+        assert market.records.statements(0, 2**40) == before
+        assert [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")] == amounts
+        assert not list(billed_otherwise(market, trades[:1], at_s=int(market.clock.seconds())))
+
+
+def test_a_hold_node_does_not_start_on_an_empty_database_in_place_of_a_lost_one(tmp_path):
+    town = make_town(tmp_path / "town")
+    prepare_private_trades([town])
+    node = HoldFolder(town.path / "node")
+    for file in node.path.glob("hold.db*"):
+        file.unlink()
+    for migrate in (True, False):
+        with pytest.raises(HoldNodeUnusable, match="its database is lost"):
+            node.database(migrate=migrate)
