@@ -41,16 +41,18 @@ class PresentCertificate(NamedTuple):
     is_announced: bool
 
 
-def present_certificates(database: Database) -> dict[str, PresentCertificate]:
-    """Return each enrolled meter's newest certificate, by LFDI."""
+def present_certificates(database: Database, lfdi: str | None = None) -> dict[str, PresentCertificate]:
+    """Return the newest certificate of each enrolled meter, or of one, by LFDI."""
     asked = select(meters.c.lfdi, meters.c.certificate_id, certificates.c.revoked_at_s).join(
         certificates, certificates.c.certificate_id == meters.c.certificate_id
     )
+    if lfdi is not None:
+        asked = asked.where(meters.c.lfdi == lfdi)
     with database.reading() as connection:
         waiting = set(connection.scalars(select(outbox.c.certificate_id).where(outbox.c.done_at_s.is_(None))))
         return {
-            lfdi: PresentCertificate(own, revoked_at_s is not None, own not in waiting)
-            for lfdi, own, revoked_at_s in connection.execute(asked)
+            meter: PresentCertificate(own, revoked_at_s is not None, own not in waiting)
+            for meter, own, revoked_at_s in connection.execute(asked)
         }
 
 

@@ -19,7 +19,7 @@ from identity.service import blind_signing, lookups
 from identity.service.announcements import Publisher
 from identity.service.enrolment import Terms, judge_enrolment, judge_renewal, require_id, require_length
 from identity.service.errors import LedgerSilent, NotServed, TooOften
-from identity.service.issuance import IssuanceQueue, IssuedCertificate
+from identity.service.issuance import CertificateOrder, IssuanceQueue, IssuedCertificate, member_name
 from identity.service.nonces import Challenges
 from identity.service.outbox import Outbox
 from identity.service.register import Register
@@ -57,6 +57,10 @@ class Limits:
 
 class Host(Protocol):
     """The market in whose process the service runs."""
+
+    async def admit(self, lfdi: str, present: lookups.PresentCertificate | None) -> None:
+        """Raise `ServiceRefusal` unless a meter may get a certificate in place of its present one."""
+        ...
 
     async def deliver(self, request: wire.DeliverRequest) -> wire.DeliverResponse:
         """Take a meter's reading or tree; raise `ServiceRefusal`."""
@@ -127,7 +131,7 @@ class IdentityService:
     ----------
     terms : which meters are taken
     publisher : asks the ledger whether a registrar's certificate still holds; without one, its dates decide
-    host : takes deliveries; without one, witnesses must be enrolled here
+    host : admits meters, and takes deliveries; without one, witnesses must be enrolled here
     clock : the time by which the ledger judges certificates, Unix seconds
     """
 
@@ -171,6 +175,7 @@ class IdentityService:
         """Give a genuine meter its certificate."""
         self._limit_rate()
         order = judge_enrolment(request, self._challenges, self.terms, now_s=self._now_s())
+        await self._admit(order)
         with self.metrics.issuing("enrol"):
             issued = await self._queue.issue(order)
         return wire.EnrolResponse(issued=_issued(issued))
@@ -183,6 +188,7 @@ class IdentityService:
             lookups.certificate, self._register.database, request.certificate_id
         )
         order = judge_renewal(request, present, self._challenges, now_s=self._now_s())
+        await self._admit(order)
         with self.metrics.issuing("renew"):
             issued = await self._queue.issue(order)
         return wire.RenewResponse(issued=_issued(issued))
@@ -264,6 +270,12 @@ class IdentityService:
         if self._host is None:
             raise NotServed
         return await self._host.deliver(request)
+
+    async def _admit(self, order: CertificateOrder) -> None:
+        if self._host is not None:
+            lfdi = order.name.removeprefix(member_name(""))
+            present = await asyncio.to_thread(lookups.present_certificates, self._register.database, lfdi)
+            await self._host.admit(lfdi, present.get(lfdi))
 
     async def _witness_key(self, lfdi: bytes) -> bytes | None:
         return await self._host.witness_key(lfdi) if self._host and len(lfdi) == LFDI_BYTES else None

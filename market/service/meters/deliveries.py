@@ -7,10 +7,11 @@ from typing import Final
 from chaincode.api import NotFound
 from chaincode.api.records import MalformedRecord, decode
 from chaincode.existence.records import Epoch, EpochRef
-from chaincode.registry.records import Meter, MeterId
+from chaincode.registry.records import Binding, CertificateStanding, Meter, MeterId
 from identity.errors import IdentityRejected
 from identity.existence.receipts import tree_statement
 from identity.service import errors
+from identity.service.lookups import PresentCertificate
 from identity.verify import verify_voucher
 from identity.wire import identity_pb2 as wire
 from market.billing.bills.signed_readings import SignedReading
@@ -39,6 +40,29 @@ class Deliveries:
         self.outbox: Final = town.path / IDENTITY / "outbox"
         self._keys: dict[bytes, bytes] = {}
         self._epochs: dict[int, tuple[Epoch, set[str]]] = {}
+
+    async def admit(self, lfdi: str, present: PresentCertificate | None) -> None:
+        """Refuse a certificate to a stranger's meter, and to a revoked one.
+
+        A certificate makes a member of the ledger. And a newer one would hide a revocation that the market
+        has not seen yet.
+        """
+        if (found := await asyncio.to_thread(self._records.meter_with_chain, lfdi)) is None:
+            raise errors.NotFound(what=f"enrolled meter {lfdi}; a clerk must enrol it first")
+        if found[0].revoked_s is not None or (present is not None and await self._is_revoked(present)):
+            raise errors.NotAllowed(needed="a meter that is not revoked; fit another one")
+
+    async def _is_revoked(self, certificate: PresentCertificate) -> bool:
+        if certificate.is_revoked:
+            return True
+        # Asked for a party that is bound to no certificate, the standing says only whether it is revoked.
+        client_id = certificate.certificate_id.hex()
+        asked = Binding(party_id=self._town.party(client_id), client_id=client_id)
+        try:
+            standing = await self._registrar.evaluate("registry:read_standing", asked, CertificateStanding)
+        except ClientError as error:
+            raise errors.LedgerSilent(reason=str(error)) from error
+        return not standing.accepted
 
     async def deliver(self, request: wire.DeliverRequest) -> wire.DeliverResponse:
         """Take a reading or a tree; raise `BadRequest`, or for what may work later another refusal."""

@@ -8,8 +8,10 @@ import pytest
 
 from chaincode.existence.records import MeterRef
 from chaincode.metering.records import CommitReadings, Quality, Vouched
+from chaincode.registry.records import ClientId
 from identity.client import Refused
-from identity.credentials import ClientIdentity
+from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
+from identity.parsing import parse
 from identity.wire import identity_pb2 as wire
 from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
@@ -265,3 +267,43 @@ async def test_a_home_cannot_bring_back_the_signature_of_its_revoked_meter(town,
         await morning_after(market, SECOND)
         assert await billed(market, "ann") == (Quality.MEASURED, 700)
         assert await billed(market, "bob") == (Quality.MEASURED, 100)
+
+
+async def enrol_at_service(own, meter):
+    made_s = parse(meter.certificate).not_before_s
+    await asyncio.to_thread(own.service.enrol, meter, manufactured_at_s=made_s, key=SigningKey.generate())
+
+
+@pytest.mark.parametrize("where", ["market", "identity service", "ledger"])
+async def test_a_revoked_meter_gets_no_other_certificate(town, where):
+    async with fitted(town) as own:
+        present = ClientIdentity.load(own.meter.folder)
+        await own.market.clock.wait_until(start_s(FIRST))
+        if where == "market":
+            revoke_meter(town, own.market.records, own.record, now_s=own.now_s)
+        elif where == "ledger":
+            revoked = ClientId(client_id=present.client_id)
+            await own.market.member("registrar").submit("registry:revoke_client", revoked)
+        else:
+            certificate_id, reason = bytes.fromhex(present.client_id), wire.REASON_KEY_COMPROMISE
+            await asyncio.to_thread(
+                own.service.revoke, town.member("registrar"), certificate_id, reason=reason
+            )
+        with pytest.raises(Refused, match="a meter that is not revoked"):
+            await enrol_at_service(own, MeterIdentity.load(own.meter.folder))
+        with pytest.raises(Refused, match="a meter that is not revoked"):
+            await asyncio.to_thread(own.service.renew, present, key=SigningKey.generate())
+        await morning_after(own.market, FIRST)
+        assert await own.sign(SECOND, 4) == 0
+
+
+async def test_only_a_meter_that_a_clerk_has_enrolled_gets_certificates(town, monkeypatch):
+    async with fitted(town) as own:
+        meter = MeterIdentity.load(own.meter.folder)
+        await asyncio.to_thread(
+            own.service.renew, ClientIdentity.load(own.meter.folder), key=SigningKey.generate()
+        )
+        await enrol_at_service(own, meter)
+        monkeypatch.setattr(own.market.records, "meter_with_chain", lambda _: None)
+        with pytest.raises(Refused, match="a clerk must enrol it first"):
+            await enrol_at_service(own, meter)
