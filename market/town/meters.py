@@ -17,6 +17,7 @@ from identity.parsing import parse
 from identity.service.folder import TLS, ServiceFolder, Settings, save_log_key
 from identity.tls import LOOPBACK, TlsAuthority
 from identity.verify import Meter, unsafe_organisation, verify_meter
+from market import inventory
 from market.agents.household import Household
 from market.town.folder import KEY_DAYS, METER_RELAY, Town
 from market.town.periods import FOR_EVER_S, earliest_day
@@ -25,6 +26,7 @@ from market.town.records.meters import CertifiedMeter
 from wattloom.errors import WattloomError
 
 if TYPE_CHECKING:
+    from identity.service.database import Database
     from identity.service.issuance import Issuers
 
 IDENTITY: Final = "identity"
@@ -55,6 +57,14 @@ class MarketIdentityFolder(ServiceFolder):
         from identity.service.issuance import Issuers  # loads the database, which only the service needs
 
         return Issuers([Authority.load(self._ca)], days=self.settings.certificate_days)
+
+    def database(self) -> "Database":
+        """Open the register; raise `IdentityError` if it is lost, for an empty one could revoke no meter."""
+        inventory.require(file := self.path / "identity.db", IdentityError)
+        database = super().database()
+        if file.exists():
+            inventory.enter(file)
+        return database
 
 
 def has_identity_service(town: Town) -> bool:

@@ -21,7 +21,9 @@ from market.billing.customers import Language
 from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Wording
 from market.commands.bill import proof_report
+from market.inventory import take_stock
 from market.office.moves import MeterChange, Move, change_meter, move
+from market.service.contents import all_faults
 from market.service.duties import bills
 from market.town.folder import Town
 from market.town.meters import enrol_meters, revoke_meter
@@ -29,7 +31,7 @@ from market.town.periods import METERS
 from market.town.proofs import prove_bills
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
 from tests.market.service.meters.fitted import fitted, town_with_meter
-from tests.market.service.town import FIRST, bill_of, morning_after, start_s, write_readings
+from tests.market.service.town import FIRST, bill_of, morning_after, opened, start_s, write_readings
 
 pytestmark = pytest.mark.long
 
@@ -307,3 +309,14 @@ async def test_only_a_meter_that_a_clerk_has_enrolled_gets_certificates(town, mo
         monkeypatch.setattr(own.market.records, "meter_with_chain", lambda _: None)
         with pytest.raises(Refused, match="a clerk must enrol it first"):
             await enrol_at_service(own, meter)
+
+
+async def test_a_lost_register_of_certificates_is_named_and_not_replaced_by_an_empty_one(town):
+    async with fitted(town):
+        take_stock(town.path)
+    for file in (town.path / "identity").glob("identity.db*"):
+        file.unlink()
+    async with opened(town) as market:
+        await market.meters.keep_up()
+        assert any("identity.db: is lost" in each.sentence for each in market.tasks.checks())
+    assert list(all_faults(town)) == ["identity/identity.db"]
