@@ -120,7 +120,8 @@ def send(
     ------
     NotSent, MailError : it may be retried, or must not be
     """
-    message = EmailMessage()
+    # The library decodes what looks like an encoded word (RFC 2047), even to line breaks and invalid text.
+    message, subject = EmailMessage(), subject.replace("=?", "= ?")
     message["From"], message["To"], message["Subject"] = sender, to, subject
     message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=sender.partition("@")[2])
     message["Auto-Submitted"] = "auto-generated"

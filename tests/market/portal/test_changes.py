@@ -493,6 +493,15 @@ def test_a_customer_who_has_moved_gets_one_email_or_a_letter_at_each_address(
     assert sorted(each["address"] for each in carl.get(f"{PAGE}.json").json["notices"]) == letters
 
 
+@pytest.mark.parametrize("name", ["=?x?q?=ff?= Grün", "=?utf-8?q?a=0A=0Ab?="])
+def test_no_name_of_the_utility_stops_or_cuts_a_notice(staff, portal, town, tmp_path, name):
+    edit(town, "customers.yaml", "Town Power", f'"{name}"')
+    with mail_server(town, tmp_path) as inbox:
+        change(staff("carl"), "ann", iban=NEW)
+        send_notices(town, portal.records, now_s=int(time.time()))
+    assert inbox[0]["Subject"].endswith(": Ihre Bankverbindung wurde geändert")
+
+
 def test_a_warning_that_the_server_declines_becomes_a_letter_at_once(staff, portal, town, tmp_path):
     carl = staff("carl")
     with mail_server(town, tmp_path) as inbox:
