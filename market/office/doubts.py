@@ -1,6 +1,7 @@
 """Warnings about imported rows that may be correct, but that a clerk should check. None stops an import."""
 
 import re
+import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import date
@@ -14,8 +15,14 @@ from market.billing.customers import Customer
 from market.office.cells import CellProblem, Cells
 from market.office.damage import KEPT_DIGITS
 from market.office.home_table import Row
+from market.town.records import Records
+from market.town.records.change_log import ChangeSubject
+from wattloom import DAY_S
 
 LONG_IDS: Final = ("meter", "feed_in_meter", "mandate_reference")
+
+LETTER_S: Final = 30 * DAY_S
+"""For so long after an invitation letter, a corrected address causes a warning, s."""
 
 _BANK_FAULTS: Final = {
     "iban": CellProblem("is outside SEPA, so payments wait; name an account in SEPA, or none", "iban"),
@@ -68,6 +75,23 @@ def doubts_of_customer(
     faults = check_account(customer, None) if has_old_mandate else check_customer(customer, today=today)
     for each in faults:
         yield _BANK_FAULTS.get(each.field) or CellProblem(each.what, each.field.replace(".", "_"))
+
+
+def doubts_of_letter(
+    records: Records, home: str, customer: Customer, before: Customer | None
+) -> Iterator[CellProblem]:
+    """Yield a warning if a recent invitation letter may have gone to a stranger."""
+    if before is None or (before.name, before.address) == (customer.name, customer.address):
+        return
+    with records.change_log() as log:
+        recent = [each for each in log.entries(home=home) if each.at_s > time.time() - LETTER_S]
+    invitations = (each for each in recent if each.subject is ChangeSubject.INVITATION)
+    if any((it.column, it.after) == ("way", "letter") for each in invitations for it in each.fields):
+        yield CellProblem(
+            "an invitation letter went to the former name or address, and stays valid; "
+            "if somebody else has got it, end its link or account under Users",
+            "address",
+        )
 
 
 def short_numbers(rows: Sequence[Row]) -> dict[int, list[CellProblem]]:

@@ -22,7 +22,14 @@ from market.office.change_log import command_user, follow_files, log_homes, log_
 from market.office.customer_cells import cells_of, customer_from
 from market.office.customers import CUSTOMERS, homes_customers
 from market.office.damage import PADDED
-from market.office.doubts import LONG_IDS, doubts_of_customer, maybe_rounded, rounded_ids, short_numbers
+from market.office.doubts import (
+    LONG_IDS,
+    doubts_of_customer,
+    doubts_of_letter,
+    maybe_rounded,
+    rounded_ids,
+    short_numbers,
+)
 from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
 from market.office.member_cells import (
@@ -203,7 +210,7 @@ class _ImportPlan:
         self.customers_before: dict[str, Customer | None] = {}
         self._added: list[Household] = []
         self._changes: dict[str, dict[str, object]] = {}
-        self._table, self._today, self._say = table, today, say
+        self._records, self._table, self._today, self._say = records, table, today, say
         self._currency = ""
         with suppress(TariffError):
             self._currency = town.stated_tariff().currency
@@ -338,6 +345,7 @@ class _ImportPlan:
                 row.customer, row.customer_before, today=self._today, in_francs=self._currency == FRANCS
             )
             yield from doubts_of_member(row.customer, row.customer_before)
+            yield from doubts_of_letter(self._records, row.home.home, row.customer, row.customer_before)
             if row.before is None and (other := self._roster.namesake(row.customer)):
                 yield CellProblem(
                     "%(home)s has the same name and address; if it has got this meter, enter a meter change",

@@ -2,6 +2,7 @@
 """Invitations by e-mail: what is logged has left, and a link holds only for the customer's address."""
 
 import asyncio
+import csv
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -14,6 +15,7 @@ from market.portal import server
 from market.portal.office import invitations
 from market.portal.people import inviting
 from tests.market.portal.browsers import running_portal
+from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.test_changes import change, edit, logged, portal, staff, town  # noqa: F401 - fixtures
 from tests.market.portal.test_notices import mail_server
 from wattloom.processes import check_stop
@@ -146,3 +148,19 @@ def test_a_link_ends_if_its_address_is_corrected_while_mail_goes_out(
 def test_what_is_no_address_in_the_file_gets_a_letter(carl, inbox, town):
     edit(town, "customers.yaml", "ann@example.org", "ask her son")
     assert to_mail(carl) == []
+
+
+def test_a_clerk_who_corrects_an_address_is_told_of_the_letter_that_went_there(carl, browser):
+    def is_warned(**cells):
+        return "invitation letter" in carl.post("/office/homes/bob", data=cells).text
+
+    assert not is_warned(address="Weg 9")
+    letters = carl.post(PAGE, data={"way": "letter"}).text
+    assert (is_warned(address="Weg 9"), is_warned(name="Bo Mai"), is_warned(language="de")) == (
+        True,
+        True,
+        False,
+    )
+    link = next(row["link"] for row in csv.DictReader(letters.splitlines()) if row["name"] == "Bob Maier")
+    assert browser.post(link, data={"name": "bob", "password": PASSWORD}).status_code == 303
+    assert is_warned(address="Weg 9")
