@@ -1,7 +1,7 @@
 """How often netting cuts honest pay: `python -m benchmarks.netting HOMES.csv --days 360`.
 
 One home delivers 0.5 kW for two hours, which is the least promise and so the first to be cut. The other
-homes do nothing: first made-up solar homes under uneven clouds, then the measured ones on each day.
+homes do nothing: first made-up ones under uneven clouds and in the cold, then measured ones on each day.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -23,6 +23,7 @@ from wattloom import DAY_S
 POWER_W = 500
 SUNS_WH = ([2_000, 4_000, 6_000], [2_000, 3_000, 4_000, 4_000, 5_000, 6_000])
 MORNINGS = 200
+COLD_HOMES = (5, 10, 30)
 
 
 def events(homes: Mapping[str, Mapping[date, list[int]]], hour: int) -> Iterator[Evening]:
@@ -47,6 +48,24 @@ def cloudy(suns_wh: Sequence[int]) -> Iterator[Evening]:
     for _ in range(MORNINGS):
         clouded = {home: day_wh(wh * draw.uniform(0.15, 0.35)) for home, wh in suns.items()}
         yield sunny._replace(metered_wh={**sunny.metered_wh, **clouded})
+
+
+def cold(count: int) -> Iterator[Evening]:
+    """Yield mornings of random towns, in which all homes use 1.2 to 2.5 times their usual 0.2 to 1.5 kW."""
+
+    def day_wh(load_wh: float, sun_wh: int) -> list[int]:
+        return [int(load_wh) - sun_wh * (8 <= hour < 16) for hour in range(24)]
+
+    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    for _ in range(MORNINGS):
+        homes = {
+            f"home{number}": (draw.randint(200, 1_500), draw.choice([0, draw.randint(2_000, 8_000)]))
+            for number in range(count)
+        }
+        [mild] = events({home: dict.fromkeys(days, day_wh(*each)) for home, each in homes.items()}, 10)
+        factor = draw.uniform(1.2, 2.5)
+        heated = {home: day_wh(load_wh * factor, sun_wh) for home, (load_wh, sun_wh) in homes.items()}
+        yield mild._replace(metered_wh={**mild.metered_wh, **heated})
 
 
 def paid_share(evening: Evening, rules: int, power_w: int = POWER_W, *, partner: str = "") -> float:
@@ -78,6 +97,8 @@ def main(file: Path, days: int = 360) -> None:
     """Print a line for each case and version of the rules."""
     for suns_wh in (*SUNS_WH, SUNS_WH[1] * 4):
         show(f"{len(suns_wh)} solar homes under clouds", list(cloudy(suns_wh)))
+    for count in COLD_HOMES:
+        show(f"{count} homes in the cold", list(cold(count)))
     measured = read_homes(file, days=days)
     dates = [measured.day + timedelta(days=number) for number in range(days)]
     homes = {
