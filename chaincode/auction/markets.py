@@ -8,6 +8,7 @@ from chaincode.auction.messages import Connect, Connected, OpenMarket
 from chaincode.auction.records import Connection, Market
 from chaincode.governance.rules import market_rules
 from chaincode.registry.homes import load_home
+from chaincode.registry.organisations import list_members
 
 
 def load_market(ctx: Context, market_id: str) -> Market:
@@ -39,6 +40,7 @@ def open_market(ctx: Context, request: OpenMarket) -> Market:
     Raises
     ------
     AlreadyExists : the id is taken
+    Forbidden : the id is the name of another organisation (from rules 3 on)
     InvalidArgument : gate_closure_s is below the members' minimum, offset_s is not below slot_s, or a zone
         is named twice
     NotFound : the caller has no account
@@ -49,6 +51,9 @@ def open_market(ctx: Context, request: OpenMarket) -> Market:
     # CHECK
     if ctx.state.exists(key):
         raise AlreadyExists(key=f"auction:{key}")
+    is_own = request.market_id == ctx.caller.organisation
+    if ctx.rules_version >= 3 and not is_own and request.market_id in list_members(ctx):
+        raise Forbidden(needed=f"a utility of {request.market_id}")
     if request.gate_closure_s < rules.gate_closure_s:
         raise InvalidArgument(reason=f"gate_closure_s must be at least {rules.gate_closure_s}")
     if request.offset_s >= request.slot_s:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.errors import IssuingLimitReached
 from chaincode.accounts.records import CreditLimit, Party
-from chaincode.api import Int64Array, InvalidArgument
+from chaincode.api import Forbidden, Int64Array, InvalidArgument
 from chaincode.api.context import Mandate
 from chaincode.api.records import decode
 from chaincode.auction.matching import Pricing
@@ -234,7 +234,8 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
 async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
     """Open a day's order books at the tariff's prices, if the utility runs its own books.
 
-    Under rules 1, a day with a negative feed-in price gets none.
+    Under rules 1, a day with a negative feed-in price gets none, and so does a market whose name another
+    utility has taken. Such days are shared and billed all the same.
     """
     slots = market.slots_of(day)
     prices = tariff.prices(slots)
@@ -251,7 +252,12 @@ async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
         feed_in_nano_per_wh=Int64Array(prices.feed_in.tolist()),
         fee_nano_per_wh=Int64Array(prices.neighbours.tolist()),
     )
-    await submit_once(market.utility, "auction:set_tariff", terms)
+    try:
+        await submit_once(market.utility, "auction:set_tariff", terms)
+    except Refused as refusal:
+        if refusal.code != Forbidden.code:
+            raise
+        log.warning("no order books: another utility's have this market's name", day=str(day))
 
 
 def _book(market: Market) -> OpenMarket:

@@ -3,11 +3,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
+from chaincode.api.records import encode
 from chaincode.auction.errors import NoTariff, NotConnected, TariffTooHigh
 from chaincode.auction.prices import REMEMBERED_DAYS, START_WH, mean_price
 from chaincode.auction.records import Sealing, Zone
 from chaincode.governance.errors import TooFarAhead
-from chaincode.registry.records import Home
+from chaincode.registry import keys as registry_keys
+from chaincode.registry.records import Home, Organisation
 from chaincode.testing import caller
 from tests.chaincode.auction.neighbourhood import (
     AUDITOR,
@@ -29,6 +31,20 @@ def test_only_a_utility_opens_a_market(street, refused):
     refused(AlreadyExists, street.open_market)
     stranger = caller("north.newgrid", "utility")
     refused(NotFound, street.open_market, market_id="other", who=stranger)
+
+
+def test_no_market_takes_the_name_of_another_organisation():
+    street, before = Neighbourhood(), Neighbourhood(rules=2)
+    for name in ("north", "south"):
+        member = {
+            registry_keys.organisation(name): encode(Organisation(organisation=name, ca_certificate=b"ca"))
+        }
+        for each in (street, before):
+            each.committed.apply({"registry": member})
+    with pytest.raises(Forbidden):
+        street.open_market(market_id="south")
+    street.open_market(market_id="north")
+    before.open_market(market_id="south")
 
 
 def test_a_zone_is_named_once(street, refused):

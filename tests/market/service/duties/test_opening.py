@@ -6,14 +6,20 @@ from datetime import date, timedelta
 import pytest
 from msgspec.structs import replace
 
+from chaincode.accounts.records import Party
+from chaincode.auction.messages import OpenMarket
 from chaincode.registry.records import AgentIds, Mandates
+from identity.certificates import Authority
 from identity.credentials import SigningKey
+from identity.parsing import parse
 from identity.tls import TlsAuthority, TlsIdentity, renew_tls
 from market.service.duties.opening import open_days
 from market.service.run import run
 from market.tariffs.files import read_tariff
 from market.town.agenda import WAITS
+from market.town.clock import ReplayClock
 from market.town.folder import SETTINGS, Town
+from market.town.ledger import running_ledger
 from tests.market.replay.days import TARIFF
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
 from tests.market.service.town import (
@@ -146,6 +152,21 @@ async def test_a_market_starts_although_it_cannot_open_tomorrow(tmp_path, old, n
     async with opened(town_of(tmp_path, tariff=TARIFF.replace(old, new))) as market:
         [note] = await open_days(market)
         assert note.startswith(f"the market is closed from {FIRST} on: ")
+
+
+async def test_days_open_although_another_utility_has_order_books_of_the_market_s_name(tmp_path):
+    town, clock = town_of(tmp_path), ReplayClock(start_s(OPENS) + 3_600)
+    other = Authority.load(town.keys / "ca").issue_client(
+        "other", role="utility", not_before_s=parse(town.member("utility").certificate).not_before_s
+    )
+    async with running_ledger(town, clock) as endpoint, endpoint.client(other) as client:
+        await client.submit("accounts:open", Party(party_id=town.party("other")))
+        await client.submit(
+            "auction:open_market", OpenMarket(market_id=town.settings.market_id, gate_closure_s=600)
+        )
+    async with opened(town) as market:
+        assert await market.period(FIRST) is not None
+        assert await open_days(market) == []
 
 
 @pytest.mark.parametrize("cents", [-1, 25])
