@@ -164,10 +164,12 @@ class TimerWork:
 
     def __init__(self) -> None:
         self._done = 0
+        self.must_fit = False
+        """Whether the next timer runs whatever the others have done."""
 
     def add(self, units: int) -> None:
         """Count work; raise `BlockFull` if it exceeds the block's budget. The first timer always fits."""
-        if self._done and self._done + units > WORK_PER_BLOCK:
+        if self._done and not self.must_fit and self._done + units > WORK_PER_BLOCK:
             raise BlockFull
         self._done += units
 

@@ -193,9 +193,13 @@ def run_timers(
     """Run the due timers of a block as the ledger; a refused timer is gone, and its outcome says why.
 
     A timer for whose work the block has no room stays for the next block, where the oldest runs first.
+    From rules 3 on, each contract's oldest has room: else a large one would wait for all older timers.
     """
-    work = TimerWork()
+    work, served = TimerWork(), set[str]()
     for number, (key, due) in enumerate(due_timers(overlay, time_s=block.time_s)):
+        contract = due.function.partition(":")[0]
+        work.must_fit = block.rules_version >= 3 and contract not in served
+        served.add(contract)
         ctx = Context(
             contract=LEDGER,
             block=block,

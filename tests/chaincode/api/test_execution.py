@@ -242,6 +242,27 @@ def test_a_small_timer_runs_beside_a_large_one_that_waits():
     assert rung(it) == ["a", "c", "b"]
 
 
+@pytest.mark.parametrize(("rules", "runs"), [(2, False), (3, True)])
+def test_a_large_timer_waits_for_no_other_contract_s_older_ones(rules, runs):
+    overlay = Overlay(MemoryReader())
+    calls = [(5, "crowd", 1)] * 3 + [(6, "large", 2 * WORK_PER_BLOCK), (7, "large", 1)]
+    for number, (at_s, contract, units) in enumerate(calls):
+        arguments = encode(Toil(at_s=at_s, note=str(number), units=units))
+        due = Scheduled(at_s=at_s, function=f"{contract}:toil", arguments=arguments)
+        put_timer(overlay, due, position=Position(height=1, index=0), number=number)
+
+    def toil(ctx: Context, request: Toil) -> None:
+        """Only state the work."""
+        ctx.take_work(request.units)
+
+    contracts = {name: Contract(name, summary="Works.") for name in ("crowd", "large")}
+    for each in contracts.values():
+        each.timer(toil)
+    block = Block(chain_id="test", height=2, time_s=9, hash="00" * 32, rules_version=rules)
+    ran = [due.at_s for due, _ in run_timers(contracts, overlay, block)]
+    assert ran == ([5, 6] if runs else [5, 5, 7, 5])
+
+
 def test_the_work_of_a_transaction_is_not_counted():
     it = ledger()
     it.submit(ALICE, "sample:toil", Toil(at_s=0, note="a", units=WORK_PER_BLOCK * 2))
