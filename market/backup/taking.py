@@ -27,7 +27,7 @@ from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
 from market.data.tables.table import MAX_BYTES
 from market.service import contents
-from market.town.folder import Town
+from market.town.folder import PAIRING, Town
 from market.town.last_backup import LAST_BACKUP, note_backup
 from market.town.readings.inbox import UNFINISHED
 from network.solo.folder import LedgerFolder
@@ -53,6 +53,9 @@ COUPLED: Final = re.compile(
     r"(keys|inventory|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)|last-invoices\.json", re.DOTALL
 )
 """Files that must be consistent with the databases."""
+
+OF_RESIDENTS: Final = re.compile(rf"keys/[^/]+/({re.escape(PAIRING)}|[^/]+\.der)")
+"""Files that a resident can write at any rate through the portal; they are copied last, and not awaited."""
 
 PATIENCE_S, LOOK_AGAIN_S = 900, 0.25
 """Timeout and polling interval of the wait for files to stop changing, s."""
@@ -257,6 +260,9 @@ def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
         with databases.snapshots(town) as snapshots:
             at_s, listed = int(time.time()), _list(town.path, apart, left_out)
             if _coupled(listed) == _coupled(copied) and not _is_being_written(listed):
+                others = {name: it for name, it in copied.items() if not OF_RESIDENTS.fullmatch(name)}
+                newest = {name: it for name, it in listed.items() if OF_RESIDENTS.fullmatch(name)}
+                _bring_up_to_date(town.path, copy, others | newest, copied)
                 for each in snapshots:
                     each.copy_to(copy)
                 return at_s
@@ -356,6 +362,7 @@ def _coupled(listing: Listing) -> Listing:
         for name, status in listing.items()
         if COUPLED.fullmatch(name)
         and not name.startswith("readings/homes/")
+        and not OF_RESIDENTS.fullmatch(name)
         and not (name.startswith("readings/") and name.endswith(UNFINISHED))
     }
 

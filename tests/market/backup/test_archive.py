@@ -267,6 +267,22 @@ def test_a_backup_waits_for_no_upload_and_for_no_homes_file(tmp_path, monkeypatc
     assert back_up(town, tmp_path).problems == []
 
 
+@pytest.mark.parametrize("name", ["pairing.json", f"{'ab' * 32}.der"])
+def test_a_backup_waits_for_no_file_that_a_resident_writes_through_the_portal(tmp_path, monkeypatch, name):
+    town, snapshots, turns = june_town(tmp_path / "town"), databases.snapshots, []
+
+    def while_it_is_written(town):
+        assert not turns
+        turns.append(1)
+        (town.keys / "ann" / name).write_text("new")
+        return snapshots(town)
+
+    monkeypatch.setattr(databases, "snapshots", while_it_is_written)
+    (copy := tmp_path / "copy").mkdir()
+    archive.unpack(back_up(town, tmp_path).file, copy)
+    assert (copy / "keys/ann" / name).read_text() == "new"
+
+
 def test_no_backup_is_written_whose_manifest_could_not_be_read(tmp_path, monkeypatch):
     monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", 100)
     with pytest.raises(BackupError, match="too many files"):
