@@ -75,6 +75,24 @@ def until_stopped() -> Iterator[None]:
         signal.signal(signal.SIGTERM, before)
 
 
+@contextlib.contextmanager
+def cleaning_up_when_stopped() -> Iterator[None]:
+    """Let SIGTERM and SIGHUP raise `SystemExit`, so that the block cleans up; `nohup` still holds."""
+
+    def end(number: int, _frame: object) -> None:
+        for each in before:  # a second signal would cut the clean-up short
+            signal.signal(each, signal.SIG_IGN)
+        raise SystemExit(128 + number)
+
+    heeded = [each for each in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(each) != signal.SIG_IGN]
+    before = {each: signal.signal(each, end) for each in heeded}
+    try:
+        yield
+    finally:
+        for each, handler in before.items():
+            signal.signal(each, handler)
+
+
 @dataclass
 class _Stop:
     """The state of one `run_until_stopped`; `has_reached` is set once its task is cancelled."""

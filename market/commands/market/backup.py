@@ -129,8 +129,9 @@ def verify_backup(
     It is unpacked into a temporary folder, which TMPDIR names. The exit code is 1 if it is damaged.
     """
     from market.backup.verifying import verify
+    from wattloom.processes import cleaning_up_when_stopped
 
-    with show_progress() as shown:
+    with cleaning_up_when_stopped(), show_progress() as shown:
         facts = verify(file, replay=replay, key=key, tell=shown.show)
     show_facts({"whole": True, **_shown(facts)}, as_json=as_json)
     if replay and not facts.is_solo:

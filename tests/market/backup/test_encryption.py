@@ -2,12 +2,15 @@
 
 import errno
 import io
+import signal
 import stat
+import tempfile
 
 import pytest
 
-from market.backup import encryption
+from market.backup import encryption, verifying
 from market.backup.taking import back_up
+from market.commands.market.backup import verify_backup
 from tests.market.backup.towns import june_town
 from tests.releases.shell import ask, attempt, run
 
@@ -23,6 +26,20 @@ def sealed(tmp_path_factory):
         "market backup", town.path, "--to", folder / "backups", "--encrypt-to", ann, "--encrypt-to", bob
     )
     return town, folder, folder / told["file"]
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_verification_that_is_stopped_leaves_nothing_plain(sealed, tmp_path, monkeypatch, number):
+    _, folder, file = sealed
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setattr(verifying, "problems_of", lambda _: signal.raise_signal(number))
+    before = signal.signal(number, lambda *_: pytest.fail("the process would end at once"))
+    try:
+        with pytest.raises(SystemExit) as ended:
+            verify_backup(file, key=folder / "ann")
+    finally:
+        signal.signal(number, before)
+    assert (ended.value.code, list(tmp_path.iterdir())) == (128 + number, [])
 
 
 def test_either_private_key_opens_it_and_the_market_comes_back(sealed, tmp_path):
