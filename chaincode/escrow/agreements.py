@@ -5,16 +5,23 @@ What it does not confirm in time is given back. Dorri et al. (2018) compare thei
 (Peer-to-Peer EnergyTrade, arXiv 1812.08315).
 """
 
+from collections.abc import Iterator
+from itertools import islice
+
 from msgspec.structs import replace
 
 from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Record
+from chaincode.api import keys as api_keys
 from chaincode.api.records import EnergyWh, HexDigest, PartyId, PositiveAmountNano, TimeS
 from chaincode.escrow import keys
 from wattloom import DAY_S
 
 LONGEST_S = 30 * DAY_S
 """How far ahead an agreement may expire."""
+
+ENDED_AT_ONCE = 20
+"""Agreements of one party and expiry that a block ends; the others follow behind other parties' timers."""
 
 
 class Deploy(Record, frozen=True, kw_only=True):
@@ -40,6 +47,13 @@ class AgreementRef(Record, frozen=True, kw_only=True):
     agreement_id: HexDigest
 
 
+class Expiry(Record, frozen=True, kw_only=True):
+    """The agreements that a party has deployed or paid, and that expire together."""
+
+    party_id: PartyId
+    expires_at_s: TimeS
+
+
 def deploy(ctx: Context, request: Deploy) -> Agreement:
     """Offer energy under an escrow agreement that the ledger enforces.
 
@@ -51,7 +65,10 @@ def deploy(ctx: Context, request: Deploy) -> Agreement:
         raise InvalidArgument(reason="expires_at_s must be within the next 30 days")
     agreement = Agreement(agreement_id=ctx.tx_id, payee=ctx.caller.party_id, terms=request)
     ctx.state.put(keys.agreement(agreement.agreement_id), agreement)
-    ctx.schedule(request.expires_at_s, "refund", AgreementRef(agreement_id=agreement.agreement_id))
+    if ctx.rules_version >= 3:
+        _await_expiry(ctx, agreement)
+    else:
+        ctx.schedule(request.expires_at_s, "refund", AgreementRef(agreement_id=agreement.agreement_id))
     ctx.emit("agreement_deployed", agreement)
     return agreement
 
@@ -72,6 +89,8 @@ def pay(ctx: Context, request: AgreementRef) -> Agreement:
     transfers.lock_own(ctx, ctx.caller.party_id, agreement.terms.amount_nano)
     paid: Agreement = replace(agreement, payer=ctx.caller.party_id)
     ctx.state.put(key, paid)
+    if ctx.rules_version >= 3:  # so that the refund does not wait for the seller's other agreements
+        _await_expiry(ctx, paid)
     ctx.emit("agreement_paid", paid)
     return paid
 
@@ -96,10 +115,38 @@ def confirm(ctx: Context, request: AgreementRef) -> None:
 
 
 def refund(ctx: Context, request: AgreementRef) -> None:
-    """End an agreement that has expired, and give back what was paid."""
+    """End an agreement that has expired, and give back what was paid; for those of rules 1 and 2."""
     ctx.take_work(1)
+    _end(ctx, request)
+
+
+def end_agreements(ctx: Context, due: Expiry) -> None:
+    """End some of a party's expired agreements as `refund` does, and go on in the next block."""
+    found = list(islice(_expiring(ctx, due), ENDED_AT_ONCE + 1))
+    ctx.take_work(2 * len(found))
+    for key, named in found[:ENDED_AT_ONCE]:
+        ctx.state.delete(key)
+        _end(ctx, named)
+    if len(found) > ENDED_AT_ONCE:
+        ctx.schedule(ctx.block_time_s - 1, "end_agreements", due)
+
+
+def _await_expiry(ctx: Context, agreement: Agreement) -> None:
+    """List an agreement for the caller; those that expire together share a timer, so they delay nobody."""
+    due = Expiry(party_id=ctx.caller.party_id, expires_at_s=agreement.terms.expires_at_s)
+    if next(_expiring(ctx, due), None) is None:
+        ctx.schedule(due.expires_at_s, "end_agreements", due)
+    key = keys.expiring(due.party_id, due.expires_at_s, agreement.agreement_id)
+    ctx.state.put(key, AgreementRef(agreement_id=agreement.agreement_id))
+
+
+def _expiring(ctx: Context, due: Expiry) -> Iterator[tuple[str, AgreementRef]]:
+    return ctx.state.range(AgreementRef, "expiring", due.party_id, api_keys.number(due.expires_at_s))
+
+
+def _end(ctx: Context, request: AgreementRef) -> None:
     key = keys.agreement(request.agreement_id)
-    if not ctx.state.exists(key):  # confirmed in time
+    if not ctx.state.exists(key):  # confirmed in time, or ended by the other party's timer
         return
     agreement: Agreement = ctx.state.get(key, Agreement)
     if agreement.payer is not None:

@@ -45,6 +45,11 @@ def agreement(agreement_id: str) -> str:
     return keys.join("agreement", agreement_id)
 
 
+def expiring(party_id: str, expires_at_s: int, agreement_id: str) -> str:
+    """`expiring/<party>/<time>/<id>`: an agreement that a party has deployed or paid."""
+    return keys.join("expiring", party_id, keys.number(expires_at_s), agreement_id)
+
+
 def paid(term: int, commitment_id: str) -> str:
     """`paid/<term>/<commitment>`: what a commitment has paid."""
     return keys.join("paid", keys.number(term), commitment_id)

@@ -64,6 +64,7 @@ NOT_CALLED = {
     "escrow:forget_term": "runs a year after a term, tests/chaincode/escrow",
     "escrow:forget_offer": "runs a day after delivery, tests/chaincode/escrow",
     "metering:reconcile": "pays bills that were stated under rules 1, tests/chaincode/metering",
+    "escrow:refund": "ends the agreements of rules 1 and 2, tests/chaincode/escrow",
     "metering:pay_rest": "runs a day after a bill found too little money, tests/chaincode/metering",
     "metering:archive_period": "needs a period that is over for 30 days, tests/chaincode/metering",
     "metering:check_archive": "as the one above",

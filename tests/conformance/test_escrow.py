@@ -136,7 +136,7 @@ def test_an_agreement_is_paid_when_the_buyer_confirms_and_refunded_when_it_does_
     assert buyer.query("escrow:read_agreement", named[0], Agreement) == paid[0]
     sent = buyer.submit("escrow:confirm", named[0])
     expired = next(town.events(sent.height, contract="escrow", name="agreement_expired"))
-    town.exercised.functions.add("escrow:refund")
+    town.exercised.functions.add("escrow:end_agreements")
     town.saw(expired.height)
     assert expired.read(Agreement) == paid[1]
     assert [town.account(each).free_nano for each in (seller, buyer)] == [UNIT * 3 // 2, UNIT // 2]

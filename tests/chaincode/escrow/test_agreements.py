@@ -4,7 +4,7 @@ import pytest
 
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Party
-from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
+from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound, execution
 from chaincode.escrow.agreements import LONGEST_S, Agreement, AgreementRef, Deploy
 from chaincode.testing import caller
 from tests.chaincode.escrow.world import ANN, UNIT, World
@@ -70,3 +70,19 @@ def test_an_agreement_expires_within_a_month(world, ahead_s):
         world.submit(
             BEN, "escrow:deploy", Deploy(energy_wh=1, amount_nano=1, expires_at_s=world.time_s + ahead_s)
         )
+
+
+@pytest.mark.parametrize(("rules", "is_back"), [(2, False), (3, True)])
+def test_no_seller_s_many_agreements_keep_a_buyer_s_money_locked(world, monkeypatch, rules, is_back):
+    monkeypatch.setattr(execution, "TIMERS_PER_BLOCK", 10)
+    world.rules_version, ends_s = rules, world.time_s + 3_600
+    terms = Deploy(energy_wh=1, amount_nano=UNIT, expires_at_s=ends_s)
+    made = [world.call(BEN, "escrow:deploy", terms, Agreement) for _ in range(50)]
+    world.submit(ANN, "escrow:pay", named(made[-1]))
+    world.advance_to(ends_s + 1)
+    assert (account(world, ANN).locked_nano == 0) == is_back
+    for _ in range(5):
+        world.advance_to(world.time_s)
+    assert account(world, ANN).free_nano == 10 * UNIT
+    assert sum(each.name == "agreement_expired" for each in world.events) == len(made)
+    assert not [key for key in world.committed.values["escrow"] if key.startswith(("agreement", "expiring"))]
