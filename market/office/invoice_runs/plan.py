@@ -20,6 +20,7 @@ from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import read_terms
 from market.billing.pdf.particulars import missing_particulars
 from market.office.invoice_runs import after_restore
+from market.office.invoice_runs.erased_homes import billed_to_erased
 from market.office.invoice_runs.former_homes import report_former_homes
 from market.office.invoice_runs.months import (
     MorePrices,
@@ -142,6 +143,7 @@ async def make_plan(
         }
         others = set() if first in own_months else everybody - old.due[first]
         held = after_restore.before_lost_moves(of_lost_homes, office.records, first)
+        held |= billed_to_erased(office, issuer.sent, first)
         made = await asyncio.to_thread(issuer.add, found.month, without=lost | no_first | others, held=held)
         run.notes.extend(f"{first:%Y-%m}, {home}: {LOST}" for home in sorted(in_doubt & no_first - others))
         plan.tariffs[first] = found.month.tariff
@@ -178,7 +180,8 @@ async def _split_month(
     office: Office, customers: Customers, first: date, issuer: Issuer, run: RunReport, *, settles: bool
 ) -> TownMonth:
     """Bill a month by the official split; a preview only counts what that would move."""
-    bills = await make_split_bills(office, customers, first, lambda home: issuer.is_due(home, first))
+    held = billed_to_erased(office, issuer.sent, first)
+    bills = await make_split_bills(office, customers, first, lambda home: issuer.is_due(home, first), held)
     if settles:
         await settle_split(office, bills, issuer.has_account)
     issuer.charge_accounts(bills.moved_nano)

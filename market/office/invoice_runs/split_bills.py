@@ -108,9 +108,15 @@ class SplitPricing:
 
 
 async def make_split_bills(
-    office: Office, customers: Customers, first: date, is_due: Callable[[str], bool]
+    office: Office,
+    customers: Customers,
+    first: date,
+    is_due: Callable[[str], bool],
+    held: Mapping[str, list[str]],
 ) -> SplitBills:
     """Compute the bills of a month that is over, for the members that are due; it changes nothing.
+
+    `held` has further reasons to hold a member's bill back.
 
     Raises
     ------
@@ -125,7 +131,7 @@ async def make_split_bills(
     asked = PageOfPeriod(organisation=settings.organisation, slot_start_s=start_s, limit=MAX_HOMES)
     listed = list_all_async(office.utility, "metering:list_split_bills", asked, whole(SplitBill))
     billed = {each.party_id: each async for each in listed}
-    return await asyncio.to_thread(_make, office, customers, first, is_due, billed)
+    return await asyncio.to_thread(_make, office, customers, first, is_due, billed, held=held)
 
 
 async def settle_split(office: Office, bills: SplitBills, has_account: Callable[[str], bool]) -> None:
@@ -171,6 +177,8 @@ def _make(
     first: date,
     is_due: Callable[[str], bool],
     billed: Mapping[str, SplitBill],
+    *,
+    held: Mapping[str, list[str]],
 ) -> SplitBills:
     town, records = office.town, office.records
     stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
@@ -186,6 +194,7 @@ def _make(
         if before is None and not (own and is_due(home)):
             continue
         reasons = list(_obstacles(values, own, takes_provisional=town.settings.readings.bill_provisional))
+        reasons += held.get(home, ())
         if reasons or home not in customers.homes:
             found.figures[home] = reasons or [NO_CUSTOMER]
             continue

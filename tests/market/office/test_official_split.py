@@ -20,6 +20,7 @@ from market.billing.invoicing.documents import pdf_of, read_issued
 from market.data.tables.table import DataError
 from market.office.importing import export_homes
 from market.office.invoice_runs.run import preview_run, write_run
+from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.service.health.checks import town_checks
 from market.tariffs.tariff import TariffError
 from market.town.proofs import prove_split
@@ -308,3 +309,34 @@ def test_a_metering_point_that_postgresql_could_not_store_is_refused(town):
     write_sheet(file := town.path / "report.xlsx", damaged)
     with closing(town.records()) as records, pytest.raises(DataError, match="invisible character"):
         take_split_file(town, records, file, now_s=INSTALLED_S)
+
+
+def leave(town, home, day):
+    with closing(town.records()) as records:
+        ask_for_erasure(records, records.household(home), day)
+
+
+def erasure_notes(town):
+    with closing(town.records()) as records:
+        return erase_due(town, records, date(2025, 8, 1))
+
+
+@pytest.mark.long
+def test_days_that_an_erased_member_has_paid_are_not_billed_again(town):
+    points, later_s = community(date(2025, 3, 1), 31, **FACTORS), INSTALLED_S + 3_600
+    import_values(town, points)
+    leave(town, "home0002", date(2025, 3, 14))
+    [paid] = [each for each in run(town).invoices if each.home == "home0002"]
+    assert erasure_notes(town) == ["home0002 is erased"]
+    assert [each.home for each in import_members(town).new] == ["home0006"]  # the list still has him
+    import_values(town, points)
+
+    report = run(town, now_s=later_s)
+    assert (report.invoices, [each.home for each in report.held]) == ([], ["home0006"])
+    assert f"invoice {paid.number} has billed its meter until 2025-03-15" in report.held[0].reasons[0]
+    import_members(town, f"home;meter;direction;since\nhome0006;{point_id(2)};consumption;2025-03-16\n")
+    report = run(town, now_s=later_s)
+    assert (report.held, [(each.home, each.is_correction) for each in report.invoices]) == (
+        [],
+        [("home0006", False)],
+    )
