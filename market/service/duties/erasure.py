@@ -58,7 +58,9 @@ def erase_due(town: Town, records: Records, today: date) -> list[str]:
         if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
             check_stop()
             try:
-                if unsettled := "; ".join(_unsettled(town, each.home, each.until)):
+                if unsettled := "; ".join(_unsettled(town, each.home, each.until)) or _never_invoiced(
+                    town, records, each
+                ):
                     notes.append(f"{each.home} is not erased yet: {unsettled}")
                     continue
                 _erase(town, records, each.home)
@@ -88,6 +90,27 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield f"the payment of invoice {item.number} waits; see `wattloom market bank-files`"
         elif item.open_cents < 0:
             yield f"it is owed money of invoice {item.number}; pay it with `wattloom market refund`"
+
+
+def _never_invoiced(town: Town, records: Records, household: Household) -> str:
+    """Name a home's last month if it has no invoice; without an agenda, runs skip months without files."""
+    from market.billing.invoicing.documents import invoiced_months  # slow to import: PDF libraries
+
+    if town.settings.has_agenda:
+        return ""
+    ends = [each.until or date.max for each in records.points_of(household.home)]
+    last = min(
+        household.until or date.max, max(ends, default=date.min if town.settings.is_official else date.max)
+    )
+    month = last.replace(day=1)
+    if last == date.min or not household.takes_part(last):
+        return ""
+    if month < (town.settings.day.first_invoiced_month or month).replace(day=1):
+        return ""
+    if month in invoiced_months(town.invoices).get(household.home, ()):
+        return ""
+    remedy = "import its readings and write the invoices, or set first_invoiced_month in market.toml"
+    return f"it has no invoice for {month:%Y-%m}; {remedy}"
 
 
 def _erase(town: Town, records: Records, home: str) -> None:

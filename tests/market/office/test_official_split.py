@@ -340,3 +340,14 @@ def test_days_that_an_erased_member_has_paid_are_not_billed_again(town):
         [],
         [("home0006", False)],
     )
+
+
+@pytest.mark.long
+def test_erasure_waits_for_the_last_invoice_although_a_run_before_any_file_had_nothing_to_write(town):
+    leave(town, "home0002", date(2025, 1, 30))
+    assert run(town).invoices == []
+    assert "it has no invoice for 2025-01" in erasure_notes(town)[0]
+    import_values(town, community(date(2025, 1, 1), 31, **FACTORS))
+    assert "it has no invoice for 2025-01" in erasure_notes(town)[0]
+    run(town)
+    assert erasure_notes(town) == ["home0002 is erased"]
