@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import AlreadyExists, Int64Array
+from chaincode.metering.late_periods import OLDEST_S
 from chaincode.metering.records import MAX_HOMES, PageOfPeriod
 from chaincode.metering.split_records import BillSplit, SplitAmount, SplitBill, StateSplit
 from market.billing.bills.key import NANO_PER_WH_OF_CENT, BillingError
@@ -47,6 +48,7 @@ AT_ONCE, BILLS_AT_ONCE = 50, 250
 SPLIT_RULES: Final = 3
 
 NO_VALUES: Final = "values are missing; import the grid operator's file"
+TOO_OLD: Final = "the month began more than five years ago; set a later first_invoiced_month in market.toml"
 NOT_FINAL: Final = "values are provisional; import final ones, or set bill_provisional in market.toml"
 
 
@@ -194,7 +196,7 @@ def _make(
         if before is None and not (own and is_due(home)):
             continue
         reasons = list(_obstacles(values, own, takes_provisional=town.settings.readings.bill_provisional))
-        reasons += held.get(home, ())
+        reasons += [TOO_OLD] if not billed and start_s < office.now_s - OLDEST_S else held.get(home, ())
         if reasons or home not in customers.homes:
             found.figures[home] = reasons or [NO_CUSTOMER]
             continue

@@ -351,3 +351,13 @@ def test_erasure_waits_for_the_last_invoice_although_a_run_before_any_file_had_n
     assert "it has no invoice for 2025-01" in erasure_notes(town)[0]
     run(town)
     assert erasure_notes(town) == ["home0002 is erased"]
+
+
+@pytest.mark.long
+def test_a_month_that_is_too_old_for_the_ledger_holds_up_no_other(town):
+    for first in (date(2025, 1, 1), date(2025, 3, 1)):
+        import_values(town, community(first, 31, **FACTORS))
+    report = run(town, now_s=INSTALLED_S + (5 * 366 - 60) * DAY_S)
+    assert {each.month for each in report.invoices} == {date(2025, 3, 1)}
+    assert report.held[0].month == date(2025, 1, 1)
+    assert "more than five years ago" in report.held[0].reasons[0]
