@@ -12,7 +12,8 @@ from typing import Any, Final
 import msgspec
 
 from chaincode.services.records import CALL_LEAD_S, PROOF_S, EventRef, GridEvent, Phase, Programme, Service
-from chaincode.transactive.grid_records import ALL, Group, StateLimits, Window
+from chaincode.transactive.grid_limits import per_slot_wh
+from chaincode.transactive.grid_records import ALL, DayLimits, Group, LimitsOfDay, StateLimits, Window
 from market.endpoint import LedgerClient
 from market.grid import operator, parsing
 from market.grid.openadr.events import (
@@ -34,6 +35,9 @@ from wattloom import DAY_S
 LIMITS: Final = "limits"
 TEST_LEVEL, CALL_LEVEL = 2, 3
 """Levels of SIMPLE that call a reserve; level 1 makes it stand ready."""
+
+WATCHED_DAYS: Final = 3
+"""The ledger's limits are compared in these UTC days from today on: all that a session may be planning."""
 
 
 class _Program(msgspec.Struct):
@@ -58,7 +62,7 @@ class Follower:
         self, server: VtnClient, client: LedgerClient, organisation: str, tell: Callable[[str], None]
     ) -> None:
         self._server, self._client, self._organisation, self._tell = server, client, organisation, tell
-        self._stated: dict[str, list[Window]] = {}
+        self._stated: dict[str, tuple[list[Window], Group]] = {}
         self._last_read: dict[str, list[Span]] = {}
         self._reported: set[tuple[str, str | None]] | None = None
         self._problems: list[str] = []
@@ -81,14 +85,20 @@ class Follower:
         )
         present = {str(each.get("id")) for each in documents}
         self._last_read = {key: spans for key, spans in self._last_read.items() if key in present}
+        await self._forget_changed(now_s)
+        limits: dict[str, tuple[Events, list[Span]]] = {}
+        last_of_group = {_group_of(each): each for each in programs if each.name not in programmes}
         for program in programs:
             own = [each for each in documents if each.get("programID") == program.id]
             if program.name in programmes:
                 found, kept = self._read(program, own, (Payload.SIMPLE, Payload.RELATIVE), now_s)
                 await self._follow_programme(programmes[program.name], found, kept, now_s)
-            elif program.name.partition("-")[0] == LIMITS:
+            elif group := _group_of(program):
                 found, kept = self._read(program, own, LIMIT_PAYLOADS, now_s)
-                await self._follow_limits(program.name.partition("-")[2] or ALL, found, kept, now_s)
+                before = limits.get(group, ([], []))
+                limits[group] = before[0] + found, before[1] + kept
+                if program is last_of_group[group]:
+                    await self._follow_limits(group, *limits[group], now_s)
             elif own:
                 self._problems.append(
                     f"program {program.name[:70]!r}: is neither limits nor an open programme"
@@ -123,6 +133,22 @@ class Follower:
                     )
         return found, [each for each in kept if each.end_s > now_s]
 
+    async def _forget_changed(self, now_s: int) -> None:
+        """Forget the stated limits that the ledger no longer has, as after a restore or a change by hand."""
+        today_s = now_s - now_s % DAY_S
+        for day_s in range(today_s, today_s + WATCHED_DAYS * DAY_S, DAY_S) if self._stated else ():
+            slots = range(day_s, day_s + DAY_S, 900)
+            asked = LimitsOfDay(
+                organisation=self._organisation, slot_start_s=day_s, slot_s=900, slots=len(slots)
+            )
+            day = await self._client.evaluate("transactive:read_limits", asked, DayLimits)
+            held = {each.limits.group: (each.limits.import_wh, each.limits.export_wh) for each in day.groups}
+            self._stated = {
+                name: (windows, group)
+                for name, (windows, group) in self._stated.items()
+                if held.get(name) == per_slot_wh(group.windows, slots)
+            }
+
     async def _follow_limits(self, group: str, found: Events, kept: list[Span], now_s: int) -> None:
         windows, cut_s = windows_of([each for _, each in found], now_s)
         if cut_s < now_s + 2 * DAY_S:
@@ -130,13 +156,14 @@ class Follower:
         if kept:
             self._refuse("", f"no limit of {group} is lifted entirely in the time of a refused event")
             windows = [part for each in windows for part in _without_lifting(each, kept)]
-        if self._stated.get(group) == windows or not any(each.end_s > now_s for each in windows):
+        is_stated = group in self._stated and self._stated[group][0] == windows
+        if is_stated or not any(each.end_s > now_s for each in windows):
             return
 
         async def state() -> None:
             request = StateLimits(organisation=self._organisation, group=group, windows=windows)
-            await self._client.submit("transactive:state_limits", parsing.checked(request), Group)
-            self._stated[group] = windows
+            receipt = await self._client.submit("transactive:state_limits", parsing.checked(request), Group)
+            self._stated[group] = windows, receipt.result
 
         await self._try(found[0][0] if found else "", f"the limits of {group} are stated", state())
 
@@ -227,6 +254,12 @@ class Follower:
                     self._refuse(event_id, f"its report is not sent: {error}")
                 else:
                     self._reported.add((event_id, name))
+
+
+def _group_of(program: _Program) -> str:
+    """Return the group whose limits a program has; empty if it has none."""
+    kind, _, group = program.name.partition("-")
+    return (group or ALL) if kind == LIMITS else ""
 
 
 def _without_lifting(window: Window, kept: list[Span]) -> Iterator[Window]:

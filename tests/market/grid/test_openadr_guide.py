@@ -10,7 +10,7 @@ import pytest
 
 from chaincode.services.messages import SetPromise
 from chaincode.services.records import Call
-from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
+from chaincode.transactive.grid_records import DayLimits, LimitsOfDay, StateLimits, Window
 from market.grid.openadr.events import Payload, read_event
 from market.grid.openadr.server import VtnClient
 from market.grid.openadr.sync import Follower
@@ -296,3 +296,23 @@ def test_a_server_that_fails_to_name_the_targets_does_not_seem_to_have_no_events
     vtn.is_strict, vtn.grants_status = True, 500
     with pytest.raises(GridError, match="vens: answers with HTTP status 500"):
         event_ids(vtn)
+
+
+@pytest.mark.long
+async def test_a_limit_that_the_ledger_has_lost_is_stated_again_and_two_programs_of_a_group_add_up(operator):
+    told = []
+    follower = Follower(operator.server, operator.client, "town", told.append)
+    operator.post("limits", event(LIMIT, at(EVENT_DAY, 18), [2]))
+    for _ in range(2):
+        await follower.follow(int(operator.market.clock.seconds()))
+    assert len(told) == 1
+    lifted = [Window(start_s=at(EVENT_DAY, 18), end_s=at(EVENT_DAY, 19))]
+    request = StateLimits(organisation="town", group="all", windows=lifted)
+    await operator.client.submit("transactive:state_limits", request)
+    await follower.follow(int(operator.market.clock.seconds()))
+    assert await operator.limits_wh() == [2_000]
+
+    other = operator.server.add("programs", {"programName": "limits-all"})
+    operator.server.add("events", event(LIMIT, at(EVENT_DAY, 19), [3], programID=other))
+    await follower.follow(int(operator.market.clock.seconds()))
+    assert await operator.limits_wh() == [2_000, 3_000]
