@@ -30,6 +30,7 @@ from market.office.invoice_runs.report import last_run
 from market.tariffs.stored_prices import Stage, StoredPrices
 from market.town.folder import Town
 from market.town.heartbeat import file_of, read_note, write_note
+from market.town.meters import require_register
 from market.town.on_demand import read_rounds
 from wattloom.errors import WattloomError
 
@@ -151,6 +152,7 @@ KINDS: Final = (
     Kind("invoices/bank", r"owed-\d+-\d+\.json", lambda _, file: decode(file.read_bytes(), Collection)),
     Kind("invoices/bank", rf"({orders.FILE.pattern})\.xml", lambda _, file: orders.read_file(file)),
     Kind("identity", "FORMAT", _json),
+    Kind("identity", r"identity\.db", lambda _, file: require_register(file)),
     Kind("identity/**", r".+\.(key|pem)", _pem),
     Kind("meters/*", r".+\.(key|pem)", _pem, is_polled=False),
     Kind("private/**", r"FORMAT|.+\.json", _json, is_polled=False),

@@ -3,6 +3,7 @@
 import shutil
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import closing
 from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -61,10 +62,21 @@ class MarketIdentityFolder(ServiceFolder):
     def database(self) -> "Database":
         """Open the register; raise `IdentityError` if it is lost, for an empty one could revoke no meter."""
         inventory.require(file := self.path / "identity.db", IdentityError)
+        require_register(file)
         database = super().database()
         if file.exists():
             inventory.enter(file)
         return database
+
+
+def require_register(file: Path) -> None:
+    """Raise `IdentityError` if a register that the market has had is empty now."""
+    from identity.service.database import Database  # as in `issuers`
+
+    if inventory.entered(file.parent, file.name):
+        with closing(Database(f"sqlite:///{file.resolve()}")) as database:
+            if database.is_empty():
+                raise IdentityError(f"{file}: is cut off; restore it from a backup")
 
 
 def has_identity_service(town: Town) -> bool:

@@ -12,7 +12,7 @@ from chaincode.existence.errors import EpochNotReady
 from chaincode.existence.records import Epoch, EpochRef
 from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
-from chaincode.registry.records import Installation, Manufacturer
+from chaincode.registry.records import ClientId, Installation, Manufacturer, MeterCertificate
 from market.town.clock import Clock
 from market.town.folder import METER_ADMIN, Town
 from market.town.meters import homes_of_meters, late_officer
@@ -50,6 +50,7 @@ class MeterRegistry:
         self._market = market
         self._trusted: set[bytes] = set()
         self._needs_vote: set[bytes] = set()
+        self._ended: set[str] = set()
         self._refused: dict[tuple[str, str], tuple[float, str]] = {}
 
     async def add_manufacturers(self, roots: Mapping[str, bytes]) -> list[str]:
@@ -119,6 +120,24 @@ class MeterRegistry:
             asked["registry", keys.revocation(organisation, certificate_id.hex())] = lfdi
             asked["existence", existence_keys.revoked(organisation, lfdi)] = lfdi
         return {asked[key] for key in await self._values(list(asked))}
+
+    async def end_certificates(self, meters: Sequence[CertifiedMeter]) -> None:
+        """Revoke the certificates that the ledger has of revoked meters; an older register may lack them."""
+        organisation = self._market.town.settings.organisation
+        if not (due := {each.lfdi for each in meters if each.revoked_s is not None} - self._ended):
+            return
+        found = await self._values([("registry", keys.meter_certificate(organisation, each)) for each in due])
+        ids = [decode(each.encode(), MeterCertificate).client_id for each in found.values()]
+        asked = {("registry", keys.revocation(organisation, each)): each for each in ids}
+        for key in sorted(asked.keys() - (await self._values(list(asked))).keys()):
+            try:
+                await self._market.member("registrar").submit(
+                    "registry:revoke_client", ClientId(client_id=asked[key])
+                )
+            except Refused as refusal:
+                if refusal.code != AlreadyExists.code:
+                    raise
+        self._ended |= due
 
     async def _values(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], str]:
         market = self._market

@@ -176,6 +176,7 @@ class MeterService:
             with suppress(TimeoutError):
                 await asyncio.wait_for(own.server.outbox.drained(), ANNOUNCED_WITHIN_S)
         enrolled = await self._follow_revocations(own, meters, asks_ledger=asks_ledger)
+        await self._registry.end_certificates(meters)
         if own.simulated is not None:
             faults += await asyncio.to_thread(own.simulated.sign_days, market.today())
         waiting = self._registry.installations(enrolled)

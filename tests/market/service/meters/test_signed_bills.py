@@ -8,7 +8,7 @@ import pytest
 
 from chaincode.existence.records import MeterRef
 from chaincode.metering.records import CommitReadings, Quality, Vouched
-from chaincode.registry.records import ClientId
+from chaincode.registry.records import Binding, CertificateStanding, ClientId
 from identity.client import Refused
 from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
 from identity.parsing import parse
@@ -311,12 +311,31 @@ async def test_only_a_meter_that_a_clerk_has_enrolled_gets_certificates(town, mo
             await enrol_at_service(own, meter)
 
 
-async def test_a_lost_register_of_certificates_is_named_and_not_replaced_by_an_empty_one(town):
+@pytest.mark.parametrize("fault", ["is lost", "is cut off"])
+async def test_a_lost_register_of_certificates_is_named_and_not_replaced_by_an_empty_one(town, fault):
     async with fitted(town):
         take_stock(town.path)
     for file in (town.path / "identity").glob("identity.db*"):
         file.unlink()
+    if fault == "is cut off":
+        (town.path / "identity" / "identity.db").touch()
     async with opened(town) as market:
         await market.meters.keep_up()
-        assert any("identity.db: is lost" in each.sentence for each in market.tasks.checks())
+        assert any(f"identity.db: {fault}" in each.sentence for each in market.tasks.checks())
     assert list(all_faults(town)) == ["identity/identity.db"]
+
+
+async def test_a_revocation_ends_a_certificate_that_is_newer_than_the_register(town):
+    async with fitted(town) as own:
+        certificate = ClientIdentity.load(own.meter.folder)
+    for file in town.path.glob("**/identity/identity.db*"):  # with its entry: the market goes on without it
+        file.unlink()
+    async with opened(town) as market:
+        [meter] = market.records.certified_meters()
+        revoke_meter(town, market.records, meter, now_s=int(market.clock.seconds()))
+        await market.meters.keep_up()
+        asked = Binding(party_id=town.party(f"meter-{meter.lfdi}"), client_id=certificate.client_id)
+        found = await market.member("registrar").evaluate(
+            "registry:read_standing", asked, CertificateStanding
+        )
+        assert not found.accepted
