@@ -5,6 +5,7 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from market.agents.household import Household
+from market.office.tariff_entry import read_next
 from market.service.health.moment import CheckMoment, some_of
 from market.store.views import Views
 from market.town.agenda import (
@@ -166,7 +167,11 @@ def check_days(
     first, end = today - timedelta(days=OPEN_DAYS - 1), today + timedelta(days=2)
     totals = views.totals(settings.slots_of(first).start, settings.slots_of(end).start)
     billed = {moment.day(each.slot_start_s): each.billed_homes for each in totals}
-    if moment.last is None or not billed:
+    if moment.last is None:
+        return
+    if not billed:  # it has never opened a day, or none for long
+        if (noted := read_next(moment.town)) is not None and noted.last_opened <= today:
+            yield _opened([today + timedelta(days=1)], today)
         return
     days = [min(billed) + timedelta(days=more) for more in range((end - min(billed)).days)]
     yield _opened([day for day in days if day not in billed], today)

@@ -24,7 +24,7 @@ from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import running_town
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS
 from tests.market.service.health.watched import RULES, promtool
-from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
+from tests.market.service.town import FIRST, TARIFF, make_town, morning_after, opened, start_s, write_readings
 from tests.network.waiting import wait_for
 from tests.releases.shell import attempt
 from wattloom import DAY_S
@@ -47,6 +47,17 @@ def with_settings(town, text):
 @pytest.fixture
 def town(tmp_path):
     return make_town(tmp_path / "town")
+
+
+@pytest.mark.long
+async def test_a_market_that_has_never_opened_a_day_says_so(tmp_path):
+    town = make_town(tmp_path / "town", chain_id=SIMULATED)
+    (town.path / "tariff.yaml").write_text(TARIFF.replace("2024-01-01", "2024-07-01"))
+    async with opened(town) as market, keeping_views(market) as keeper:
+        await run(market, until_s=start_s(FIRST) - 3_600)
+        await keeper.caught_up()
+        found = (await asyncio.to_thread(checks_of, town))["market.days"]
+    assert (found.state, found.sentence) == ("failing", f"the market is not open on {FIRST}")
 
 
 def test_the_alert_rules_pass_their_own_tests():
