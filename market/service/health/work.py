@@ -170,7 +170,8 @@ def check_days(
     if moment.last is None:
         return
     if not billed:  # it has never opened a day, or none for long
-        if (noted := read_next(moment.town)) is not None and noted.last_opened <= today:
+        noted = read_next(moment.town) if settings.has_agenda else None
+        if noted is not None and noted.last_opened <= today:
             yield _opened([today + timedelta(days=1)], today)
         return
     days = [min(billed) + timedelta(days=more) for more in range((end - min(billed)).days)]
