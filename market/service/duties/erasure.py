@@ -58,9 +58,8 @@ def erase_due(town: Town, records: Records, today: date) -> list[str]:
         if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
             check_stop()
             try:
-                if unsettled := "; ".join(_unsettled(town, each.home, each.until)) or _never_invoiced(
-                    town, records, each
-                ):
+                unsettled = "; ".join(_unsettled(town, each.home, each.until))
+                if unsettled := unsettled or _never_invoiced(town, records, each, each.until):
                     notes.append(f"{each.home} is not erased yet: {unsettled}")
                     continue
                 _erase(town, records, each.home)
@@ -92,18 +91,16 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield f"it is owed money of invoice {item.number}; pay it with `wattloom market refund`"
 
 
-def _never_invoiced(town: Town, records: Records, household: Household) -> str:
+def _never_invoiced(town: Town, records: Records, household: Household, until: date) -> str:
     """Name a home's last month if it has no invoice; without an agenda, runs skip months without files."""
     from market.billing.invoicing.documents import invoiced_months  # slow to import: PDF libraries
 
-    if town.settings.has_agenda:
+    points = records.points_of(household.home)
+    if town.settings.has_agenda or (town.settings.is_official and not points):
         return ""
-    ends = [each.until or date.max for each in records.points_of(household.home)]
-    last = min(
-        household.until or date.max, max(ends, default=date.min if town.settings.is_official else date.max)
-    )
+    last = min(until, max((each.until or until for each in points), default=until))
     month = last.replace(day=1)
-    if last == date.min or not household.takes_part(last):
+    if not household.takes_part(last):
         return ""
     if month < (town.settings.day.first_invoiced_month or month).replace(day=1):
         return ""

@@ -234,8 +234,8 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
 async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
     """Open a day's order books at the tariff's prices, if the utility runs its own books.
 
-    Under rules 1, a day with a negative feed-in price gets none, and so does a market whose name another
-    utility has taken. Such days are shared and billed all the same.
+    A market whose name another utility has taken gets none. Nor does, under rules 1, a day with a negative
+    feed-in price. Such days are shared and billed all the same.
     """
     slots = market.slots_of(day)
     prices = tariff.prices(slots)
@@ -257,7 +257,7 @@ async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
     except Refused as refusal:
         if refusal.code != Forbidden.code:
             raise
-        log.warning("no order books: another utility's have this market's name", day=str(day))
+        log.warning("no order books: another utility has taken this market's name", day=str(day))
 
 
 def _book(market: Market) -> OpenMarket:

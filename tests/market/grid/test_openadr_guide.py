@@ -300,12 +300,12 @@ def test_a_server_that_fails_to_name_the_targets_does_not_seem_to_have_no_events
 
 @pytest.mark.long
 async def test_a_limit_that_the_ledger_has_lost_is_stated_again_and_two_programs_of_a_group_add_up(operator):
-    told = []
-    follower = Follower(operator.server, operator.client, "town", told.append)
+    messages = []
+    follower = Follower(operator.server, operator.client, "town", messages.append)
     operator.post("limits", event(LIMIT, at(EVENT_DAY, 18), [2]))
     for _ in range(2):
         await follower.follow(int(operator.market.clock.seconds()))
-    assert len(told) == 1
+    assert len(messages) == 1
     lifted = [Window(start_s=at(EVENT_DAY, 18), end_s=at(EVENT_DAY, 19))]
     request = StateLimits(organisation="town", group="all", windows=lifted)
     await operator.client.submit("transactive:state_limits", request)
