@@ -50,11 +50,19 @@ def cloudy(suns_wh: Sequence[int]) -> Iterator[Evening]:
         yield sunny._replace(metered_wh={**sunny.metered_wh, **clouded})
 
 
-def cold(count: int) -> Iterator[Evening]:
-    """Yield mornings of random towns, in which all homes use 1.2 to 2.5 times their usual 0.2 to 1.5 kW."""
+def cold(count: int, *, uneven: bool = False) -> Iterator[Evening]:
+    """Yield mornings of random towns, in which all homes use 1.2 to 2.5 times their usual 0.2 to 1.5 kW.
 
-    def day_wh(load_wh: float, sun_wh: int) -> list[int]:
-        return [int(load_wh) - sun_wh * (8 <= hour < 16) for hour in range(24)]
+    If `uneven`, each home's use differs from that by up to 15 %, and it keeps 15 to 35 % of its sun.
+    """
+
+    def day_wh(load_wh: float, sun_wh: float) -> list[int]:
+        return [int(load_wh) - int(sun_wh) * (8 <= hour < 16) for hour in range(24)]
+
+    def cold_day_wh(load_wh: float, sun_wh: float) -> list[int]:
+        if uneven:
+            return day_wh(load_wh * draw.uniform(0.85, 1.15), sun_wh * draw.uniform(0.15, 0.35))
+        return day_wh(load_wh, sun_wh)
 
     days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
     for _ in range(MORNINGS):
@@ -64,7 +72,7 @@ def cold(count: int) -> Iterator[Evening]:
         }
         [mild] = events({home: dict.fromkeys(days, day_wh(*each)) for home, each in homes.items()}, 10)
         factor = draw.uniform(1.2, 2.5)
-        heated = {home: day_wh(load_wh * factor, sun_wh) for home, (load_wh, sun_wh) in homes.items()}
+        heated = {home: cold_day_wh(load_wh * factor, sun_wh) for home, (load_wh, sun_wh) in homes.items()}
         yield mild._replace(metered_wh={**mild.metered_wh, **heated})
 
 
@@ -99,6 +107,8 @@ def main(file: Path, days: int = 360) -> None:
         show(f"{len(suns_wh)} solar homes under clouds", list(cloudy(suns_wh)))
     for count in COLD_HOMES:
         show(f"{count} homes in the cold", list(cold(count)))
+    for count in COLD_HOMES:
+        show(f"{count} homes in uneven cold and clouds", list(cold(count, uneven=True)))
     measured = read_homes(file, days=days)
     dates = [measured.day + timedelta(days=number) for number in range(days)]
     homes = {

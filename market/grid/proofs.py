@@ -1,12 +1,8 @@
 """The proof of an event: what each home has delivered, from its baseline and its measured reading."""
 
-import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import tzinfo
-from fractions import Fraction
-from statistics import median_low
-from typing import Final, NamedTuple
 
 from chaincode.api.records import split_party
 from chaincode.api.versions import NEWEST_RULES
@@ -14,15 +10,7 @@ from chaincode.services import delivery
 from chaincode.services.messages import Delivery, Prove
 from chaincode.services.records import GridEvent, Netting, Promise
 from market.grid.baselines import Baseline
-
-FEWEST_WITNESSES: Final = 2
-"""Fewest homes of a kind that can show weather; a single one could be a partner that takes load."""
-
-FENCE: Final = 3
-"""Weather explains a rise of so many interquartile ranges above the upper quartile (Tukey's outer fence)."""
-
-SMALLEST_W: Final = 100
-"""Least typical import of a home, W; a battery can bring the real one to zero."""
+from market.grid.weather import rise_of, weather_wh
 
 
 def make_proof(
@@ -96,56 +84,6 @@ def _below_wh(
             below_wh[home] += sum(level_wh[slots]) - sum(metered_wh[slots])
             if allows_weather and not has_given:
                 usual_wh = baseline.usual_wh(event, zone, len(metered_wh))
-                rises[home] = _rise(usual_wh, level_wh, metered_wh, slots, event.slot_s)
-        for feeds_in in (False, True):
-            below_wh.update(_weather_wh({home: it for home, it in rises.items() if it.feeds_in == feeds_in}))
+                rises[home] = rise_of(usual_wh, level_wh, metered_wh, slots, event.slot_s)
+        below_wh.update(weather_wh(rises))
     return below_wh
-
-
-class _Rise(NamedTuple):
-    """How far a home has drawn above its usual energy in a call.
-
-    Attributes
-    ----------
-    excess_wh : how far it has drawn above its high draw
-    size_wh : the energy that weather acts on: the home's typical import, and its usual feed-in at that time
-    feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others
-    """
-
-    energy_wh: int
-    excess_wh: int
-    size_wh: int
-    feeds_in: bool
-
-
-def _rise(
-    usual_wh: Sequence[int], high_wh: Sequence[int], metered_wh: Sequence[int], slots: slice, slot_s: int
-) -> _Rise:
-    typical_wh = median_low([each for each in usual_wh if each > 0] or [0])
-    typical_wh = max(typical_wh, delivery.energy_wh(SMALLEST_W, slot_s))
-    return _Rise(
-        energy_wh=sum(metered_wh[slots]) - sum(usual_wh[slots]),
-        excess_wh=sum(metered_wh[slots]) - sum(high_wh[slots]),
-        size_wh=sum(typical_wh + max(-each, 0) for each in usual_wh[slots]),
-        feeds_in=min(usual_wh) < 0,
-    )
-
-
-def _weather_wh(rises: Mapping[str, _Rise]) -> dict[str, int]:
-    """Return by how much weather raises the level of each home of one kind.
-
-    It is weather if more than half of them draw above their high draw. Each level then rises by the median
-    rise for its size. Weather is uneven, so a home that draws more is excused up to a fence, which the
-    others' scatter sets; what it leaves of that is of no use to another. So one home can neither make
-    weather, nor hide more than the others' scatter allows.
-    """
-    if len(rises) < FEWEST_WITNESSES or 2 * sum(each.excess_wh > 0 for each in rises.values()) <= len(rises):
-        return {}
-    shares = sorted(Fraction(each.energy_wh, each.size_wh) for each in rises.values())
-    quarter = (len(shares) - 1) // 4
-    lower, upper = shares[quarter], shares[-1 - max(quarter, 1)]  # never the highest, which may be a partner
-    shared, fence = median_low(shares), upper + FENCE * (upper - lower)
-    return {
-        home: math.ceil(each.size_wh * max(shared, min(Fraction(each.excess_wh, each.size_wh), fence)))
-        for home, each in rises.items()
-    }

@@ -153,6 +153,38 @@ def test_a_cold_day_that_all_homes_share_cuts_no_pay():
     assert morning(TESTED, *[[1_800] * 24] * 2, suns_wh=[]) == 26
 
 
+def cold_morning_cents(homes, friend_wh=0, *, sun_share=1):
+    """Return the pay for a test of 0.5 kW while homes (load, sun) use twice as much; the last, more."""
+
+    def day(load_wh, sun_wh):
+        return [load_wh - int(sun_wh) * (8 <= hour < 16) for hour in range(24)]
+
+    feeder = opened([500] + [0] * len(homes), usual=[FLAT, *(day(*each) for each in homes)], terms=RESERVE)
+    rows = [day(2 * load_wh, sun_share * sun_wh) for load_wh, sun_wh in homes]
+    rows[-1][10] += friend_wh
+    return paid(feeder, feeder.announce(hour=10, hours=1), TESTED, *rows)[0] / CENT
+
+
+@pytest.mark.parametrize(
+    ("homes", "sun_share"),
+    [
+        ([(400, 0), (900, 0), (1_200, 4_000)], 1),
+        ([(400, 3_000), (900, 6_000), (1_200, 0)], 1),
+        ([(300, 8_000), (1_500, 2_000)], 1),
+        ([(1_500, 2_000), (800, 4_000), (300, 8_000)], 0.25),
+    ],
+    ids=["lone solar home", "lone home without sun", "unlike solar homes", "with clouds"],
+)
+def test_shared_cold_cuts_no_pay_and_hides_no_friend_in_a_mixed_town(homes, sun_share):
+    cents = [cold_morning_cents(homes, friend_wh, sun_share=sun_share) for friend_wh in (0, 500)]
+    assert cents == [26, 0]
+
+
+def test_clouds_are_no_cold_that_hides_the_only_home_without_sun():
+    feeder = opened([500, 0, 0, 0, 0], usual=[FLAT, *map(solar, SUNS_WH), FLAT], terms=RESERVE)
+    assert paid(feeder, feeder.announce(hour=10, hours=1), TESTED, *CLOUDY, day_with({10: 1_500}))[0] == 0
+
+
 @pytest.mark.parametrize("friend", range(4))
 def test_clouds_do_not_hide_load_that_is_shifted_to_a_friend(friend):
     rows = [*CLOUDY, FLAT]

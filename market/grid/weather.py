@@ -1,0 +1,102 @@
+"""Weather in a call: how much of the homes' draw above their high draw it explains.
+
+Cold and heat act on the load of all homes, and clouds on the sun of those with feed-in. One home can neither
+make weather, nor hide more in it than the others' scatter allows.
+"""
+
+import math
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from fractions import Fraction
+from statistics import median_low
+from typing import Final, NamedTuple
+
+from chaincode.services import delivery
+
+FEWEST_WITNESSES: Final = 2
+"""Fewest homes that can show weather; a single one could be a partner that takes load."""
+
+FENCE: Final = 3
+"""Weather explains a rise of so many interquartile ranges above the upper quartile (Tukey's outer fence)."""
+
+SMALLEST_W: Final = 100
+"""Least typical import of a home, W; a battery can bring the real one to zero."""
+
+
+class Rise(NamedTuple):
+    """How far a home has drawn above its usual energy in a call.
+
+    Attributes
+    ----------
+    excess_wh : how far it has drawn above its high draw
+    load_wh : its typical import for as long as the call
+    size_wh : that load, and its usual feed-in at that time
+    load_share : the rise as a share of `load_wh`, so far as clouds cannot have caused it
+    feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others
+    """
+
+    energy_wh: int
+    excess_wh: Fraction
+    load_wh: int
+    size_wh: int
+    load_share: Fraction
+    feeds_in: bool
+
+
+def rise_of(
+    usual_wh: Sequence[int], high_wh: Sequence[int], metered_wh: Sequence[int], slots: slice, slot_s: int
+) -> Rise:
+    """Return a home's rise in the `slots` of a call, from its rows of the whole day."""
+    typical_wh = median_low([each for each in usual_wh if each > 0] or [0])
+    typical_wh = max(typical_wh, delivery.energy_wh(SMALLEST_W, slot_s))
+    energy_wh, load_wh = sum(metered_wh[slots]) - sum(usual_wh[slots]), typical_wh * len(usual_wh[slots])
+    load_share, feeds_in = Fraction(energy_wh, load_wh), min(usual_wh) < 0
+    if feeds_in:  # only the hours without sun tell its cold from its clouds
+        both = zip(usual_wh, metered_wh, strict=True)
+        dark = [Fraction(metered - usual, usual) for usual, metered in both if usual >= typical_wh]
+        load_share = min(load_share, median_low(dark or [Fraction()]))
+    return Rise(
+        energy_wh=energy_wh,
+        excess_wh=Fraction(sum(metered_wh[slots]) - sum(high_wh[slots])),
+        load_wh=load_wh,
+        size_wh=load_wh + sum(max(-each, 0) for each in usual_wh[slots]),
+        load_share=load_share,
+        feeds_in=feeds_in,
+    )
+
+
+def weather_wh(rises: Mapping[str, Rise]) -> dict[str, int]:
+    """Return by how much weather raises each home's level.
+
+    First all homes together show the cold, which also excuses a home that is alone of its kind. Then each
+    kind shows what the cold leaves unexplained, and each of its levels rises by the median for its size.
+    Weather is uneven, so a home that draws more is excused up to a fence; what it leaves of that is of no use
+    to another.
+    """
+    cold = cold_fence = Fraction()
+    if _is_weather(rises.values()):
+        cold, cold_fence = _median_and_fence(max(each.load_share, Fraction()) for each in rises.values())
+    raised_wh = {
+        home: max(min(each.excess_wh, cold_fence * each.load_wh), Fraction()) for home, each in rises.items()
+    }
+    for feeds_in in (False, True):
+        kind = {home: each for home, each in rises.items() if each.feeds_in == feeds_in}
+        if not _is_weather(kind.values()):
+            continue
+        shared, fence = _median_and_fence(
+            (each.energy_wh - cold * each.load_wh) / each.size_wh for each in kind.values()
+        )
+        for home, each in kind.items():
+            shared_wh, fence_wh = (cold * each.load_wh + share * each.size_wh for share in (shared, fence))
+            raised_wh[home] = max(raised_wh[home], shared_wh, min(each.excess_wh, fence_wh))
+    return {home: math.ceil(wh) for home, wh in raised_wh.items()}
+
+
+def _is_weather(rises: Collection[Rise]) -> bool:
+    return len(rises) >= FEWEST_WITNESSES and 2 * sum(each.excess_wh > 0 for each in rises) > len(rises)
+
+
+def _median_and_fence(shares: Iterable[Fraction]) -> tuple[Fraction, Fraction]:
+    ranked = sorted(shares)
+    quarter = (len(ranked) - 1) // 4
+    lower, upper = ranked[quarter], ranked[-1 - max(quarter, 1)]  # never the highest, which may be a partner
+    return median_low(ranked), upper + FENCE * (upper - lower)
