@@ -14,6 +14,9 @@ from wattloom.health import Check, Concern, Part
 SHOWN_S: Final = 7 * DAY_S
 """How long a finding or a revocation stays in the checks, s."""
 
+REMOVED_S: Final = 30 * DAY_S
+"""How long a removed meter stays in the checks, s; not for ever, as one in stock must not be revoked."""
+
 SILENT_DAYS: Final = 2
 
 SIGNED: Final = Concern(
@@ -27,6 +30,12 @@ REVOKED: Final = Concern(
     "revoked_meters",
     "The meters named: earlier signed days stay. Later ones are billed by files, or else by estimates.",
     "Fit and enrol another meter, or deliver files. This warning ends after a week.",
+)
+REMOVED: Final = Concern(
+    Part.MARKET,
+    "removed_meters",
+    "All homes: whoever has one of the meters named can read the ledger. No bill changes.",
+    "Run `wattloom market revoke-meter`, unless you will fit it again. It shows for 30 days.",
 )
 REPLAYED: Final = Concern(
     Part.MARKET,
@@ -53,7 +62,8 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
             found[each.kind].append(
                 f"{meters[each.lfdi].meter} on {moment.day(each.day_start_s)} ({each.detail})"
             )
-    homes, last_s = homes_of_meters(records.households(), moment.today), records.last_signed_days()
+    households, last_s = records.households(), records.last_signed_days()
+    homes = homes_of_meters(households, moment.today)
     silent = [
         f"{each.meter} has signed nothing after {last}"
         for each in meters.values()
@@ -67,9 +77,19 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
         for each in meters.values()
         if each.revoked_s is not None and each.revoked_s >= since_s
     ]
+    formers = (each for home in households for each in home.former_meters)
+    removed_s = {
+        each.meter: each.until_s for each in formers if 0 <= moment.market_s - each.until_s < REMOVED_S
+    }
+    removed = [
+        f"{each.meter} was taken out on {moment.day(removed_s[each.meter])}, and is not revoked"
+        for each in meters.values()
+        if each.revoked_s is None and each.meter in removed_s and each.meter not in homes
+    ]
     for concern, faults, fine in (
         (SIGNED, [*found[FindingKind.REFUSED], *silent], "no certified meter is silent or refused"),
         (REVOKED, revoked, "no meter was revoked in the last week"),
+        (REMOVED, removed, "no meter that was taken out lately keeps its certificate"),
         (REPLAYED, found[FindingKind.REPLAYED], "no signed reading came twice, or changed"),
         (CONTRADICTED, found[FindingKind.CONTRADICTED], "no file contradicts a signed reading"),
     ):

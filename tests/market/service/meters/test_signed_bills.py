@@ -211,8 +211,10 @@ async def test_a_meter_that_is_fitted_in_another_home_does_not_bring_its_earlier
         await morning_after(market, FIRST)
         removal = MeterChange(home="ann", meter="AT9", at=datetime.combine(SECOND, time()))
         change_meter(town, market.records, removal, today=SECOND)
+        assert own.warnings() == {"removed_meters": f"AT1 was taken out on {SECOND}, and is not revoked"}
         _, chain = market.records.meter_with_chain(own.meter.lfdi)
         enrol_meters(town, market.records, {"bob": chain}, now_s=own.now_s)
+        assert own.warnings() == {}
         write_readings(town.inbox / "late.csv", meters=["AT2"])
         await own.sign(THIRD, 300)
         await morning_after(market, THIRD)
