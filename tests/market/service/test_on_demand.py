@@ -11,11 +11,17 @@ from market.office.change_log import command_user
 from market.office.invoice_runs.months import NOT_SHARED, Office
 from market.office.invoice_runs.run import preview_run, write_run
 from market.office.prices import save_prices
+from market.office.tariff_entry import note_opened
 from market.office.waiting_days import waiting_days
 from market.service.health.checks import town_checks
+from market.service.health.moment import CheckMoment
+from market.service.health.work import check_days
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.on_demand import ERASED, answer_request
+from market.service.views import open_views
+from market.store.views import Views
+from market.town.agenda import Duty, Event
 from market.town.clock import ReplayClock
 from market.town.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
 from market.town.folder import Town
@@ -122,6 +128,17 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
         await answer_request(market)
         assert await cents_of(market, APRIL) == 150 + 18 * 40
         assert read_rounds(town.path).notes == [f"2024-04-01: {ERASED}"]
+
+
+@pytest.mark.long
+async def test_a_market_without_a_billed_day_needs_no_open_tomorrow(town):
+    town.add_homes([ANN, BOB], now_s=start_s(APRIL))
+    async with evening(town, APRIL) as market:
+        market.records.note(Event(start_s(APRIL), Duty.BILL, start_s(JANUARY), start_s(APRIL)), "done")
+        note_opened(town, JANUARY, 3)  # both are left from a time in which it had an agenda
+        moment = CheckMoment(town, start_s(APRIL), False, None, market.records.last_entry())
+        with closing(open_views(town)) as database:
+            assert list(check_days(moment, market.records, Views(database), [ANN, BOB])) == []
 
 
 @pytest.mark.long
