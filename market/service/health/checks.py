@@ -12,7 +12,7 @@ import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.service.duties.private_trades import declared_trades
-from market.service.health import bank, files, ledger, meters, payments, release, servers, work
+from market.service.health import bank, files, ledger, meters, notices, payments, release, servers, work
 from market.service.health.moment import CheckMoment
 from market.service.views import CATCH_UP, lag_of, open_views
 from market.store.views import Views
@@ -161,6 +161,7 @@ def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterato
         yield from work.check_days(moment, records, views, homes)
     yield from meters.check_meters(moment, records)
     yield from payments.check_payments(moment, records)
+    yield from notices.check_notices(moment, records)
     if keys := files.check_home_keys(moment.town, homes):
         yield keys
     if customers := files.check_customers(moment.town, records, homes):

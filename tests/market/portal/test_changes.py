@@ -30,6 +30,7 @@ from market.office.importing import import_homes, one_row
 from market.portal.office.changes import logged_text
 from market.portal.people.accounts import Accounts, Role
 from market.replay.meters import example_manufacturer
+from market.service.health.checks import town_checks
 from market.service.mailing import keep_logging
 from market.town.agenda import events_of
 from market.town.folder import Town
@@ -45,6 +46,7 @@ from tests.market.portal.test_notices import mail_server
 from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
 from tests.market.service.town import OPENS, make_town, opened
 from tests.releases.shell import ask, attempt
+from wattloom import DAY_S
 from wattloom.supervision import Supervisor, running
 
 PAGE = "/office/changes"
@@ -553,6 +555,13 @@ def test_a_clerk_who_uses_an_invitation_letter_is_in_the_log_and_the_customer_ge
     assert [each["address"] for each in letters] == ["Carl's box", "Weg 2"]
     assert "somebody used your invitation" in letters[1]["text"]
     assert "First sign-in: Bob Maier, Weg 2" in dora.get(PAGE).text
+
+    def notices_check(days):
+        with patch("time.time", return_value=time.time() + days * DAY_S):
+            return [(each.state, each.sentence) for each in town_checks(town) if each.name == "notices"]
+
+    assert notices_check(6) == [("ok", "no letter is late")]
+    assert notices_check(8) == [("warning", "letters have waited for over 7 days: bob")]
     posting = {"notice": letters[1]["notice"]}
     assert [dora.post(f"{PAGE}/posted", data=posting).status_code for _ in range(2)] == [303, 422]
     assert attempt("market invite", town.path, "ann", "--url", "http://localhost").exit_code == 0
@@ -565,7 +574,7 @@ def test_a_clerk_who_uses_an_invitation_letter_is_in_the_log_and_the_customer_ge
         ("command", "olga", "invitation"),
         ("command", "olga", "letter"),
     ]
-    assert found["notices"] == []
+    assert found["notices"] == notices_check(8) == []
 
 
 def test_leaving_is_logged_and_told_also_to_an_address_that_was_just_replaced(staff, sign_in, portal):

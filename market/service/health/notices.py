@@ -1,0 +1,29 @@
+"""The check of notices that no customer has got; a clerk could hide a change by never posting its letter."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from market.service.health.moment import CheckMoment, some_of
+from market.town.records import Records
+from market.town.records.change_log import NoticeState
+from wattloom import DAY_S
+from wattloom.health import Check, Concern, Part
+
+LATE_DAYS: Final = 7
+
+NOTICES: Final = Concern(
+    Part.MARKET,
+    "notices",
+    "The homes named: their customers do not know of a new IBAN, a first sign-in or an erasure.",
+    "Post the letters that wait on the page Changes, and tick them off; or see `wattloom market changes`.",
+)
+
+
+def check_notices(moment: CheckMoment, records: Records) -> Iterator[Check]:
+    """Yield the check for notices whose letter is late; nothing while no letter waits."""
+    with records.change_log() as log:
+        waiting = log.notices([NoticeState.TO_POST])
+    if late := sorted({each.home for each in waiting if moment.now_s - each.at_s > LATE_DAYS * DAY_S}):
+        yield NOTICES.warning(f"letters have waited for over {LATE_DAYS} days: {some_of(late)}")
+    elif waiting:
+        yield NOTICES.ok("no letter is late")
