@@ -5,6 +5,7 @@ So the ledger alone says who has custody. The town's folder only holds the certi
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -111,10 +112,10 @@ def certify(portal: Portal, home: str, public_key: VerifyingKey) -> BrowserKey:
             public_key, home, role="home", attributes=IN_BROWSER, not_before_s=since_s, days=KEY_DAYS
         )
     )
-    for old in sorted(_certificates(portal, home), key=lambda file: -file.stat().st_mtime)[
-        KEPT_CERTIFICATES:
-    ]:
-        old.unlink()
+    with suppress(FileNotFoundError):  # another request of the home is clearing them too
+        newest_first = sorted(_certificates(portal, home), key=lambda file: -file.stat().st_mtime)
+        for old in newest_first[KEPT_CERTIFICATES:]:
+            old.unlink()
     files.write_new(portal.town.keys / home / f"{key.client_id}.der", key.chain[0], mode=files.PUBLIC)
     return key
 
@@ -140,7 +141,7 @@ def hand_back(portal: Portal, home: str, custody: Custody) -> None:
         _revoke(portal, custody.browser)
     bind(portal, home, member)
     for file in _certificates(portal, home):
-        file.unlink()  # so that no browser finishes a take-over that it has begun
+        file.unlink(missing_ok=True)  # so that no browser finishes a take-over that it has begun
     if custody.agent is not None and custody.agent.mandate is not None:
         submit(authorisation(portal, home, custody.agent.mandate), member)
 

@@ -141,6 +141,13 @@ def test_a_hand_back_that_broke_off_can_be_repeated(home, monkeypatch):
     assert keys(home)["keeper"] == "utility"
 
 
+def test_a_certificate_that_another_request_has_cleared_stops_no_take_over(home, town, monkeypatch):
+    listed = custody._certificates
+    monkeypatch.setattr(custody, "_certificates", lambda *args: [*listed(*args), town.keys / "gone.der"])
+    take_over(home)
+    assert home.post("/home/keys/hand-back", data={"password": PASSWORD}).status_code == 303
+
+
 def test_neither_guests_nor_neighbours_revoke_a_key(sign_in):
     guest = sign_in("home0002", Role.GUEST)
     asked = KNOWN | {"key": keys(guest)["agents"][0]["client_id"]}
