@@ -115,7 +115,10 @@ class HoldFolder:
         database, mark = HoldDatabase(url), self.path / HAS_DATABASE
         if mark.exists() and database.is_empty():
             database.close()
-            remedy = "see that `database` in hold.yaml names it, or make a new node for the next term"
+            remedy = (
+                "see that `database` in hold.yaml names it, or make a new node for the next term, "
+                "and copy this one's series/ into it"
+            )
             raise HoldNodeUnusable(f"{self.path}: its database is lost; {remedy}")
         if migrate:
             database.migrate()

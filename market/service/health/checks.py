@@ -46,7 +46,10 @@ VIEWS_BEHIND: Final = Concern(
 )
 ACCOUNTS: Final = Concern(Part.PORTAL, "accounts", "Everybody: nobody can use the portal.", START_DATABASE)
 DECLARED: Final = Concern(
-    Part.HOLDS, "declared_trades", "All homes: bills wait for the hold node's database.", START_DATABASE
+    Part.HOLDS,
+    "declared_trades",
+    "All homes: bills wait for the hold node's database.",
+    f"{START_DATABASE} If the database is lost, name a new node as `hold_node` in market.toml.",
 )
 HANGING: Final = Concern(
     Part.MARKET,
