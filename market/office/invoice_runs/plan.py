@@ -120,7 +120,9 @@ async def make_plan(
         progress(False, done, len(months))
         is_lost = gap.may_cover(first)
         if town.settings.is_official:
-            found = await _split_month(office, customers, first, issuer, run, settles=settles and not is_lost)
+            found = await _split_month(
+                office, customers, first, issuer, run, settles=settles, is_lost=is_lost
+            )
         else:
             by_clerk = first in by_hand
             found = await read_month(office, first, plan.prices, is_by_hand=by_clerk, invoiced=invoiced)
@@ -177,14 +179,25 @@ async def make_plan(
 
 
 async def _split_month(
-    office: Office, customers: Customers, first: date, issuer: Issuer, run: RunReport, *, settles: bool
+    office: Office,
+    customers: Customers,
+    first: date,
+    issuer: Issuer,
+    run: RunReport,
+    *,
+    settles: bool,
+    is_lost: bool,
 ) -> TownMonth:
-    """Bill a month by the official split; a preview only counts what that would move."""
+    """Bill a month by the official split; a preview only counts what that would move.
+
+    A month whose invoices a restore has lost moves nothing, so the run's accounts stay as the ledger's.
+    """
     held = billed_to_erased(office, issuer.sent, first)
     bills = await make_split_bills(office, customers, first, lambda home: issuer.is_due(home, first), held)
-    if settles:
-        await settle_split(office, bills, issuer.has_account)
-    issuer.charge_accounts(bills.moved_nano)
+    if not is_lost:
+        if settles:
+            await settle_split(office, bills, issuer.has_account)
+        issuer.charge_accounts(bills.moved_nano)
     run.warnings.extend(bills.warnings)
     return TownMonth(bills.month, [])
 

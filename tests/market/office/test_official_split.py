@@ -17,6 +17,7 @@ from market.billing.bank.collection import read_accounts
 from market.billing.bills.proof import ProofInvalid
 from market.billing.bills.split_proof import check_split_proof
 from market.billing.invoicing.documents import pdf_of, read_issued
+from market.billing.invoicing.numbering import Gap, write_gap
 from market.data.tables.table import DataError
 from market.office.importing import export_homes
 from market.office.invoice_runs.run import preview_run, write_run
@@ -361,3 +362,19 @@ def test_a_month_that_is_too_old_for_the_ledger_holds_up_no_other(town):
     assert {each.month for each in report.invoices} == {date(2025, 3, 1)}
     assert report.held[0].month == date(2025, 1, 1)
     assert "more than five years ago" in report.held[0].reasons[0]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_accounts", [False, True])
+def test_months_whose_invoices_a_restore_has_lost_change_no_later_payment(town, has_accounts):
+    if has_accounts:
+        import_values(town, community(date(2025, 1, 1), 31, **FACTORS))
+        run(town)
+    import_values(town, community(date(2025, 2, 1), 59, **FACTORS))
+    write_gap(town.invoices, Gap(last_number=20, lost_months=("2025-02",)))
+
+    preview, report = run(town, preview_run), run(town)
+    assert preview.invoices == report.invoices
+    assert [each.month for each in report.invoices] == [date(2025, 3, 1)] * 4
+    assert [each.due_cents for each in report.invoices] == [each.asked_cents for each in report.invoices]
+    assert not any("account" in each for each in (*report.warnings, *report.notes))
