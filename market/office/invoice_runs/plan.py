@@ -1,7 +1,7 @@
 """Compute the invoices and corrections that a run would write; it stores no invoice and no price."""
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
@@ -118,10 +118,10 @@ async def make_plan(
     unsettled = set[str]()
     for done, first in enumerate(months):
         progress(False, done, len(months))
-        is_lost = gap.may_cover(first)
+        is_lost, in_doubt = gap.may_cover(first), after_restore.in_lost_period(customers, terms, first, gap)
         if town.settings.is_official:
             found = await _split_month(
-                office, customers, first, issuer, run, settles=settles, is_lost=is_lost
+                office, customers, first, issuer, run, settles=settles, is_lost=is_lost, in_doubt=in_doubt
             )
         else:
             by_clerk = first in by_hand
@@ -136,7 +136,6 @@ async def make_plan(
             e.statement.home for e in found.month.billed if e.bill.amount_nano != e.bill.paid_nano
         )
         plan.void.extend(void_bills(town, issuer, found, lost))
-        in_doubt = after_restore.in_lost_period(customers, terms, first, gap)
         is_early = first < (town.settings.day.first_invoiced_month or first).replace(day=1)
         no_first = {
             home
@@ -187,13 +186,21 @@ async def _split_month(
     *,
     settles: bool,
     is_lost: bool,
+    in_doubt: Container[str],
 ) -> TownMonth:
     """Bill a month by the official split; a preview only counts what that would move.
 
     A month whose invoices a restore has lost moves nothing, so the run's accounts stay as the ledger's.
+    Nor is a later month billed to the homes `in_doubt`, whose period gets no invoice.
     """
+
+    def is_due(home: str) -> bool:
+        if not is_lost and home in in_doubt and standing_of(issuer.sent[home], first) is None:
+            return False
+        return issuer.is_due(home, first)
+
     held = billed_to_erased(office, issuer.sent, first)
-    bills = await make_split_bills(office, customers, first, lambda home: issuer.is_due(home, first), held)
+    bills = await make_split_bills(office, customers, first, is_due, held)
     if not is_lost:
         if settles:
             await settle_split(office, bills, issuer.has_account)

@@ -20,6 +20,7 @@ from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.data.tables.table import DataError
 from market.office.importing import export_homes
+from market.office.invoice_runs.months import read_known_accounts
 from market.office.invoice_runs.run import preview_run, write_run
 from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.service.health.checks import town_checks
@@ -378,3 +379,20 @@ def test_months_whose_invoices_a_restore_has_lost_change_no_later_payment(town, 
     assert [each.month for each in report.invoices] == [date(2025, 3, 1)] * 4
     assert [each.due_cents for each in report.invoices] == [each.asked_cents for each in report.invoices]
     assert not any("account" in each for each in (*report.warnings, *report.notes))
+
+
+@pytest.mark.long
+def test_the_rest_of_a_quarter_that_a_restore_has_lost_stays_off_the_ledger(tmp_path):
+    import_members(town := make_community(tmp_path / "eeg"))
+    import_values(town, community(date(2025, 3, 1), 31, **FACTORS))
+    write_gap(town.invoices, Gap(last_number=20, lost_months=("2025-02",)))
+
+    async def write(office):
+        return await write_run(office), await read_known_accounts(office, ["home0002", "home0005"])
+
+    report, accounts = run(town, write)
+    assert (report.invoices, report.held) == ([], [])
+    assert any(
+        each.startswith("2025-03, home0005: invoices that were sent are lost") for each in report.notes
+    )
+    assert not any(each.balance_nano for each in accounts.values())
