@@ -1,12 +1,14 @@
 """One connection to an MQTT broker, for one home or for many. It reconnects by itself and queues nothing."""
 
+import math
 import ssl
 import sys
 import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from paho.mqtt.client import Client, MQTTMessage
 from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
@@ -15,16 +17,30 @@ from paho.mqtt.reasoncodes import ReasonCode
 from market.agents.ports import DeviceError
 from market.devices.links import TIMEOUT_S, read_secret, tls_context
 from market.devices.settings import BrokerSettings
+from wattloom.logs import log
 
 KEEP_ALIVE_S: Final = 30
 MAX_PAYLOAD_BYTES: Final = 65_536
+
+MOST_MESSAGES, WINDOW_S = 1_000, 5
+"""Rate limit of one home on a shared connection: so many messages within so many seconds."""
+
+MESSAGE_BYTES: Final = 1_000
+"""Each further so many bytes of a message count as one more message."""
+
+UNHEARD_S: Final = 60
+"""How long a home that has passed the rate limit stays unsubscribed, s. Values stay fresh for longer."""
 
 Listener = Callable[[str, bytes, bool], None]
 """A callback with the topic below the home's prefix, the payload, and the MQTT retain flag."""
 
 
 class Broker:
-    """An MQTT connection in its own thread. Give `home` if the connection serves only that home."""
+    """An MQTT connection in its own thread. Give `home` if the connection serves only that home.
+
+    A broker drops messages for a client that falls behind, whoever has sent them. So a shared connection
+    unsubscribes for a while from a home that passes the rate limit.
+    """
 
     def __init__(self, settings: BrokerSettings, folder: Path, *, home: str | None = None) -> None:
         self.settings = settings
@@ -32,6 +48,9 @@ class Broker:
         self.name = f"the MQTT broker at {settings.host}:{port}"
         self.online_topic = f"{settings.prefix}/online" if home is None else self.topic(home, "online")
         self._listeners: dict[str, Listener] = {}
+        self._is_shared = home is None
+        self._counts: dict[str, tuple[float, int]] = {}
+        self._unheard_since: dict[str, float] = {}
         self._retained: dict[str, bytes] = {}
         self._problem = "does not answer; check host, port and `security`"
         self._was_tried = threading.Event()
@@ -59,13 +78,20 @@ class Broker:
 
         None unsubscribes.
         """
-        level, topic = quote(home, safe=""), self.topic(home, "telemetry/#")
+        level = quote(home, safe="")
         if listener is None:
             self._listeners.pop(level, None)
         else:
             self._listeners[level] = listener
-        if self._client.is_connected():  # else `_on_connect` does it; nothing may go out before the login
-            (self._client.unsubscribe if listener is None else self._client.subscribe)(topic)
+        self._update_subscription(level)
+
+    def is_limited(self, home: str) -> bool:
+        """Tell whether a home is unsubscribed for passing the rate limit; subscribe again when that ends."""
+        level = quote(home, safe="")
+        if time.monotonic() - self._unheard_since.get(level, math.inf) > UNHEARD_S:
+            self._unheard_since.pop(level, None)
+            self._update_subscription(level)
+        return level in self._unheard_since
 
     def check(self) -> None:
         """Raise `DeviceError` unless the broker is connected; wait only for the very first attempt."""
@@ -94,6 +120,26 @@ class Broker:
         self._client.loop_stop()
         self._client.reinitialise()  # closes the sockets that paho leaves to the garbage collector
 
+    def _update_subscription(self, level: str) -> None:
+        if self._client.is_connected():  # else `_on_connect` does it; nothing may go out before the login
+            is_heard = level in self._listeners and level not in self._unheard_since
+            change = self._client.subscribe if is_heard else self._client.unsubscribe
+            change(f"{self.settings.prefix}/{level}/telemetry/#")
+
+    def _count(self, level: str, size_bytes: int) -> None:
+        """Count a home's message, and unsubscribe from the home if that passes the rate limit."""
+        now_s = time.monotonic()
+        since_s, count = self._counts.pop(level, (-math.inf, 0))
+        if now_s - since_s > WINDOW_S:
+            since_s, count = now_s, 0
+        count += 1 + size_bytes // MESSAGE_BYTES
+        if count <= MOST_MESSAGES:
+            self._counts[level] = since_s, count
+            return
+        self._unheard_since[level] = now_s
+        self._update_subscription(level)
+        log.warning("a home sends too many MQTT messages", home=unquote(level), unheard_s=UNHEARD_S)
+
     def _on_connect(
         self, client: Client, _data: object, _flags: object, reason: ReasonCode, _: object
     ) -> None:
@@ -101,7 +147,7 @@ class Broker:
             self._problem = f"refuses the login ({reason}); check `user` and {self.settings.password_file}"
         else:
             for level in list(self._listeners):
-                client.subscribe(f"{self.settings.prefix}/{level}/telemetry/#")
+                self._update_subscription(level)
             for topic, payload in {**self._retained, self.online_topic: b"online"}.items():
                 client.publish(topic, payload, retain=True)
             self._problem = ""
@@ -123,5 +169,7 @@ class Broker:
 
     def _on_message(self, _client: Client, _data: object, message: MQTTMessage) -> None:
         level, _, below = message.topic.removeprefix(f"{self.settings.prefix}/").partition("/")
-        if (listener := self._listeners.get(level)) is not None:
+        if (listener := self._listeners.get(level)) is not None and level not in self._unheard_since:
+            if self._is_shared:
+                self._count(level, len(message.payload))
             listener(below, bytes(message.payload[: MAX_PAYLOAD_BYTES + 1]), bool(message.retain))

@@ -83,6 +83,8 @@ class MqttDevices:
             mistakes = [mistake for at, mistake in self._mistakes.values() if at >= oldest]
             stale = [name for name in self._values if name not in values and name in _READINGS]
             ages_s = {name: oldest + FRESH_S - self._values[name][0] for name in _READINGS if name in values}
+        if self._broker.is_limited(self._home):
+            mistakes.append(f"too many messages come on {self._topic}, so most are not read; publish fewer")
         if values.get("grid_w") is None:
             since = f"in {FRESH_S} s" if "grid_w" in self._values else "yet"
             silence = f"no grid_w has come on {self._topic} {since}; publish it at least once a minute"

@@ -129,6 +129,30 @@ def test_a_bad_message_is_named_and_changes_nothing(bridge, devices, payload, se
     assert reported(bridge, devices, grid_w=401).notes == ()
 
 
+def test_a_home_that_floods_a_shared_connection_is_not_heard_for_a_while(
+    mosquitto, bridge, stack, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("market.devices.broker.WINDOW_S", 3_600, raising=False)
+    broker = stack.enter_context(closing(Broker(plain(mosquitto), tmp_path)))
+    anna, bob = (MqttDevices(broker, home) for home in ("anna", "bob"))
+    reported(bridge, anna)
+
+    def bob_is_heard_after_anna(grid_w):
+        bridge.publish({"grid_w": grid_w})
+        bridge.publish({"grid_w": grid_w}, "wattloom/bob/telemetry")
+        return bob.read(EVENING_S).grid_w == grid_w
+
+    for _ in range(20):
+        bridge.publish(json.dumps(READINGS).encode().ljust(60_000))
+    eventually(lambda: bob_is_heard_after_anna(401))
+    now = anna.read(EVENING_S)
+    assert (now.grid_w, bob.read(EVENING_S).notes) == (400, ())
+    assert "too many messages come on wattloom/anna/telemetry" in now.notes[0]
+
+    monkeypatch.setattr("market.devices.broker.UNHEARD_S", -1)
+    assert reported(bridge, anna, grid_w=402).notes == ()
+
+
 def test_silence_releases_the_devices(bridge, devices, monkeypatch):
     reported(bridge, devices)
     devices.apply(SetPoints(until_s=EVENING_S + 60, battery_w=1_000))
