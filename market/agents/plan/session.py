@@ -15,7 +15,7 @@ from chaincode.api import Int64Array, Mandate, Record
 from chaincode.transactive.messages import PageOfRecords, SessionView, SubmitDecision
 from chaincode.transactive.money import money_prices
 from chaincode.transactive.records import Bill, Phase, Prices, TradeStatus
-from chaincode.transactive.terms import Form
+from chaincode.transactive.terms import Form, whole_decision
 from market.agents.plan.day_ahead import beyond_mandate
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
@@ -182,6 +182,12 @@ class HostedSession:
             if (agent.hosted.party_id in shared.homes if view is None else _has_withdrawn(view))
         ]
 
+    async def has_left_out_a_home(self) -> bool:
+        """Tell whether the ledger has taken a home's trades away, so that the others can balance."""
+        shared = await SessionCoordinator(self._client).read(self._id)
+        views = await asyncio.gather(*(agent.try_read(shared) for agent in self._agents))
+        return any(view is not None and _is_left_out(view) for view in views)
+
     async def _step(self, shared: SessionView) -> None:
         """Take all homes' steps; fall silent for good once an agent is displaced.
 
@@ -222,6 +228,13 @@ async def read_bills(coordinator: AsyncClient, session_id: str) -> list[Bill]:
     """Return the bills of a session; none unless it has settled firm trades."""
     asked = PageOfRecords(session_id=session_id, limit=PAGE)
     return [bill async for bill in list_all_async(coordinator, "transactive:list_bills", asked, Bill)]
+
+
+def _is_left_out(view: SessionView) -> bool:
+    own = view.own
+    if own is None or own.trade_status is not TradeStatus.FIXED or any(own.proposed_wh or ()):
+        return False
+    return any(whole_decision(own.trades_nano_kwh.values, view.session.terms))
 
 
 def _has_withdrawn(view: SessionView) -> bool:

@@ -84,6 +84,8 @@ async def trade_firmly(
     }
     named = (f"{why}: {some_of(sorted(names))}" for why, names in causes.items() if names)
     failed = "every session has failed" if bound else "no trades: every session has failed"
+    if note and bound:
+        note = note.replace("no session", "no further session")
     return "; ".join([note or failed, *named])
 
 
@@ -150,14 +152,21 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
     is_new = await coordinator.open(session_id, homes=[each.party_id for each in hosted], terms=terms)
     session = HostedSession(session_id, hosted, market.member("coordinator"), market.clock, is_new=is_new)
     bills = await session.run()
-    at_fault = [] if any(any(bill.trades_wh) for bill in bills) else await session.homes_at_fault()
-    if at_fault:
+    if at_fault := await _at_fault(market, session, bills):
         market.records.put_session_faults([SessionFault(home, start_s, attempt) for home in at_fault])
         await require_ended(market, start_s)
         return None
     if not (reason := (await coordinator.read(session_id)).progress.reason):
         return _summary(bills)
     return f"{_summary(bills)}: the session is void ({reason})" if is_new else None  # else by an outage
+
+
+async def _at_fault(market: Market, session: HostedSession, bills: Sequence[Bill]) -> list[str]:
+    """Return the homes that have cost all others their trades, or any one of them."""
+    trading = {bill.party_id for bill in bills if any(bill.trades_wh)}
+    if trading and (len(trading) == len(bills) or not await session.has_left_out_a_home()):
+        return []
+    return [home for home in await session.homes_at_fault() if market.town.party(home) not in trading]
 
 
 async def _bound(day: _TradingDay, homes: list[Home]) -> set[str]:

@@ -165,6 +165,21 @@ async def test_the_others_trade_without_a_home_that_makes_the_session_fail(tmp_p
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(("name", "left_out"), [("ann", {"dan"}), ("bob", set())])
+async def test_a_withdrawal_is_a_fault_if_the_ledger_must_leave_another_home_out(
+    tmp_path, monkeypatch, name, left_out
+):
+    async with before_noon(tmp_path) as market:
+        interfere(monkeypatch, market, withdraw, name)
+        note = await hold_sessions(market)
+        assert await traders(market) == set(NAMES) - {name} - left_out
+        faults = [SessionFault(name, start_s(FIRST), 1)] if left_out else []
+        assert market.records.session_faults() == faults
+        assert (f"; {FELL_OUT}: {name};" in note) == bool(left_out)
+        assert not note.startswith("no session")
+
+
+@pytest.mark.long
 async def test_homes_that_keep_a_failed_session_going_hold_up_no_other_duty(tmp_path, monkeypatch):
     async with before_noon(tmp_path) as market:
         interfere(monkeypatch, market, send_noise, "ann")
