@@ -22,6 +22,7 @@ from market.town.refusals import ChangeRefused, RefusalReason
 from market.town.refusals import ChangeTooLate as ChangeTooLate
 from market.town.refusals import MeterTaken as MeterTaken
 from market.town.refusals import NameTaken as NameTaken
+from market.units import WH_PER_KWH
 
 LATE_DAYS: Final = 58
 """Number of past days whose bills a change can correct; the ledger takes 60, but billing is next morning."""
@@ -257,22 +258,24 @@ def keep_readings(
     Parameters
     ----------
     readings : by meter ID
-    is_homes_own : whether the home has handed them in; else slots that belong to no home are stored too
+    is_homes_own : whether the home has handed them in, so that they count only up to its connection limit;
+        else slots that belong to no home are stored too
     replaces : whether they replace stored readings of the same quality
     """
     assigned = defaultdict(list)
     for each in homes:
         for period in _on_day(each, day, slots):
-            assigned[period.meter].append((each.home, period))
+            assigned[period.meter].append((each, period))
     found = set()
     for meter, reading in readings.items():
         rest = reading
-        for home, period in assigned[meter]:
-            before, (own, rest) = rest, _split(rest, period, slots)
+        for household, period in assigned[meter]:
+            home, before, (own, rest) = household.home, rest, _split(rest, period, slots)
             if rest != before:
                 found.add(home)
             copy = _handed_in(home, period)
             if is_homes_own:
+                own = within_connection(household, slots, _own_direction(household, period, own, slots))
                 if (stored := rows.get(Owner(METERS[period.feed_in], home))) is not None:
                     own = _beside_estimates(own, _without(stored, rows.get(copy)))
                 _improve(rows, copy, own)
@@ -282,6 +285,22 @@ def keep_readings(
         if not is_homes_own:
             _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
     return found
+
+
+def within_connection(home: Household, slots: range, reading: Reading) -> Reading:
+    """Clip a reading to the home's grid connection limit, in both directions."""
+    most_wh = int(home.connection_kw * WH_PER_KWH) * slots.step // 3_600
+    return replace(reading, net_wh=[max(min(wh, most_wh), -most_wh) for wh in reading.net_wh])
+
+
+def _own_direction(home: Household, period: MeterPeriod, reading: Reading, slots: range) -> Reading:
+    """Drop a main meter's feed-in while the home has a feed-in meter, or both could claim the connection."""
+    others = [each for each in home.meters_between(slots.start, slots.stop) if each.feed_in]
+    if period.feed_in or not others:
+        return reading
+    has_other = (any(each.start_s <= at_s < each.end_s for each in others) for at_s in slots)
+    net_wh = [max(wh, 0) if has else wh for wh, has in zip(reading.net_wh, has_other, strict=True)]
+    return replace(reading, net_wh=net_wh)
 
 
 def _beside_estimates(reading: Reading, theirs: Reading) -> Reading:

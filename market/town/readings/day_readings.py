@@ -8,7 +8,7 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source, metered, whole_day
 from market.data.curves.quality import Quality
 from market.town.folder import Town
-from market.town.periods import METERS
+from market.town.periods import METERS, within_connection
 from market.town.records import Records
 
 
@@ -43,7 +43,10 @@ def readings_of(
         if household.takes_part(day):
             home = household.home
             counted = metered(household, by_source[Source.METER], by_source[Source.FEED_IN_METER], slots)
-            best = whole_day(by_source[Source.LIVE].get(home), len(slots)).improved_by(counted)
+            telemetry = whole_day(by_source[Source.LIVE].get(home), len(slots))
+            if home in by_source[Source.LIVE]:  # a family can make its devices report anything
+                telemetry = within_connection(household, slots, telemetry)
+            best = telemetry.improved_by(counted)
             if Quality.MISSING in best.quality and home in by_source[Source.ESTIMATE]:
                 drawn, fed_in = (
                     {home: _filled(by_source[real].get(home), by_source[estimated].get(home), len(slots))}

@@ -17,10 +17,10 @@ from market.agents.store import Reading, Source
 from market.data.curves.quality import Quality
 from market.local_time import SlotCalendar, local_time
 from market.town.folder import Town
+from market.town.periods import within_connection
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.settings import MarketSettings
-from market.units import WH_PER_KWH
 from wattloom.processes import check_stop
 
 LOOKS_BACK: Final = timedelta(weeks=8)
@@ -109,6 +109,5 @@ def _times(calendar: SlotCalendar, day: date) -> tuple[time, ...]:
 
 def _within(home: Household, slots: range, net_wh: Sequence[int]) -> Reading:
     """Return an estimate, clipped to the limit of the home's grid connection."""
-    most_wh = int(home.connection_kw * WH_PER_KWH) * slots.step // 3_600
-    cut_wh = [max(min(wh, most_wh), -most_wh) for wh in net_wh]
-    return Reading(net_wh=cut_wh, quality=[Quality.ESTIMATED] * len(slots))
+    estimate = Reading(net_wh=list(net_wh), quality=[Quality.ESTIMATED] * len(slots))
+    return within_connection(home, slots, estimate)

@@ -1,3 +1,4 @@
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
@@ -10,6 +11,8 @@ from market.agents.store import Reading, Source
 from market.billing.bills.statement import audit
 from market.service.duties.morning import run_morning
 from market.town.agenda import Duty, Event
+from market.town.readings.day_readings import readings_of
+from market.town.readings.inbox import take_inbox
 from network.client import AsyncClient, Refused
 from tests.market.service.town import (
     FIRST,
@@ -29,6 +32,30 @@ BILLED_NANO = 19 * 100_000_000 + 5 * 175_000_000
 @pytest.fixture
 def town(tmp_path):
     return make_town(tmp_path / "town")
+
+
+async def test_friends_telemetry_is_billed_for_no_more_than_their_connections_carry(town):
+    async with opened(town) as market:
+        live = {"ann": Reading(net_wh=[41_000] * 24), "bob": Reading(net_wh=[-41_000] * 23 + [-900])}
+        market.records.put_readings(start_s(FIRST), live, source=Source.LIVE)
+        await morning_after(market, FIRST)
+        statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        billed_wh = {each.home: list(each.metered_wh) for each in statements}
+        assert billed_wh == {"ann": [14_000] * 24, "bob": [-14_000] * 23 + [-900]}
+
+
+@pytest.mark.parametrize("meters", [("AT1",), ("AT1", "AT3")])
+@pytest.mark.parametrize(("folder", "most_wh"), [("homes/ann", 14_000), (".", None)])
+def test_only_the_grid_operator_can_state_more_than_a_connection_carries(tmp_path, meters, folder, most_wh):
+    home = Household(home="ann", meter="AT1", feed_in_meter="".join(meters[1:]))
+    town = make_town(tmp_path / "town", [home])
+    rows = [f"{FIRST}T{hour:02d}:00+01:00,{meter},0,27" for meter in meters for hour in range(24)]
+    (town.inbox / folder).mkdir(parents=True, exist_ok=True)
+    (town.inbox / folder / "june.csv").write_text("\n".join(["slot_start,home_id,load_kwh,pv_kwh", *rows]))
+    with closing(town.records()) as records:
+        take_inbox(town, records)
+        net_wh = readings_of(town, records, FIRST).known["ann"].net_wh
+    assert net_wh == [-(most_wh or 27_000 * len(meters))] * 24
 
 
 async def test_a_home_whose_stored_model_is_out_of_bounds_is_billed_like_its_neighbour(town):
