@@ -134,6 +134,7 @@ class HostedSession:
     ----------
     coordinator : sees the bills of all homes
     is_new : the caller has just opened the session, so no step in it is from before a restart
+    needs_all : let the session die unless all homes have joined it, because the caller can hold another
     """
 
     def __init__(
@@ -144,12 +145,13 @@ class HostedSession:
         clock: SessionClock,
         *,
         is_new: bool = False,
+        needs_all: bool = False,
     ) -> None:
         self._id, self._clock, self._client = session_id, clock, coordinator
         self._parties = {each.party_id for each in homes}
         solvers = [HomeSolver(each.home) for each in homes]
         self._batch = CommunitySolver(solvers)
-        self._is_new, self.has_given_up = is_new, False
+        self._is_new, self._needs_all, self.has_given_up = is_new, needs_all, False
         self._agents = [
             _BatchedAgent(each, solver, session_id, is_new=is_new)
             for each, solver in zip(homes, solvers, strict=True)
@@ -194,6 +196,8 @@ class HostedSession:
         Nobody can end a session by hand, but silence makes it void. Silent homes may be held to their last
         decisions, so none answers prices or anchors that another key has moved.
         """
+        if self._needs_all and self._begins_without_a_home(shared):
+            return
         views = await asyncio.gather(*(agent.try_read(shared) for agent in self._agents))
         is_first = shared.progress.iteration <= 1 and not self._is_new  # homes may have joined by themselves
         iterates = any(view is not None and view.progress.phase is Phase.ITERATING for view in views)
@@ -208,6 +212,12 @@ class HostedSession:
                 agent.answer_kwh = None if answers is None or has_moved_on else answers[row]
                 acts.append(agent.try_act(view))
         await asyncio.gather(*acts)
+
+    def _begins_without_a_home(self, shared: SessionView) -> bool:
+        """Tell whether joining has ended without one of the homes, and nobody has decided yet."""
+        progress = shared.progress
+        begins = progress.phase is Phase.ITERATING and progress.iteration == 1 and not progress.present
+        return begins and not self._parties.issubset(shared.homes)
 
     def _answers(self, shared: SessionView, views: Sequence[SessionView | None]) -> FloatArray | None:
         """Solve all homes' trades for the open ADMM iteration, (N, T) kWh; None unless in exchange form."""

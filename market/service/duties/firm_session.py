@@ -150,7 +150,10 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
     ]
     terms = _at_pace(opening.terms, market.clock.pace)
     is_new = await coordinator.open(session_id, homes=[each.party_id for each in hosted], terms=terms)
-    session = HostedSession(session_id, hosted, market.member("coordinator"), market.clock, is_new=is_new)
+    needs_all = not is_new and attempt < MOST_ATTEMPTS  # an outage may have cut the joining short
+    session = HostedSession(
+        session_id, hosted, market.member("coordinator"), market.clock, is_new=is_new, needs_all=needs_all
+    )
     bills = await session.run()
     if at_fault := await _at_fault(market, session, bills):
         market.records.put_session_faults([SessionFault(home, start_s, attempt) for home in at_fault])

@@ -265,6 +265,23 @@ async def test_a_session_that_an_outage_has_made_void_is_held_again_and_nobody_i
         assert market.records.session_faults() == []
 
 
+@pytest.mark.parametrize("coordination", ["second-order", pytest.param("admm", marks=pytest.mark.long)])
+async def test_an_outage_while_homes_join_shuts_none_of_them_out(tmp_path, monkeypatch, coordination):
+    async with before_noon(tmp_path, coordination) as market:
+
+        async def fail_midway(session, view):
+            monkeypatch.undo()
+            for agent in session._agents[:4]:
+                await agent.step()
+            await market.clock.wait_until(view.progress.deadline_s + 1)
+            raise OSError("the disk is away")
+
+        monkeypatch.setattr(HostedSession, "_step", fail_midway)
+        assert (await hold_sessions(market, hours=1)).startswith("6 homes trade ")
+        assert await traders(market) == set(NAMES)
+        assert market.records.session_faults() == []
+
+
 async def test_a_stop_during_a_markets_first_duty_does_not_lose_the_session(tmp_path, monkeypatch):
     async with before_noon(tmp_path) as market:
 
