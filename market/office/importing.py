@@ -289,7 +289,7 @@ class _ImportPlan:
                 problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
         if problems or home is None:
             raise BadCells(problems)
-        home = replace(home, home=name or roster.new_name())
+        home = replace(home, home=name or roster.lost_name(home, customer, points or ()) or roster.new_name())
         return _GoodRow(
             replace(home, meter=home.meter or home.home), customer, before, customer_before, changes
         )

@@ -2,20 +2,24 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
+from functools import cached_property
 from itertools import count
 from typing import Final
 
 from market.agents.household import Household
 from market.billing.bank.checks import shared_mandates
 from market.billing.customers import Customer
+from market.billing.invoicing.issued import IssuedInvoice
 from market.data.meter_ids import ByMeter, ungrouped
 from market.office.cells import CellProblem, Cells, lost_zeros, read_day, read_id
 from market.office.customers import homes_customers
+from market.office.lost_homes import is_same_home, read_lost_homes
 from market.town.folder import Town
 from market.town.periods import MeterTaken, require_own_meters
 from market.town.records import Records
+from market.town.records.points import MeteringPoint
 
 METERS: Final = ("meter", "feed_in_meter")
 TOTAL: Final = re.compile(r"(grand |sub|gesamt|zwischen)?(total|sum|summe|ergebnis)\W*|(ins)?gesamt\W*", re.I)
@@ -38,7 +42,7 @@ class ImportRoster:
             self.put(home, self.customers.get(home.home))
         self._padded = {each.lstrip("0"): each for each in self._by_meter if re.fullmatch(r"0\d+", each)}
         self._stored = ByMeter(dict.fromkeys(self._by_meter))
-        used = named | self.homes.keys() | self.customers.keys()
+        self._used = used = named | self.homes.keys() | self.customers.keys()
         names = (f"home{number:04d}" for number in count(1))
         self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
 
@@ -107,7 +111,18 @@ class ImportRoster:
 
     def new_name(self) -> str:
         """Return the next unused pseudonym, such as home0007."""
-        return next(self._free)
+        return next(each for each in self._free if each not in self._lost)
+
+    def lost_name(self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]) -> str:
+        """Return the name under which a new home has invoices from before a restore; empty for none."""
+        meters = [(each, home.since, home.until) for each in home.meters]
+        meters += [(each.point, each.since, each.until) for each in points]
+        free = (name for name in self._lost if name not in self.homes)
+        return next((name for name in free if is_same_home(self._lost[name], meters, customer)), "")
+
+    @cached_property
+    def _lost(self) -> dict[str, list[IssuedInvoice]]:
+        return read_lost_homes(self._town, self._used)
 
     def namesake(self, customer: Customer) -> str | None:
         """Return a home whose customer has the same name and address."""

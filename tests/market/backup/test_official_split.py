@@ -84,3 +84,18 @@ def test_a_metering_point_that_the_copy_bills_to_a_new_member_is_not_billed_to_t
     import_members(new, moved)
     again = run(new, now_s=JUNE_S)
     assert (again.invoices, [each for each in again.held if "move" in each.reasons[0]]) == ([], [])
+
+
+def test_members_of_the_copy_get_their_names_back_in_any_order_and_a_stranger_gets_none(tmp_path):
+    rows = MEMBERS.splitlines(keepends=True)
+    bernd, emil = rows[3], rows[6]
+    old = january(tmp_path / "old", MEMBERS.replace(bernd, "").replace(emil, ""))
+    file = back_up(old, tmp_path).file
+    names = {each.name: each.home for each in import_members(old, HEADING + bernd + emil).new}
+    sent = run(old).invoices
+    new, _ = restored(file, tmp_path / "new", on=JUNE)
+    resume(new, len(sent), copy=old.invoices)
+    stranger = f"6;{point_id(2)};consumption;2024-01-01;2024-12-31;;Fritz Fremd;Gasse 2;;de\n"
+    again = import_members(new, HEADING + stranger + emil.replace("Hof 5", "Hof 6") + bernd).new
+    assert {each.name: each.home for each in again} == names | {"Fritz Fremd": "home0006"}
+    assert run(new, now_s=JUNE_S).invoices == []
