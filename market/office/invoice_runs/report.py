@@ -105,6 +105,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     uneven_accounts : homes whose account a clerk must even out; `warnings` say how
     payments_waiting : why payments are in no bank file
     bank_files : names of the bank files that it has written
+    bank_numbers : the invoices whose bank files a later run has begun to write, until a run has named those
     open_months : later runs look at these, however old they are
     by_hand : months whose closed days an earlier release has left to the clerk
     invoiced_later : the number of homes whose quarter or year is not over
@@ -126,6 +127,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     open_months: list[date] = []
     by_hand: list[date] = []
     invoiced_later: int = 0
+    bank_numbers: list[int] | msgspec.UnsetType = msgspec.UNSET
 
     def duty_result(self) -> DutyResult:
         """Return the run's entry in the journal; it is incomplete if an invoice is held back."""

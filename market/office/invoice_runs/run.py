@@ -5,7 +5,6 @@ that is interrupted has lost nothing: the next one writes what is missing, under
 """
 
 import asyncio
-import re
 from collections.abc import Sequence
 from datetime import date
 
@@ -14,11 +13,12 @@ from sqlalchemy.exc import OperationalError
 
 from market.billing.bank import planning, renewing
 from market.billing.bank.account_terms import follow_setting
+from market.billing.bank.orders import read_orders
 from market.billing.bank.reserves import reserve_for_run
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
-from market.billing.invoicing.numbering import BANK, note_written, require_resumed, writing
+from market.billing.invoicing.numbering import note_written, require_resumed, writing
 from market.endpoint import Endpoint
 from market.office.change_log import follow_files
 from market.office.customers import customers_of
@@ -96,12 +96,13 @@ async def write_run(
         remove_unsent(folder)
         finish_reissue(folder, customers)
         await book_payouts(folder, office.bank)
-        unnamed = _files_of_cut_run(town)
+        unnamed, through = _files_of_cut_run(town), through or _last_month(office)
+        await asyncio.to_thread(_note_unbanked, office, through)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         names = [*unnamed, *(file.name for file in earlier.written if file.suffix == ".xml")]
         # (2) Make all invoices, and say that the run has begun.
         for _ in range(2):  # once more if a home has given away what the first plan pays out
-            plan = await make_plan(office, customers, through or _last_month(office), progress, settles=True)
+            plan = await make_plan(office, customers, through, progress, settles=True)
             if await reserve_for_run(office.bank, (each.issued for each in plan.new), plan.accounts):
                 break
         plan.prices.store()
@@ -147,11 +148,22 @@ def note_run(records: Records, result: DutyResult) -> None:
 
 def _files_of_cut_run(town: Town) -> list[str]:
     """Return the bank files of an interrupted run, which has named them to nobody."""
-    if (last := last_run(town)) is None or last.is_finished:
+    if (last := last_run(town)) is None:
         return []
-    numbers = {str(each.number) for each in last.invoices}
-    found = (re.fullmatch(r"\w+-\d+-(\d+)\.xml", file.name) for file in (town.invoices / BANK).glob("*.xml"))
-    return sorted({*last.bank_files, *(each[0] for each in found if each and each[1] in numbers)})
+    names, numbers = set[str](), set(last.bank_numbers or ())
+    if not last.is_finished:
+        names.update(last.bank_files)
+        numbers.update(each.number for each in last.invoices)
+    orders = read_orders(town.invoices) if numbers else ()
+    return sorted(names | {each.file for each in orders if each.number in numbers and each.attempt == 1})
+
+
+def _note_unbanked(office: Office, through: date) -> None:
+    """Store which earlier invoices may get bank files now, so that no interruption leaves those unnamed."""
+    numbers = {each.number for each in planning.unbanked(office.town.invoices)}
+    if numbers and (numbers := numbers - {each.number for each in read_orders(office.town.invoices)}):
+        last = last_run(office.town) or RunReport(today=office.today, through=through, is_finished=False)
+        keep_run(office.town, replace(last, bank_numbers=sorted(numbers.union(last.bank_numbers or ()))))
 
 
 def _last_month(office: Office) -> date:

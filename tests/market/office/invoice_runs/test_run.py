@@ -30,6 +30,7 @@ from market.office.invoice_runs.plan import make_plan
 from market.office.invoice_runs.progress import latest_job
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import clerks_run, preview_run, write_run
+from market.office.invoice_runs.single_documents import DocumentDesk
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
@@ -152,6 +153,24 @@ async def test_the_bank_file_of_a_run_that_was_cut_at_its_end_is_named_once_by_t
         ):
             await write_run(office_of(market))
         assert [(await write_run(office_of(market))).bank_files for _ in range(2)] == [["debits-1-2.xml"], []]
+
+
+@pytest.mark.parametrize(
+    "cut", ["market.billing.bank.files._write_owed", f"{write_run.__module__}.make_plan"]
+)
+@pytest.mark.parametrize("is_first", [True, False])
+async def test_the_bank_file_of_a_run_that_was_cut_before_its_invoices_is_named_once(tmp_path, cut, is_first):
+    async with opened(town_of(tmp_path, june(8), june(12))) as market:
+        await stop_over(market, 8, 9, 10, 11, 12)
+        await market.clock.wait_until(start_s(date(2024, 7, 2)))
+        office = office_of(market)
+        if not is_first:
+            await write_run(office)
+        [fee] = DocumentDesk(market.town, market.records, office.today).charge("ann", "Fee", 500, write=True)
+        with patch(cut, side_effect=EOFError), pytest.raises(EOFError):
+            await write_run(office)
+        name = f"debits-{fee.number}-{fee.number}.xml"
+        assert [name in (await write_run(office)).bank_files for _ in range(2)] == [True, False]
 
 
 async def test_a_run_misses_no_statements_of_a_month_whose_homes_may_be_erased(tmp_path):
