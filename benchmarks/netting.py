@@ -76,6 +76,25 @@ def cold(count: int, *, uneven: bool = False) -> Iterator[Evening]:
         yield mild._replace(metered_wh={**mild.metered_wh, **heated})
 
 
+def cold_evenings(count: int) -> Iterator[Evening]:
+    """Yield evenings of even cold, for homes that then usually draw 0.5 to 5 times their 0.2 to 0.8 kW."""
+
+    def day_wh(load_wh: int, peak: float, sun_wh: int, factor: float = 1) -> list[int]:
+        loads_wh = (factor * load_wh * (peak if 17 <= hour < 21 else 1) for hour in range(24))
+        return [int(wh) - sun_wh * (8 <= hour < 16) for hour, wh in enumerate(loads_wh)]
+
+    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    for _ in range(MORNINGS):
+        homes = {
+            f"home{number}": (draw.randint(200, 800), draw.uniform(0.5, 5), draw.choice([0, 4_000]))
+            for number in range(count)
+        }
+        [mild] = events({home: dict.fromkeys(days, day_wh(*each)) for home, each in homes.items()}, 18)
+        factor = draw.uniform(1.2, 2.5)
+        heated = {home: day_wh(*each, factor) for home, each in homes.items()}
+        yield mild._replace(metered_wh={**mild.metered_wh, **heated})
+
+
 def paid_share(evening: Evening, rules: int, power_w: int = POWER_W, *, partner: str = "") -> float:
     """Return the share of the giver's delivery that is paid; a `partner` takes all of it up."""
     event, baselines, metered_wh = evening
@@ -109,6 +128,8 @@ def main(file: Path, days: int = 360) -> None:
         show(f"{count} homes in the cold", list(cold(count)))
     for count in COLD_HOMES:
         show(f"{count} homes in uneven cold and clouds", list(cold(count, uneven=True)))
+    for count in COLD_HOMES:
+        show(f"{count} homes on a cold evening", list(cold_evenings(count)))
     measured = read_homes(file, days=days)
     dates = [measured.day + timedelta(days=number) for number in range(days)]
     homes = {

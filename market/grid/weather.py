@@ -19,7 +19,7 @@ FENCE: Final = 3
 """Weather explains a rise of so many interquartile ranges above the upper quartile (Tukey's outer fence)."""
 
 SMALLEST_W: Final = 100
-"""Least typical import of a home, W; a battery can bring the real one to zero."""
+"""Least import that counts as the load of a home, W; a battery can bring the real one to zero."""
 
 
 class Rise(NamedTuple):
@@ -28,7 +28,7 @@ class Rise(NamedTuple):
     Attributes
     ----------
     excess_wh : how far it has drawn above its high draw
-    load_wh : its typical import for as long as the call
+    load_wh : its usual import in the call's slots; in those with next to none, its typical one
     size_wh : that load, and its usual feed-in at that time
     load_share : the rise as a share of `load_wh`, so far as clouds cannot have caused it
     feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others
@@ -46,9 +46,10 @@ def rise_of(
     usual_wh: Sequence[int], high_wh: Sequence[int], metered_wh: Sequence[int], slots: slice, slot_s: int
 ) -> Rise:
     """Return a home's rise in the `slots` of a call, from its rows of the whole day."""
-    typical_wh = median_low([each for each in usual_wh if each > 0] or [0])
-    typical_wh = max(typical_wh, delivery.energy_wh(SMALLEST_W, slot_s))
-    energy_wh, load_wh = sum(metered_wh[slots]) - sum(usual_wh[slots]), typical_wh * len(usual_wh[slots])
+    least_wh = delivery.energy_wh(SMALLEST_W, slot_s)
+    typical_wh = max(median_low([each for each in usual_wh if each > 0] or [0]), least_wh)
+    energy_wh = sum(metered_wh[slots]) - sum(usual_wh[slots])
+    load_wh = sum(each if each >= least_wh else typical_wh for each in usual_wh[slots])
     load_share, feeds_in = Fraction(energy_wh, load_wh), min(usual_wh) < 0
     if feeds_in:  # only the hours without sun tell its cold from its clouds
         both = zip(usual_wh, metered_wh, strict=True)

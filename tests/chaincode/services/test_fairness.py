@@ -180,6 +180,22 @@ def test_shared_cold_cuts_no_pay_and_hides_no_friend_in_a_mixed_town(homes, sun_
     assert cents == [26, 0]
 
 
+@pytest.mark.parametrize("sun_wh", [0, 4_000])
+@pytest.mark.parametrize("evenings_wh", [(400, 2_000), (200, 400, 2_000)])
+def test_shared_cold_cuts_no_pay_and_hides_no_friend_where_evenings_differ(evenings_wh, sun_wh):
+    def day(evening_wh, factor=1):
+        load_wh = [factor * (evening_wh if 17 <= hour < 21 else 400) for hour in range(24)]
+        return [wh - sun_wh * (8 <= hour < 16) * (evening_wh > 400) for hour, wh in enumerate(load_wh)]
+
+    def cents(friend_wh):
+        feeder = opened([500] + [0] * len(evenings_wh), usual=[FLAT, *map(day, evenings_wh)], terms=RESERVE)
+        rows = [day(each, 2) for each in evenings_wh]
+        rows[-1][18] += friend_wh
+        return paid(feeder, feeder.announce(hour=18, hours=1), day_with({18: 500}), *rows)[0] / CENT
+
+    assert [cents(0), cents(500)] == [26, 0]
+
+
 def test_clouds_are_no_cold_that_hides_the_only_home_without_sun():
     feeder = opened([500, 0, 0, 0, 0], usual=[FLAT, *map(solar, SUNS_WH), FLAT], terms=RESERVE)
     assert paid(feeder, feeder.announce(hour=10, hours=1), TESTED, *CLOUDY, day_with({10: 1_500}))[0] == 0
