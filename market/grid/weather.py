@@ -28,7 +28,7 @@ class Rise(NamedTuple):
     Attributes
     ----------
     excess_wh : how far it has drawn above its high draw
-    load_wh : its usual import in the call's slots; in those with next to none, its typical one
+    load_wh : its usual import in the call's slots; its typical one where that hides its load
     size_wh : that load, and its usual feed-in at that time
     load_share : the rise as a share of `load_wh`, so far as clouds cannot have caused it
     feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others
@@ -49,8 +49,10 @@ def rise_of(
     least_wh = delivery.energy_wh(SMALLEST_W, slot_s)
     typical_wh = max(median_low([each for each in usual_wh if each > 0] or [0]), least_wh)
     energy_wh = sum(metered_wh[slots]) - sum(usual_wh[slots])
-    load_wh = sum(each if each >= least_wh else typical_wh for each in usual_wh[slots])
-    load_share, feeds_in = Fraction(energy_wh, load_wh), min(usual_wh) < 0
+    feeds_in = min(usual_wh) < 0
+    hidden_below_wh = typical_wh if feeds_in else least_wh  # the sun or a battery covers some of the load
+    load_wh = sum(each if each >= hidden_below_wh else typical_wh for each in usual_wh[slots])
+    load_share = Fraction(energy_wh, load_wh)
     if feeds_in:  # only the hours without sun tell its cold from its clouds
         both = zip(usual_wh, metered_wh, strict=True)
         dark = [Fraction(metered - usual, usual) for usual, metered in both if usual >= typical_wh]

@@ -196,6 +196,15 @@ def test_shared_cold_cuts_no_pay_and_hides_no_friend_where_evenings_differ(eveni
     assert [cents(0), cents(500)] == [26, 0]
 
 
+def test_shared_cold_cuts_no_pay_while_the_sun_just_covers_a_solar_homes_load():
+    def days(factor):
+        rising = day_with({10: 1_000 * factor - 850, 13: 1_000 * factor - 3_000}, [1_000 * factor] * 24)
+        return [[400 * factor] * 24, [900 * factor] * 24, rising]
+
+    feeder = opened([500, 0, 0, 0], usual=[FLAT, *days(1)], terms=RESERVE)
+    assert paid(feeder, feeder.announce(hour=10, hours=1), TESTED, *days(2))[0] == 26 * CENT
+
+
 def test_clouds_are_no_cold_that_hides_the_only_home_without_sun():
     feeder = opened([500, 0, 0, 0, 0], usual=[FLAT, *map(solar, SUNS_WH), FLAT], terms=RESERVE)
     assert paid(feeder, feeder.announce(hour=10, hours=1), TESTED, *CLOUDY, day_with({10: 1_500}))[0] == 0
