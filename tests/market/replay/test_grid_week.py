@@ -10,6 +10,7 @@ from contextlib import closing
 from datetime import datetime, timedelta
 from fractions import Fraction
 from math import ceil, cos, pi
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -127,6 +128,45 @@ def lower_median(values):
     return sorted(values)[(len(values) - 1) // 2]
 
 
+def witness(usual, metered, hours, above_high):
+    typical, has_sun = max(lower_median([wh for wh in usual if wh > 0] or [0]), 100), min(usual) < 0
+    loads = [usual[hour] if usual[hour] >= 100 else typical for hour in hours]
+    load = sum(max(wh, typical) if has_sun else wh for wh in loads)
+    rise = sum(metered[hour] - usual[hour] for hour in hours)
+    shares = [Fraction(rise, load)]
+    if has_sun:
+        shares.append(
+            lower_median([Fraction(metered[h], wh) - 1 for h, wh in enumerate(usual) if wh >= typical] or [0])
+        )
+    size = load - sum(min(usual[hour], 0) for hour in hours)
+    return SimpleNamespace(
+        has_sun=has_sun, load=load, size=size, rise=rise, share=max(min(shares), 0), above=above_high
+    )
+
+
+def reckon_weather(witnesses):
+    """Return by how much weather raises each witness's level, Wh."""
+
+    def shown(group, share_of):
+        if sum(each.above > 0 for each in group) <= max(len(group) / 2, 1):
+            return None
+        shares = sorted(map(share_of, group))
+        skipped = (len(shares) - 1) // 4
+        low, high = shares[skipped], shares[-1 - (skipped or 1)]
+        return lower_median(shares), 4 * high - 3 * low
+
+    cold, cold_fence = shown(witnesses.values(), lambda it: it.share) or (0, 0)
+    raised = {}
+    for home, own in witnesses.items():
+        levels = [0, min(own.above, cold_fence * own.load)]
+        kind = [each for each in witnesses.values() if each.has_sun == own.has_sun]
+        if rest := shown(kind, lambda it: Fraction(it.rise - cold * it.load, it.size)):
+            median, fence = (cold * own.load + share * own.size for share in rest)
+            levels += [median, min(own.above, fence)]
+        raised[home] = ceil(max(levels))
+    return raised
+
+
 def reckon(meters, promised_w, fixed_s):
     """Return each event's earnings and penalties by home, and what was promised and delivered, Wh.
 
@@ -140,7 +180,7 @@ def reckon(meters, promised_w, fixed_s):
         like = [each for each in days if is_weekend[each] == is_weekend[day]]
         days = like if len(like) >= 3 else days
         assert len(days) >= 3
-        delivered, lower, risen = {}, {}, {False: [], True: []}
+        delivered, lower, witnesses = {}, {}, {}
         for home, meter in meters.items():  # no home has a habit yet: that takes 14 days
             mean_import = lower_median([sum(wh for wh in meter[each] if wh > 0) for each in days]) // 24
             below = below_baseline = below_high = 0
@@ -155,15 +195,9 @@ def reckon(meters, promised_w, fixed_s):
             lower[home] = below_baseline if delivered[home] else below_high
             if not delivered[home]:
                 free = [[meter[each][h] for each in days if (each, h) not in called] for h in range(24)]
-                usual_day = list(map(lower_median, free))
-                typical = max(lower_median([wh for wh in usual_day if wh > 0] or [0]), 100)
-                size = sum(typical - min(usual_day[hour], 0) for hour in hours)
-                share = Fraction(sum(meter[day][hour] - usual_day[hour] for hour in hours), size)
-                risen[min(usual_day) < 0].append((home, size, share))
-        for kind in risen.values():
-            if sum(lower[home] < 0 for home, _, _ in kind) > max(len(kind) / 2, 1):  # it is weather
-                for home, size, _ in kind:
-                    lower[home] += ceil(size * lower_median([share for _, _, share in kind]))
+                witnesses[home] = witness(list(map(lower_median, free)), meter[day], hours, -below_high)
+        for home, wh in reckon_weather(witnesses).items():
+            lower[home] += wh
         total, money = sum(delivered.values()), {}
         relief = min(
             sum(lower.values()), sum(max(lower[home], -w * len(hours)) for home, w in promises.items())
