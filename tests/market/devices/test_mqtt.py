@@ -132,7 +132,7 @@ def test_a_bad_message_is_named_and_changes_nothing(bridge, devices, payload, se
 def test_a_home_that_floods_a_shared_connection_is_not_heard_for_a_while(
     mosquitto, bridge, stack, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("market.devices.broker.WINDOW_S", 3_600, raising=False)
+    monkeypatch.setattr("market.devices.broker.WINDOW_S", 3_600)
     broker = stack.enter_context(closing(Broker(plain(mosquitto), tmp_path)))
     anna, bob = (MqttDevices(broker, home) for home in ("anna", "bob"))
     reported(bridge, anna)
