@@ -28,7 +28,7 @@ class Rise(NamedTuple):
     Attributes
     ----------
     excess_wh : how far it has drawn above its high draw
-    load_wh : its usual import in the call's slots; its typical one where that hides its load
+    load_wh : its usual import in the call's slots; its typical import where sun or battery cover the load
     size_wh : that load, and its usual feed-in at that time
     load_share : the rise as a share of `load_wh`, so far as clouds cannot have caused it
     feeds_in : whether its usual day has feed-in; clouds act on such homes, and hardly on the others

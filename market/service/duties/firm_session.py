@@ -165,7 +165,7 @@ async def _meet(day: _TradingDay, homes: list[Home], attempt: int) -> str | None
 
 
 async def _at_fault(market: Market, session: HostedSession, bills: Sequence[Bill]) -> list[str]:
-    """Return the homes that have cost all others their trades, or any one of them."""
+    """Return the homes that have cost at least one other home its trades."""
     trading = {bill.party_id for bill in bills if any(bill.trades_wh)}
     if trading and (len(trading) == len(bills) or not await session.has_left_out_a_home()):
         return []
