@@ -18,6 +18,7 @@ from chaincode.api import Page
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period, Quality
 from chaincode.registry import keys
 from chaincode.registry.records import Client, ClientStatus, FormerHome, Home, PageOfAgents, PageOfHomes
+from identity import files
 from identity.certificates import Authority
 from identity.digests import agent_id
 from identity.errors import IdentityError
@@ -166,6 +167,8 @@ async def _match_homes(
     listed = list_all_async(renewal.registrar, "registry:list_homes", asked, whole(Home))
     homes = {each.home: each for each in homes_with_keys(town, records)}
     missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
+    for name in missed.new_homes:
+        files.replace(town.lost_note(name), b"", mode=files.PUBLIC)
     leavers = {name: _Leaver(each.until) for name, each in homes.items() if each.until}
     refused = [name for name in homes if not await _may_act(renewal, name)]
     for name, outcome in (await renewal.renew_members(refused, homes.values())).items():

@@ -315,6 +315,8 @@ class _ImportPlan:
         doubts = [each for each in source.doubts if each.column not in self._doubted]
         self._doubted |= {each.column for each in doubts if each.column in PADDED}
         doubts += maybe_rounded({each.column: each.after for each in fields})
+        if row.before is None:
+            doubts += self._roster.doubts_of_name(home, customer, self._members.points.get(line, ()))
         self.result.warnings += self._remarks(line, [*short, *doubts, *self._doubts(row)])
         self._roster.put(home, customer)
         if row.points:

@@ -21,6 +21,7 @@ from market.town.periods import MeterTaken, require_own_meters
 from market.town.records import Records
 from market.town.records.points import MeteringPoint
 
+MOST_NAMES: Final = 10
 METERS: Final = ("meter", "feed_in_meter")
 TOTAL: Final = re.compile(r"(grand |sub|gesamt|zwischen)?(total|sum|summe|ergebnis)\W*|(ins)?gesamt\W*", re.I)
 
@@ -42,7 +43,8 @@ class ImportRoster:
             self.put(home, self.customers.get(home.home))
         self._padded = {each.lstrip("0"): each for each in self._by_meter if re.fullmatch(r"0\d+", each)}
         self._stored = ByMeter(dict.fromkeys(self._by_meter))
-        self._used = used = named | self.homes.keys() | self.customers.keys()
+        self._named, self._known = named, self.homes.keys() | self.customers.keys()
+        used = named | self._known
         names = (f"home{number:04d}" for number in count(1))
         self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
 
@@ -110,19 +112,56 @@ class ImportRoster:
         return found[0].home if found else ""
 
     def new_name(self) -> str:
-        """Return the next unused pseudonym, such as home0007."""
+        """Return the next unused pseudonym, such as home0007; raise `CellProblem` if it would be a guess."""
+        if self._unclaimed:
+            raise CellProblem(
+                "the ledger has %(homes)s, which a restore has lost; in the column home, write the name that "
+                "this home had, or else a new one",
+                "home",
+                homes=", ".join(self._unclaimed[:MOST_NAMES])
+                + (", ..." if self._unclaimed[MOST_NAMES:] else ""),
+            )
         return next(each for each in self._free if each not in self._lost)
 
     def lost_name(self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]) -> str:
         """Return the name under which a new home has invoices from before a restore; empty for none."""
+        free = (name for name in self._invoiced_as(home, customer, points) if name not in self._named)
+        return next((name for name in free if name not in self.homes), "")
+
+    def doubts_of_name(
+        self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]
+    ) -> Iterator[CellProblem]:
+        """Yield a warning if a new home's name does not fit the invoices from before a restore."""
+        if home.home in (own := self._invoiced_as(home, customer, points)):
+            return
+        if home.home in self._lost:
+            yield CellProblem(
+                "%(home)s has invoices of another meter or customer; unless they are this home's, leave the "
+                "name out",
+                "home",
+                home=home.home,
+            )
+        elif own:
+            yield CellProblem(
+                "the invoices of this home are those of %(home)s; write that name", "home", home=own[0]
+            )
+
+    def _invoiced_as(
+        self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]
+    ) -> list[str]:
         meters = [(each, home.since, home.until) for each in home.meters]
         meters += [(each.point, each.since, each.until) for each in points]
-        free = (name for name in self._lost if name not in self.homes)
-        return next((name for name in free if is_same_home(self._lost[name], meters, customer)), "")
+        return [name for name, sent in self._lost.items() if is_same_home(sent, meters, customer)]
 
     @cached_property
     def _lost(self) -> dict[str, list[IssuedInvoice]]:
-        return read_lost_homes(self._town, self._used)
+        return read_lost_homes(self._town, self._known)
+
+    @cached_property
+    def _unclaimed(self) -> list[str]:
+        """The lost homes of a network's ledger that no row names, and that no invoice can identify."""
+        noted = {each.stem for each in self._town.keys.glob(self._town.lost_note("*").name)}
+        return sorted(filter(self._town.is_free_name, noted - self._named - self._known - self._lost.keys()))
 
     def namesake(self, customer: Customer) -> str | None:
         """Return a home whose customer has the same name and address."""

@@ -414,6 +414,10 @@ class Town:
         """Return the empty file that reserves the name of a grid operator who was handed its key."""
         return self.keys / f"{name}.handed"
 
+    def lost_note(self, name: str) -> Path:
+        """Return the empty file that marks a home which a network's ledger has and a restore has lost."""
+        return self.keys / f"{name}.lost"
+
     def is_free_name(self, name: str) -> bool:
         """Tell whether a name without a home's record is free: no officer's, operator's or erased home's.
 

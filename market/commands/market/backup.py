@@ -363,7 +363,8 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
             days = _all(missed.dropped_days)
             yield f"restore a newer backup, if any; this one cannot prove or invoice these days: {days}"
         if missed.new_homes:
-            yield f"add these homes again, then name each to renew-keys --take-back: {_all(missed.new_homes)}"
+            homes = _all(missed.new_homes)
+            yield f"add these homes again, by name, then name each to renew-keys --take-back: {homes}"
         if missed.other_keys:
             yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
         if missed.replaced_officers:

@@ -18,6 +18,8 @@ from market.backup.lost_invoices import resume
 from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
 from market.grid.operator import read_event
+from market.office.home_table import read_home_table
+from market.office.importing import import_homes
 from market.office.moves import Move, move
 from market.service.duties.grid_services import audit_event, serve_grid
 from market.service.duties.opening import open_days, usual_mandate
@@ -156,6 +158,14 @@ def test_the_checks_of_a_copy_that_is_locked_out_say_so_and_its_remedy_works(tmp
         assert locked_out(first, second) == [False, True]
 
 
+def imported(town, text, clock):
+    (file := town.path / "homes.csv").write_text(text)
+    now_s = int(clock.seconds())
+    with closing(town.records()) as records:
+        today = town.settings.calendar.day(now_s)
+        return import_homes(town, records, read_home_table(file), today=today, now_s=now_s, apply=True)
+
+
 async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(tmp_path):
     clock = ReplayClock(start_s(OPENS) + 3_600)
     homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
@@ -175,7 +185,10 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
         assert missed.other_tariff == old.tariffs.first_days()[-1]
         assert (new.keys / "ca/ca.pem").read_bytes() == (old.keys / "ca/ca.pem").read_bytes()
 
-        new.add_homes([Household(home="cleo", meter="AT3")], now_s=int(clock.seconds()))
+        [fault] = imported(new, "home,meter\n,AT4\n,AT3\n", clock).faults[:1]
+        assert "the ledger has cleo" in fault.sentence
+        again = imported(new, "home,meter\n,AT4\ncleo,AT3\n", clock)
+        assert [each.home for each in again.new] == ["home0001", "cleo"]
         assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is RenewalResult.UNKNOWN_KEY
         (new.keys / "cleo" / "pairing.json").write_text("{}")
         await renew_keys(new, endpoint_at(new, clock), take_back=["cleo"])

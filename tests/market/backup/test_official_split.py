@@ -99,3 +99,13 @@ def test_members_of_the_copy_get_their_names_back_in_any_order_and_a_stranger_ge
     again = import_members(new, HEADING + stranger + emil.replace("Hof 5", "Hof 6") + bernd).new
     assert {each.name: each.home for each in again} == names | {"Fritz Fremd": "home0006"}
     assert run(new, now_s=JUNE_S).invoices == []
+
+    typed, _ = restored(file, tmp_path / "typed", on=JUNE)
+    resume(typed, len(sent), copy=old.invoices)
+    own = names["Bernd Huber"]
+    swapped = import_members(typed, f"home;{HEADING}{own};{emil}bernd;{bernd}")
+    doubts = [each.sentence for each in swapped.warnings if each.column == "home"]
+    assert [each.partition(";")[0] for each in doubts] == [
+        f"{own} has invoices of another meter or customer",
+        f"the invoices of this home are those of {own}",
+    ]
