@@ -22,7 +22,7 @@ from market.billing.bank.arrears import Arrears, MovementLine, find_arrears, lin
 from market.billing.bank.camt import Delivery, read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import OpenItem, Receivables
-from market.billing.bank.journal import JournalStep, Summary, append
+from market.billing.bank.journal import Journal, JournalStep, Summary, append
 from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
@@ -217,15 +217,19 @@ class BankDesk:
             finally:
                 note_written(self.folder)
 
-    def _log(self, action: str, step: JournalStep) -> None:
+    def _log(self, action: str, step: JournalStep, journal: Journal) -> None:
         if step.is_empty:
             return
         shares = [(each.number, each.cents) for each in step.write_offs]
         shares += [share for each in step.decisions for share in each.shares.items()]
-        numbers = () if step.statements else sorted(dict(shares))  # a statement can pay thousands
-        amount = money(sum(cents for _, cents in shares)) if shares else ""
+        cents = [cents for _, cents in shares]
+        numbers = set[int]()
+        if not step.statements:  # a statement can pay thousands
+            numbers = {number for number, _ in shares} | _invoices_of(step, journal)
+            cents = cents or [journal.movements[each.movement_id].cents for each in step.decisions]
+        amount = money(sum(cents)) if cents else ""
         movements = str(len(step.decisions) or "")
-        log_bank_work(self.records, self.by, action, numbers, amount=amount, movements=movements)
+        log_bank_work(self.records, self.by, action, sorted(numbers), amount=amount, movements=movements)
 
     async def _finish(
         self, action: str, books: Receivables, step: JournalStep, *, book: bool
@@ -234,22 +238,23 @@ class BankDesk:
         if book:
             state_format(self.folder)
             append(self.folder, replace(step, by=self.by))
-            self._log(action, step)
+            self._log(action, step, books.journal)
             try:
                 waiting = await posting.count(books, self.client)
             except ClientError as error:
                 waiting = [f"the ledger has stopped answering ({error}); the service counts the rest"]
         lines = [line_of(books.journal.movements[each.movement_id], each) for each in step.decisions]
-        decided = {each.movement_id for each in lines}
-        ever = (
-            each for done in books.journal.steps for each in done.decisions if each.movement_id in decided
-        )
-        numbers = {number for each in ever for number in each.shares} | {
-            each.number for each in step.write_offs
-        }
+        numbers = _invoices_of(step, books.journal) | {each.number for each in step.write_offs}
         numbers |= {each.head.number for number in numbers for each in books.case_of(number)}
         items = [books.claims[each].item() for each in sorted(numbers)]
         return BookingResult(is_booked=book, lines=lines, items=items, waiting=waiting)
+
+
+def _invoices_of(step: JournalStep, journal: Journal) -> set[int]:
+    """Return the invoices to which a step's movements are assigned, or ever were."""
+    decided = {each.movement_id for each in step.decisions}
+    ever = (each for done in journal.steps for each in done.decisions if each.movement_id in decided)
+    return {number for each in ever for number in each.shares}
 
 
 async def catch_up(

@@ -245,15 +245,17 @@ async def test_the_log_names_who_has_written_released_renewed_and_booked(clerk, 
     for write in (False, True):
         await bank_files.renew(town, records, ledger, "payouts-1-5.xml", LATE, write=write, by="carl")
         await BankDesk(town, records, ledger, LATE, "dora").write_off([4], "a friend", book=write)
-    await clerk.desk().settle([2], "cash", book=True)
+    [cash] = (await clerk.desk().settle([2], "cash", book=True)).lines
+    await clerk.desk().set_aside([cash.movement_id], book=True)
     with records.change_log() as log:
-        entries = log.entries(most=5)[::-1]
+        entries = log.entries(most=6)[::-1]
     assert [(each.by.way, each.by.name, *(it.after for it in each.fields)) for each in entries] == [
         ("portal", "carl", "write", "debits-1-5.xml, payouts-1-5.xml"),
         ("portal", "dora", "release", "1"),
         ("portal", "carl", "renew", "payouts-1-5.xml"),
         ("portal", "dora", "write-off", "4", "52.00"),
         ("command", "olga", "mark-paid", "2", "13.00", "1"),
+        ("command", "olga", "set-aside", "2", "13.00", "1"),
     ]
 
 
