@@ -64,6 +64,7 @@ PROBES: Final[dict[str, Callable[[CheckMoment], Iterable[Check]]]] = {
     "ledger": ledger.check_ledger,
     "files": files.check_files,
     "bank": bank.check_bank,
+    "invoice_run": work.check_invoice_run,
     "other_servers": servers.check_others,
 }
 """The checks that need none of the market's databases."""

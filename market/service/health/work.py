@@ -1,10 +1,13 @@
 """Checks of the market's work: duties on time, days open, readings complete, bills and invoices made."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from market.agents.household import Household
+from market.billing.bills.key import BillingError
+from market.office.invoice_runs.report import LAST_RUN, last_run
 from market.office.tariff_entry import read_next
 from market.service.health.moment import CheckMoment, some_of
 from market.store.views import Views
@@ -69,6 +72,12 @@ INVOICES: Final = Concern(
     "The homes concerned: they have no invoice, and their debt on the ledger grows.",
     "Deliver what the check names. Held-back invoices are written after the next morning's bills.",
 )
+INVOICE_RUN: Final = Concern(
+    Part.MARKET,
+    "invoice_run",
+    "The homes concerned: they lack an invoice, or its bank file.",
+    "Unless it still writes, finish it on the page Invoices, or with `wattloom market invoices --write`.",
+)
 SESSION: Final = Concern(
     Part.MARKET,
     "session",
@@ -131,6 +140,14 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
             yield _under_way(moment, entry)
         else:
             yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)
+
+
+def check_invoice_run(moment: CheckMoment) -> Iterator[Check]:
+    """Yield a warning while a run of invoices stays unfinished; a clerk's run has no entry in the journal."""
+    with suppress(FileNotFoundError, BillingError):  # the next run names a damaged report
+        begun_s = int((moment.town.invoices / LAST_RUN).stat().st_mtime)
+        if moment.now_s - begun_s >= STUCK_S and (last := last_run(moment.town)) and not last.is_finished:
+            yield INVOICE_RUN.warning(f"the run of {last.today} is not finished", since_s=begun_s + STUCK_S)
 
 
 def _under_way(moment: CheckMoment, entry: Entry) -> Check:

@@ -5,6 +5,7 @@ import dataclasses
 import io
 import json
 import re
+import time
 import zipfile
 from contextlib import AsyncExitStack, closing, nullcontext
 from datetime import date
@@ -38,6 +39,8 @@ from market.service.duties.erasure import erasure_day
 from market.service.duties.monthly_invoices import write_held_back
 from market.service.duties.opening import prepare
 from market.service.duties.text_results import result_of
+from market.service.health.checks import PROBES
+from market.service.health.moment import CheckMoment
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
@@ -143,6 +146,11 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
     assert "without sharing" in read_pdf((town.invoices / "2024-06/ann-1.pdf").read_bytes())
 
 
+def cut_run_checks(town, *, hours):
+    now_s = int(time.time()) + hours * 3_600
+    return list(PROBES["invoice_run"](CheckMoment(town, now_s, False, None, None)))
+
+
 async def test_the_bank_file_of_a_run_that_was_cut_at_its_end_is_named_once_by_the_next(tmp_path):
     async with opened(town_of(tmp_path, june(8), june(12))) as market:
         await stop_over(market, 8, 9, 10, 11, 12)
@@ -152,7 +160,11 @@ async def test_the_bank_file_of_a_run_that_was_cut_at_its_end_is_named_once_by_t
             pytest.raises(EOFError),
         ):
             await write_run(office_of(market))
+        assert cut_run_checks(market.town, hours=2) == []
+        [check] = cut_run_checks(market.town, hours=4)
+        assert "--write" in check.remedy
         assert [(await write_run(office_of(market))).bank_files for _ in range(2)] == [["debits-1-2.xml"], []]
+        assert cut_run_checks(market.town, hours=4) == []
 
 
 @pytest.mark.parametrize(
