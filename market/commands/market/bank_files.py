@@ -15,7 +15,7 @@ from market.endpoint import LedgerClient
 from market.office.today import bank_today
 from market.town.folder import Town
 from market.units import money
-from network.client import ClientError
+from network.client import ClientError, Refused
 from wattloom.terminal import AsJson, fail, require_folder, show_json, show_table, warn
 
 if TYPE_CHECKING:
@@ -78,6 +78,8 @@ def bank_files(
     def on_ledger(act: Callable[[LedgerClient], Awaitable[T]]) -> T:
         try:
             return office.as_bank(town, endpoint_of(town), act)
+        except Refused as error:
+            fail(f"the ledger refuses a step: {error}", exit_code=1)
         except ClientError as error:
             fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
 

@@ -10,7 +10,7 @@ import typer
 
 from market.town.folder import Town
 from market.units import money
-from network.client import ClientError
+from network.client import ClientError, Refused
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
@@ -66,6 +66,8 @@ def invoices(
                 run = asyncio.run(
                     clerks_run(town, records, endpoint_of(town), is_preview=not write, progress=progress)
                 )
+            except Refused as error:
+                fail(f"the ledger refuses a step of the run: {error}", exit_code=1)
             except ClientError as error:
                 fail(f"start the market, and run this again; the ledger fails: {error}", exit_code=1)
     if as_json:

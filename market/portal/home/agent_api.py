@@ -61,6 +61,7 @@ SPOT_DAYS: Final = range(-1, 8)
 UNKNOWN_KEY: Final = (
     "this key is not the home's agent: the home has moved back or to another computer, or is not paired"
 )
+UNCHECKED: Final = "the portal cannot check this key while the ledger does not answer; try again later"
 NO_MANDATE: Final = (
     "this key is revoked or has expired, or the home has left the market; "
     "to let it trade again, open Home, Keys in the portal"
@@ -248,8 +249,10 @@ def explain_key(error: IdentityError) -> Response:
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
     """Return the home whose agent signed the request, and the request's record; otherwise refuse it."""
-    household = _agents_home()
-    if not custody.has_mandate(the_portal(), household):
+    household, portal = _agents_home(), the_portal()
+    if not custody.has_mandate(portal, household):
+        if not portal.mandates.is_answered and portal.views.home(portal.town.party(household.home)) is None:
+            abort(answer(PortalProblem(error=UNCHECKED), 503))
         # Not final: the agent goes on steering its home, which can give the mandate again.
         abort(answer(PortalProblem(error=NO_MANDATE), 403))
     return household, _read(kind)

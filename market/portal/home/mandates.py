@@ -28,6 +28,11 @@ class KnownMandates:
         self._asked_s, self._is_answered = -float("inf"), True
         self._lock = Lock()
 
+    @property
+    def is_answered(self) -> bool:
+        """Whether the ledger has answered the last question."""
+        return self._is_answered
+
     def note(self, client_id: str, *, holds: bool) -> None:
         """Record a change that the portal itself has just made on the ledger."""
         with self._lock:  # after any question under way, whose answer may be older

@@ -1,11 +1,14 @@
 import dataclasses
+from unittest.mock import patch
 
 import msgspec
 import pytest
 
+from market.agents import pairing
 from market.portal.home.custody import has_mandate
 from market.portal.people.accounts import Role
 from market.portal.people.throttle import Throttle, network_of
+from tests.market.portal.test_pairing import Computer
 
 
 def test_pages_lead_strangers_to_the_sign_in_and_back(browser, portal):
@@ -89,3 +92,13 @@ def test_without_a_ledger_an_agents_key_needs_a_mandate_in_the_read_model(app, p
         assert has_mandate(portal, hosted)
         assert not has_mandate(portal, msgspec.structs.replace(hosted, own_agent="ab"))
         assert not has_mandate(dataclasses.replace(portal, now_s=lambda: 2**40), hosted)
+
+
+def test_without_ledger_and_read_model_an_agent_is_not_told_that_its_key_is_revoked(app, portal):
+    computer = Computer(app)
+    household = portal.records.household(computer.home)
+    paired = msgspec.structs.replace(household, own_agent=computer.key.public_key.spki.hex())
+    with patch.object(type(portal.records), "household", return_value=paired):
+        assert "is revoked" in computer.call(pairing.MARKET).json["error"]
+        with patch.object(type(portal.views), "home", return_value=None):
+            assert computer.call(pairing.MARKET).status_code == 503
