@@ -140,10 +140,10 @@ def invite(
     town, becomes = Town(folder), Role(role)
     accounts = Accounts.of(town)
     if lost:
-        account = accounts.account(lost)
+        account = accounts.account(accounts.stored_name(lost))
         if account is None:
             fail(f"--lost {lost}: there is no such account")
-        home, becomes = account.home, account.role
+        lost, home, becomes = account.name, account.home, account.role
     elif becomes in OFFICE:
         if home:
             fail(f"{home}: leave the home out; --role {role} sees all")

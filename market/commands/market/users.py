@@ -68,7 +68,7 @@ def remove_user(
         if not dry_run:
             records.require_writable()
         try:
-            removal = accounts.remove(name, now_s=int(time.time()), save=not dry_run)
+            removal = accounts.remove(accounts.stored_name(name), now_s=int(time.time()), save=not dry_run)
         except AccountError:
             fail(f"{name[:100]!r}: there is no such account; see `wattloom market users {folder}`")
         if not dry_run:

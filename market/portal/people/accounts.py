@@ -245,7 +245,8 @@ class Accounts:
         if invitation is None:
             raise ended
         returns = bool(invitation.account)
-        name = _checked(invitation.account or name, password)
+        name = invitation.account or plain_name(name)
+        _check(name, password)
         hashed = generate_password_hash(password)
         with self._database.writing() as connection:
             same = invitations.c.digest == _digest(code)
@@ -272,9 +273,20 @@ class Accounts:
         row = self._row(name)
         return None if row is None else _account(row)
 
+    def stored_name(self, typed: str) -> str:
+        """Return the name of the account that somebody means by a typed one; there may be no such account.
+
+        Release 0.2.0 kept the spaces at the end of a name that it had cut. Such an account is another one
+        than that without them, and is found by either spelling while it is the only one.
+        """
+        plain = plain_name(typed)
+        padded = plain.ljust(LONGEST_NAME)
+        spellings = (padded, plain) if len(typed) >= LONGEST_NAME else (plain, padded)
+        return next((each for each in spellings if self._row(each) is not None), plain)
+
     def sign_in(self, name: str, password: str) -> Account | None:
         """Return the account if the password is right; an unknown name takes as long as a wrong password."""
-        row = self._row(_plain(name))
+        row = self._row(self.stored_name(name))
         right = check_password_hash(_NOBODY if row is None else row["password"], password[:LONGEST_PASSWORD])
         return _account(row) if row is not None and right else None
 
@@ -288,7 +300,7 @@ class Accounts:
         known = self.sign_in(name, old)
         if known is None:
             raise AccountError("Your old password is wrong.")
-        _checked(name, new)
+        _check(name, new)
         self._end_sessions(name, password=generate_password_hash(new))
         return self.account(name) or known
 
@@ -322,7 +334,9 @@ class Accounts:
         AccountError : there is no such account, or fewer than `fewest_staff` staff accounts would stay
         """
         with self._database.writing() as connection:
-            name = _plain(name) if name.isprintable() else ""
+            if len(name) != LONGEST_NAME:  # else its spaces count: see `stored_name`
+                name = plain_name(name)
+            name = name if name.isprintable() else ""
             row = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
             if row is None:
                 raise AccountError("There is no such account. It may have been removed already.")
@@ -474,17 +488,16 @@ def _digest(code: str) -> str:
     return hashlib.sha256(code.encode()).hexdigest()
 
 
-def _plain(name: str) -> str:
-    return name.strip().casefold()[:LONGEST_NAME]
+def plain_name(name: str) -> str:
+    """Return a typed name as a new account stores it; doing this twice changes nothing more."""
+    return name.strip().casefold()[:LONGEST_NAME].rstrip()
 
 
-def _checked(name: str, password: str) -> str:
-    """Validate an account's name and password; return the normalised name, or raise `AccountError`."""
-    plain = _plain(name)
-    if not plain or not plain.isprintable():
+def _check(name: str, password: str) -> None:
+    """Raise `AccountError` unless an account can have this stored name and this password."""
+    if not name or not name.isprintable():
         raise AccountError("Choose a name, such as your e-mail address.")
     if not SHORTEST_PASSWORD <= len(password) <= LONGEST_PASSWORD:
         raise AccountError("Choose a password with at least 10 characters, such as three words.")
-    if plain in password.casefold():
+    if name in password.casefold():
         raise AccountError("Your password holds your name. Choose one that is harder to guess.")
-    return plain

@@ -10,7 +10,7 @@ from market.office.change_log import log_console_account, log_first_sign_in
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
-from market.portal.people.accounts import AccountError, AccountInvitation, Role
+from market.portal.people.accounts import AccountError, AccountInvitation, Role, plain_name
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passkeys import ask
@@ -36,7 +36,7 @@ def form() -> ResponseReturnValue:
 def sign_in() -> ResponseReturnValue:
     """Start a session."""
     name, password = (request.form.get(field, "") for field in ("name", "password"))
-    portal, key = the_portal(), name.strip().casefold()[:100]
+    portal, key = the_portal(), plain_name(name)
     if not may_try(key):
         problem = gettext("Too many attempts. Wait five minutes, then try again.")
         return render_template("sign_in.html", problem=problem), 429

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
-from sqlalchemy import insert
+from sqlalchemy import insert, update
 from sqlalchemy.exc import InternalError
 from typer.testing import CliRunner
 
@@ -16,7 +16,8 @@ from market.agents.household import Household
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.database import passkeys
+from market.portal.database import LONGEST_NAME, passkeys
+from market.portal.database import accounts as accounts_table
 from market.portal.home.mandates import ASKED_AT_ONCE, FRESH_S, KnownMandates
 from market.portal.notices.subscriptions import Subscription
 from market.portal.people import codes
@@ -276,3 +277,51 @@ def test_long_names_fit_a_phone(office):
             for sheet in re.findall(r"/static/(\w+\.css)", answer.text):
                 page.add_style_tag(path=Path(office.app.static_folder, sheet))
             assert page.evaluate("document.documentElement.scrollWidth") == PHONE["viewport"]["width"]
+
+
+def padded(office, name, role, home):
+    """Make an account whose name ends in spaces, as release 0.2.0 stored a long one; return it signed in."""
+    office.person("draft", role, home)
+    with office.accounts._database.writing() as connection:
+        renamed = update(accounts_table).where(accounts_table.c.name == "draft")
+        connection.execute(renamed.values(name=name.ljust(LONGEST_NAME)))
+    browser = office.app.test_client()
+    typed = {"name": name.ljust(LONGEST_NAME) + "x", "password": PASSWORD}
+    assert browser.post("/sign-in", data=typed).status_code == 303
+    return browser
+
+
+def test_a_name_that_is_cut_to_somebody_elses_is_taken(office):
+    office.person("carl", Role.STAFF)
+    typed = {"name": "carl".ljust(LONGEST_NAME) + "x", "password": PASSWORD}
+    answer = office.app.test_client().post(f"/welcome/{office.link(Role.GUEST, 'ann')}", data=typed)
+    assert "This name is taken" in answer.text
+    office.person("eve".ljust(LONGEST_NAME) + "x", Role.HOME, "ann")
+    assert office.names() == {"carl", "eve"}
+    assert office.accounts.sign_in("eve".ljust(LONGEST_NAME) + "x", PASSWORD).name == "eve"
+
+
+def test_removing_a_guest_whose_name_ends_in_spaces_removes_nobody_else(office):
+    office.person("carl", Role.STAFF)
+    ann = office.person("ann", Role.HOME, "ann")
+    padded(office, "carl", Role.GUEST, "ann")
+    ann.post("/account/guests/remove", data={"name": "carl".ljust(LONGEST_NAME)})
+    assert office.names() == {"ann", "carl"}
+    with pytest.raises(AccountError):  # a form that is sent twice
+        office.accounts.remove("carl".ljust(LONGEST_NAME), now_s=0)
+
+
+def test_a_name_that_ends_in_spaces_has_its_own_password_and_recovery_link(office):
+    office.person("carl", Role.STAFF)
+    padded(office, "carl", Role.HOME, "ann")
+    code = office.link(Role.HOME, "ann", account="carl".ljust(LONGEST_NAME))
+    office.accounts.accept(code, "", "four other plain words", now_s=int(time.time()))
+    assert office.accounts.sign_in("carl", PASSWORD).role is Role.STAFF
+    assert office.accounts.sign_in("carl".ljust(LONGEST_NAME), PASSWORD) is None
+
+
+def test_the_commands_find_a_name_without_its_trailing_spaces(office):
+    eve = padded(office, "eve", Role.HOME, "ann")
+    assert office.run("invite", "--lost", "eve", "--url", "https://portal.example").exit_code == 0
+    assert office.run("remove-user", "eve").exit_code == 0
+    assert eve.get("/account.json").status_code == 401
