@@ -11,7 +11,7 @@ import re
 import shutil
 import sys
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -78,7 +78,7 @@ def take_inbox(town: Town, records: Records) -> list[str]:
                 notes.append(f"{HOMES}/{folder.name} cannot be read ({fault.strerror})")
             else:
                 postponed += [file for file in own if file not in waiting]
-        for file in _oldest_first(waiting):
+        for file in _oldest_first(town, waiting):
             check_stop()
             name, began_s = _plain(file.name), time.monotonic()
             if file.parent != inbox and spent_s[file.parent] > HOME_S / 2:
@@ -127,12 +127,22 @@ def _ages(waiting: Sequence[Path], *, within_s: float = math.inf) -> dict[Path, 
     return ages
 
 
-def _oldest_first(ages: Mapping[Path, _Age]) -> list[Path]:
-    """Sort files by their arrival; those that state a date, as MSCONS does, swap places to follow it."""
+def _oldest_first(town: Town, ages: Mapping[Path, _Age]) -> list[Path]:
+    """Sort files by their arrival; those that state a date, as MSCONS does, swap places to follow it.
+
+    A home's files swap only with each other, so that they cannot change the order of anybody else's.
+    """
     arrived = sorted(ages, key=lambda each: (ages[each].arrived_ns, each.name))
-    dates_s = {file: ages[file].stated_s for file in arrived if ages[file].stated_s}
-    dated = iter(sorted(dates_s, key=dates_s.__getitem__))
-    return [next(dated) if file in dates_s else file for file in arrived]
+    dated = defaultdict[str, deque[Path]](deque)
+    for file in sorted(arrived, key=lambda each: ages[each].stated_s):
+        if ages[file].stated_s:
+            dated[_sender(town, file)].append(file)
+    return [dated[_sender(town, file)].popleft() if ages[file].stated_s else file for file in arrived]
+
+
+def _sender(town: Town, file: Path) -> str:
+    """Return the home in whose folder a file waits; empty for the grid operator's."""
+    return file.parent.name if file.parent.parent == town.inbox / HOMES else ""
 
 
 def _stated_date_s(file: Path) -> int:
@@ -199,7 +209,7 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
         ]
         kept = (each.path.with_suffix("") for each in found)
         waiting = list(filter(Path.is_file, kept))  # a link may lead nowhere by now
-        for file in reversed(_oldest_first(_ages(waiting))):
+        for file in reversed(_oldest_first(town, _ages(waiting))):
             check_stop()
             try:
                 _take_waiting(town, records, file, is_old=True)

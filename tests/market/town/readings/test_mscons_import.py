@@ -68,3 +68,11 @@ def test_one_direction_of_a_meter_does_not_erase_the_other(town):
         archive.writestr("use.txt", use)
         archive.writestr("feed-in.txt", feed_in)
     assert imported(town) == ([], [(600, Quality.MEASURED)] * 2)
+
+
+def test_a_homes_dated_file_does_not_move_the_grid_operators_behind_its_correction(town):
+    rows = (f"{FIRST}T{hour:02d}:00+01:00,AT1,0.5" for hour in range(24))
+    (own := town.inbox / "homes" / "bob").mkdir(parents=True)
+    (own / "own.txt").write_text(curve(0.1, made="202605120600").replace("AT1", "AT2"))
+    _, hours = imported(town, curve(2), "\n".join(["slot_start,home_id,load_kwh", *rows]))
+    assert hours == [(500, Quality.MEASURED)] * 2
