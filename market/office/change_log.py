@@ -6,7 +6,9 @@ is compared with what it said at the last look; the first look is the starting p
 
 import getpass
 import hashlib
+import json
 import os
+import re
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -431,10 +433,21 @@ def _tariff_texts(tariff: Tariff) -> dict[str, str]:
     spot = {f"spot.{name}": _without_secret(it) for name, it in _texts(fields.pop("spot") or {}).items()}
     texts = _texts(fields) | spot
     for part, line in lines:
-        what = " ".join([part, *(line.pop(name) for name in LINE_NAMES if name in line)])
+        what = line_label(part, {name: line.pop(name) for name in LINE_NAMES if name in line})
         written = ", ".join(f"{name}: {value}" for name, value in line.items())
         texts[what] = f"{texts[what]}; {written}" if what in texts else written
     return texts
+
+
+def line_label(part: str, naming: Texts) -> str:
+    """Join a tariff line's name and times. A name of several words is quoted: it could imitate the times."""
+    name = naming.get("name", "")
+    quoted = {"name": _quoted(name)} if re.search(r'[\s"]', name) else {}
+    return " ".join([part, *{**naming, **quoted}.values()])
+
+
+def _quoted(text: str) -> str:
+    return json.dumps(text, ensure_ascii=False)
 
 
 def _without_secret(text: str) -> str:
@@ -448,5 +461,7 @@ def _texts(fields: Mapping[str, object]) -> dict[str, str]:
 
 def _text(value: object) -> str:
     if isinstance(value, dict):
-        return "(" + ", ".join(f"{name}: {text}" for name, text in _texts(value).items()) + ")"
+        # Unquoted, a typed text with a colon could imitate further fields.
+        own = {name: _quoted(it) if isinstance(it, str) and ": " in it else it for name, it in value.items()}
+        return "(" + ", ".join(f"{name}: {text}" for name, text in _texts(own).items()) + ")"
     return ", ".join(map(_text, value)) if isinstance(value, list | tuple) else str(value)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bills.key import make_period
-from market.office.change_log import changing_tariff, command_user
+from market.office.change_log import changing_tariff, command_user, line_label
 from market.office.invoice_runs.months import MorePrices
 from market.office.tariff_entry import first_day, follow_tariff_file, read_next
 from market.office.today import market_today
@@ -225,7 +225,7 @@ def _terms(tariff: Tariff, day: int) -> dict[str, str]:
             fields = {
                 name: value for name, value in fields.items() if value != "0" or name == "cents_per_kwh"
             }
-            what = " ".join([part, *(fields.pop(name) for name in _NAMING if name in fields)])
+            what = line_label(part, {name: fields.pop(name) for name in _NAMING if name in fields})
             written = ", ".join(f"{name}: {value}" for name, value in fields.items())
             terms[what] = f"{terms[what]}; {written}" if what in terms else written
     return terms

@@ -126,7 +126,7 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
             503,
         )
     else:
-        texts = {"action": done} | {name: request.form.get(name, "")[:64] for name in LOGGED}
+        texts = {"action": done} | {name: request.form.get(name, "").strip() for name in LOGGED}
         log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
         return redirect(url_for(".show", done=done), code=303)
     return render_template("grid.html", figures=_figures(), refusal=problem), status

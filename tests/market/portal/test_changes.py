@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
+import yaml
 from msgspec import structs
 from sqlalchemy.exc import OperationalError
 
@@ -169,6 +170,26 @@ def test_a_tariff_is_logged_line_by_line_and_a_file_with_a_mistake_waits(staff, 
     assert by_carl[:3] == ("portal", "carl", "tariff")
     assert (line, before.replace("35", "36")) == ("charges Energy 16:00-21:00", after)
     assert "DE00" in found["problem"]
+
+
+def test_a_line_whose_name_imitates_its_hours_is_previewed_and_logged(staff, town):
+    carl, tariff = staff("carl"), yaml.safe_load((town.path / "tariff.yaml").read_text())
+    [peak] = (each for each in tariff["charges"] if each.get("hours") == "16:00-21:00")
+    peak["name"] += " " + peak.pop("hours")  # it now adds to the other lines, all day
+    text = yaml.safe_dump(tariff)
+    preview = carl.post("/office/tariff", data={"text": text})
+    assert "It changes no price" not in preview.text
+    confirm(carl, preview, text=text)
+    [(*_, fields)] = logged(carl.get(f"{PAGE}.json").json)
+    assert [each[0] for each in fields] == ["charges Energy 16:00-21:00", 'charges "Energy 16:00-21:00"']
+
+
+def test_a_fee_whose_name_imitates_another_fee_is_logged(tmp_path):
+    town, both = make_community(tmp_path / "split"), "{name: A, amount: 9}, {name: B, amount: 1}"
+    (file := town.path / "tariff.yaml").write_text(f"{file.read_text()}joining_fees: [{both}]\n")
+    earlier = logged(ask("market changes", town.path))
+    edit(town, "tariff.yaml", both, '{name: "A, amount: 9), (name: B", amount: 1}')
+    assert len(logged(ask("market changes", town.path))) == len(earlier) + 1
 
 
 def test_an_edit_of_the_sharing_key_is_logged(town):

@@ -87,6 +87,15 @@ def test_staff_announce_once_and_cancel(console):
     )
 
 
+def test_padding_hides_no_value_of_a_form_from_the_log(console):
+    form = {"programme": "evening", "start": "2024-06-09T18:00", "minutes": "0" * 64 + "60", "kw": "3"}
+    for action in ("announce", "cancel"):
+        padded = form | {"start": " " * 64 + form["start"]}
+        assert console.staff.post(f"/console/grid/{action}", data=padded).status_code == 303
+    last = console.staff.get("/office/changes.json").json["changes"][0]
+    assert [each["after"] for each in last["fields"]] == ["cancelled", *form.values()]
+
+
 def test_staff_test_the_reserve_from_the_next_slot(console):
     assert "Test now" in console.staff.get("/console/grid").text
     form = {"programme": "reserve", "start": "2024-06-07T16:00+01:00", "test": "1"}
