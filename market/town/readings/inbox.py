@@ -11,7 +11,7 @@ import re
 import shutil
 import sys
 import time
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -45,8 +45,14 @@ LONGEST_NAME: Final = 200
 HOME_S: Final = 20.0
 """Time for one home's own files in a run, half to read their dates and half to import them."""
 
+NOTES_OF_HOME: Final = 2
+"""Notes of one home's own files that are listed among everybody else's; more would crowd those out."""
+
 _AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
 """Finds the folder that a file came from in its stored note, also in notes of earlier releases."""
+
+_OF_HOME: Final = re.compile(rf".*readings/{HOMES}/([^/]+?)(?: again)?\.")
+"""Finds the home in the last sentence of a note on its own file."""
 
 
 class FileNote(NamedTuple):
@@ -68,6 +74,7 @@ def take_inbox(town: Town, records: Records) -> list[str]:
     """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
     inbox, notes = town.inbox, [f"{name} is taken again" for name in take_again(town, records)]
     homes, spent_s = records.households(), defaultdict[Path, float](float)
+    verdicts = list[tuple[str, str]]()
     with _sorting(town):
         waiting, postponed = _ages(_files_in(inbox)), list[Path]()
         for folder in (inbox / HOMES / each.home for each in homes):
@@ -91,8 +98,16 @@ def take_inbox(town: Town, records: Records) -> list[str]:
                 problem = f"stays in the inbox ({fault.strerror})"
             spent_s[file.parent] += time.monotonic() - began_s
             if problem:
-                notes.append(f"{name} {problem}")
-    return notes + _postponed_notes(postponed)
+                verdicts.append((_sender(town, file), f"{name} {problem}"))
+    return notes + _verdict_notes(verdicts) + _postponed_notes(postponed)
+
+
+def _verdict_notes(verdicts: Sequence[tuple[str, str]]) -> list[str]:
+    """Return the notes of (sender, note) pairs; a home with many gets one, for the journal cuts long ones."""
+    counts = Counter(home for home, _ in verdicts if home)
+    many = {home: count for home, count in counts.items() if count > NOTES_OF_HOME}
+    few = [note for home, note in verdicts if home not in many]
+    return few + [f"{count} files of {home} have notes" for home, count in many.items()]
 
 
 def _postponed_notes(postponed: Sequence[Path]) -> list[str]:
@@ -264,6 +279,8 @@ def _take_waiting(
         problem = f"cannot be read: {type(failure).__name__}"
         imported = ImportedFile("", left_out=[f"{file}: {problem}; keep the file, and report this"])
     again = [f"When this is mended, put the file into {origin} again."] if imported.left_out else []
+    if uploaded_by and imported.warnings and not again:
+        again = [f"This file came from {origin}."]
     if imported.is_taken:
         move(town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
         log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
@@ -285,7 +302,7 @@ def _verdict(imported: ImportedFile) -> str:
 def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
     """Return the newest notes, those of refused files first, and how many there are.
 
-    A note counts until it or its file is removed.
+    A note counts until it or its file is removed. A home's notes beyond `NOTES_OF_HOME` come last.
     """
     found = []
     for folder in filter(Path.is_dir, (town.inbox / REFUSED, town.inbox / DONE)):
@@ -293,10 +310,17 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
         notes = [folder / f"{name}{NOTE}" for name in names if f"{name}{NOTE}" in names]
         notes = [each for each in notes if not each.is_symlink()]  # somebody's file, and not our note
         found += sorted(notes, key=lambda each: (-each.stat().st_mtime_ns, each.name))
-    texts = ((each, each.read_text(encoding="utf-8", errors="replace")) for each in found[:most])
-    return [FileNote(each, each.parent.name == REFUSED, text.splitlines()) for each, text in texts], len(
-        found
-    )
+    first, last, counts = list[FileNote](), list[FileNote](), Counter[str]()
+    for each in found:
+        if len(first) >= most:
+            break
+        sentences = each.read_text(encoding="utf-8", errors="replace").splitlines()
+        if own := _OF_HOME.fullmatch(sentences[-1] if sentences else ""):
+            counts[own[1]] += 1
+        place = last if own and counts[own[1]] > NOTES_OF_HOME else first
+        if len(place) < most:
+            place.append(FileNote(each, each.parent.name == REFUSED, sentences))
+    return [*first, *last][:most], len(found)
 
 
 def _move(file: Path, folder: Path, sentences: Sequence[str], *, keeps_link: bool) -> None:

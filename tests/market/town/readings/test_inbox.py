@@ -19,7 +19,7 @@ from market.town.folder import Town
 from market.town.readings import file_import
 from market.town.readings.day_readings import readings_of
 from market.town.readings.file_import import take_file
-from market.town.readings.inbox import take_inbox
+from market.town.readings.inbox import file_notes, take_inbox
 from market.town.settings import SettingsError
 from tests.market.service.town import FIRST, make_town, start_s, write_readings
 
@@ -315,3 +315,18 @@ def test_a_homes_file_that_is_never_read_is_refused_by_a_limit_of_its_own(town, 
     monkeypatch.setattr(reader_process, "WALL_PER_CPU", 10**6)
     with pytest.raises(DataError, match="too much memory or time"):
         take_file(town, records, own / "day.csv", uploaded_by="ann")
+
+
+def test_one_homes_many_notes_hide_none_of_the_grid_operators(town, records):
+    (town.inbox / "correction.csv").write_text("hello")
+    write_readings(town.inbox / "partly.csv", meters=["AT1", "AT9"])
+    (own := town.inbox / "homes" / "ann").mkdir(parents=True)
+    for number in range(4):
+        (own / f"photo-{number}.jpg").write_text("hello")
+        rows = (f"{FIRST}T{hour:02d}:00+01:00,AT1,1" for hour in (*range(9), *range(10, 24)))
+        (own / f"gap-{number}.csv").write_text("\n".join(["slot_start,home_id,load_kwh", *rows]))
+    notes = take_inbox(town, records)
+    assert notes == ["correction.csv is refused", "partly.csv is used in part", "8 files of ann have notes"]
+    shown, noted = file_notes(town, 4)
+    assert noted == 10
+    assert {"correction.csv", "partly.csv"} < {each.path.stem for each in shown}
