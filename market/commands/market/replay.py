@@ -14,6 +14,7 @@ import typer
 
 from market.local_time import local_time
 from market.town.agenda import Duty, Event
+from wattloom.processes import end_children_with_this_process
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
@@ -136,6 +137,8 @@ def replay(
             else:
                 shown.show(f"{local_time(event.at_s, zone):%Y-%m-%d %H:%M}")
 
+        if network_of(to).exists():
+            end_children_with_this_process()
         with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
             admit_manufacturers(network_of(to), replayed.town)
             was_finished = replayed.is_finished()
