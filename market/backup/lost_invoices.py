@@ -7,6 +7,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from identity import files
@@ -25,6 +26,7 @@ from market.local_time import local_time
 from market.office.invoice_runs.after_restore import of_lost_homes
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import last_run
+from market.office.lost_homes import misnamed_homes
 from market.town.agenda import INCOMPLETE, WAITS, Duty, agenda
 from market.town.folder import Town
 
@@ -52,11 +54,14 @@ def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap
     folder = town.invoices
     before = numbering.read_gap(folder)
     days = [local_time(at_s, town.settings.zone).date() for at_s in _runs(town, made_at_s, now_s)]
+    with closing(town.records()) as records:
+        homes = tuple(each.home for each in records.households())
     gap = replace(
         before,
         held_since_s=now_s,
         months_in_doubt=tuple(sorted({*before.months_in_doubt, *(m for day in days for m in _months(day))})),
         seen_number=max(before.seen_number, seen_number),
+        restored_homes=homes if before.restored_homes is UNSET else before.restored_homes,
     )
     numbering.write_gap(folder, gap)
     return gap
@@ -79,6 +84,13 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
     with closing(town.records()) as records:
         homes = {each.home for each in records.households()}
+        entered = set() if gap.restored_homes is UNSET else homes.difference(gap.restored_homes)
+        misnamed = misnamed_homes(town, records, [each for each in found if each.home in entered])
+    if misnamed:
+        raise BackupError(
+            f"--copy {copy}: has other customers' invoices for {', '.join(misnamed)}, which you have entered "
+            "since the restore; restore again into a new folder, and give the copy before you enter homes"
+        )
     unknown = {each.home for each in of_lost_homes(town, found, homes)}
     earnings_cents = _earnings_cents(folder, found) if last_invoice > known else {}
     doubt_waiting(folder, copy)

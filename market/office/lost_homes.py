@@ -4,13 +4,16 @@ Invoices follow a home's name on the ledger. So an import must give each its own
 stranger, who would get the other's invoices and their corrections.
 """
 
+from collections import defaultdict
 from collections.abc import Container, Sequence
 from datetime import date
 
 from market.billing.customers import Customer
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import GAP
+from market.office.customers import homes_customers
 from market.town.folder import Town
+from market.town.records import Records
 
 MeterDays = tuple[str, date | None, date | None]
 """A meter or metering point, with its first and last day."""
@@ -34,8 +37,7 @@ def is_same_home(
     standing = {each.month: each for each in sent if each.months}.values()
     uses = [use for each in standing if each.days and each.metered for use in each.metered.meters]
     if not uses:
-        then = sent[-1].customer
-        return customer is not None and (then.name, then.address) == (customer.name, customer.address)
+        return _is_same_customer(sent, customer)
     return any(
         use.meter == meter
         and (since or date.min) < use.end.date()
@@ -43,3 +45,25 @@ def is_same_home(
         for use in uses
         for meter, since, until in meters
     )
+
+
+def misnamed_homes(town: Town, records: Records, issued: Sequence[IssuedInvoice]) -> list[str]:
+    """Return the homes of the records whose documents are for another meter and another customer."""
+    by_home = defaultdict[str, list[IssuedInvoice]](list)
+    for each in issued:
+        by_home[each.home].append(each)
+    customers, misnamed = homes_customers(town, records) if issued else {}, []
+    for name, home in sorted(records.households_of(set(by_home)).items()):
+        meters: list[MeterDays] = [(each, home.since, home.until) for each in home.meters]
+        meters += [(each.meter, home.since, home.until) for each in home.former_meters]
+        meters += [(each.point, each.since, each.until) for each in records.points_of(name)]
+        if (customer := customers.get(name)) is None:  # the home is only partly entered
+            meters = [(meter, None, None) for meter, _, _ in meters]
+        if not (is_same_home(by_home[name], meters, customer) or _is_same_customer(by_home[name], customer)):
+            misnamed.append(name)
+    return misnamed
+
+
+def _is_same_customer(sent: Sequence[IssuedInvoice], customer: Customer | None) -> bool:
+    then = sent[-1].customer
+    return customer is not None and (then.name, then.address) == (customer.name, customer.address)

@@ -84,6 +84,7 @@ class Gap(Record, frozen=True, kw_only=True):
     lost_months : the last ones that lost invoices may cover; see `may_cover`
     unbooked : invoices that were paid out, of which a restored solo ledger does not know
     void_months : a run has booked the money of their days that such a ledger never opened
+    restored_homes : the homes that the backup has, while invoices are held
     """
 
     held_since_s: int | None = None
@@ -93,6 +94,7 @@ class Gap(Record, frozen=True, kw_only=True):
     lost_months: tuple[str, ...] = ()
     unbooked: tuple[int, ...] = ()
     void_months: tuple[str, ...] | UnsetType = UNSET
+    restored_homes: tuple[str, ...] | UnsetType = UNSET
 
     def is_void(self, day: date) -> bool:
         """Tell whether a day that was never opened must stay so: its bills would move money again."""

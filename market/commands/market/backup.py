@@ -350,6 +350,8 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
     from market.billing.invoicing.numbering import Gap
 
     yield from restored.notes
+    if isinstance(restored.invoices, Gap):
+        yield "if you have a newer copy of invoices, give it to resume-invoices --copy before you enter homes"
     if (missed := restored.missed) is None:
         yield f"its ledger goes on after block {restored.facts.height}; the old one's later blocks are void"
         yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"

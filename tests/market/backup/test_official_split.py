@@ -4,6 +4,7 @@ from datetime import date
 
 import pytest
 
+from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.billing.invoicing.documents import read_issued
@@ -109,3 +110,21 @@ def test_members_of_the_copy_get_their_names_back_in_any_order_and_a_stranger_ge
         f"{own} has invoices of another meter or customer",
         f"the invoices of this home are those of {own}",
     ]
+
+
+def test_a_copy_is_refused_while_a_member_who_was_entered_since_has_another_ones_name(tmp_path):
+    rows = MEMBERS.splitlines(keepends=True)
+    bernd, emil = rows[3], rows[6]
+    old = january(tmp_path / "old", MEMBERS.replace(bernd, "").replace(emil, ""))
+    file = back_up(old, tmp_path).file
+    import_members(old, HEADING + bernd + emil)
+    sent = run(old).invoices
+    swapped, _ = restored(file, tmp_path / "swapped", on=JUNE)
+    import_members(swapped, HEADING + emil + bernd)
+    with pytest.raises(BackupError, match="has other customers' invoices for home0004, home0005"):
+        resume(swapped, len(sent), copy=old.invoices)
+    assert read_gap(swapped.invoices).held_since_s
+    assert not list(swapped.invoices.glob("????-??/*"))
+    new, _ = restored(file, tmp_path / "new", on=JUNE)
+    import_members(new, HEADING + bernd + emil.replace("Hof 5", "Hof 6"))
+    assert resume(new, len(sent), copy=old.invoices).copied == len(sent)
