@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from contextlib import aclosing, closing, suppress
 from dataclasses import dataclass, field
 from datetime import date, timedelta
+from itertools import count
 from typing import Final
 
 import numpy as np
@@ -17,7 +18,15 @@ from chaincode.accounts.records import Amount
 from chaincode.api import Page
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period, Quality
 from chaincode.registry import keys
-from chaincode.registry.records import Client, ClientStatus, FormerHome, Home, PageOfAgents, PageOfHomes
+from chaincode.registry.records import (
+    Client,
+    ClientStatus,
+    FormerHome,
+    Home,
+    HomeId,
+    PageOfAgents,
+    PageOfHomes,
+)
 from identity import files
 from identity.certificates import Authority
 from identity.digests import agent_id
@@ -132,6 +141,9 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             missed.replaced_officers = [name for name in officers if await _has_new_key(town, renewal, name)]
             await renewal.renew_members(officers, ())
             leavers = await _match_homes(town, records, renewal, missed)
+            await _add_closed_homes(town, records, renewal, missed, range(facts.height, ledger.height))
+            for name in missed.new_homes:
+                files.replace(town.lost_note(name), b"", mode=files.PUBLIC)
             missed.ended_agents = await _forget_revoked_agents(town, records, renewal)
             hosted = [each.home for each in homes_with_keys(town, records) if each.is_hosted]
             missed.other_agents = [name for name in hosted if await _has_other_agent(town, renewal, name)]
@@ -167,8 +179,6 @@ async def _match_homes(
     listed = list_all_async(renewal.registrar, "registry:list_homes", asked, whole(Home))
     homes = {each.home: each for each in homes_with_keys(town, records)}
     missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
-    for name in missed.new_homes:
-        files.replace(town.lost_note(name), b"", mode=files.PUBLIC)
     leavers = {name: _Leaver(each.until) for name, each in homes.items() if each.until}
     refused = [name for name in homes if not await _may_act(renewal, name)]
     for name, outcome in (await renewal.renew_members(refused, homes.values())).items():
@@ -182,6 +192,26 @@ async def _match_homes(
             latest = closed_on - timedelta(days=2)  # a home stays on the ledger until its last day is billed
             leavers[name] = _Leaver(homes[name].until, latest)
     return leavers
+
+
+async def _add_closed_homes(
+    town: Town, records: Records, renewal: KeyRenewal, missed: Missed, heights: range
+) -> None:
+    """Add the homes that have come and gone since the backup to the new ones; their accounts stay."""
+    known, closed = {each.home for each in records.households()}, set[str]()
+    with suppress(Refused):
+        async for event in renewal.registrar.events(
+            max(heights.start, 1), to_height=heights.stop, contract="registry", name="home_closed"
+        ):
+            if (party_id := event.read(HomeId).party_id).startswith(town.party("")):
+                closed.add(party_id.partition(".")[2])
+    # Nodes may have pruned those blocks, so also look at the names that an import would hand out next.
+    for name in (f"home{number:04d}" for number in count(1)):
+        if name not in known and name not in missed.new_homes and town.is_free_name(name):
+            if await renewal.read(keys.former_home(town.party(name)), FormerHome) is None:
+                break
+            closed.add(name)
+    missed.new_homes = sorted({*missed.new_homes, *filter(town.is_free_name, closed - known)})
 
 
 def _match_moves(town: Town, records: Records, leavers: Mapping[str, _Leaver], missed: Missed) -> None:

@@ -5,6 +5,7 @@ import time
 from contextlib import closing
 from datetime import date, timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -30,7 +31,7 @@ from market.service.renewal import RenewalResult, renew_keys
 from market.service.views import keeping_views
 from market.town.clock import LiveClock, ReplayClock
 from market.town.folder import Town
-from network.client import Refused
+from network.client import AsyncClient, Refused
 from tests.market.backup.towns import (
     HOMES,
     balance_nano,
@@ -197,6 +198,24 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
             assert market.records.household("bob").until == DAYS[0]
             for home in ("ann", "cleo"):
                 await market.agent(home).evaluate("registry:list_agents", {}, dict)
+
+
+@pytest.mark.parametrize(("name", "is_pruned"), [("cleo", False), ("home0001", True)])
+async def test_a_restore_names_a_home_that_came_and_left_after_the_backup(
+    tmp_path, monkeypatch, name, is_pruned
+):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, [Household(home="ann", meter="AT1")]) as (old, engine):
+        await clock.drive(engine)
+        file = back_up(old, tmp_path).file
+        old.add_homes([Household(home=name, meter="AT2")], now_s=start_s(OPENS))
+        async with connected(old, clock) as running:
+            await running.member("registrar").submit("registry:move_out", {"party_id": old.party(name)})
+        if is_pruned:
+            monkeypatch.setattr(AsyncClient, "events", Mock(side_effect=Refused("PRUNED", {}, "gone")))
+        new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+    assert missed.new_homes == [name]
+    assert f"the ledger has {name}" in imported(new, "home,meter\n,AT3\n", clock).faults[0].sentence
 
 
 WEEK = [DAYS[0] + timedelta(days=more) for more in range(7)]
