@@ -21,7 +21,6 @@ from market.town.periods import MeterTaken, require_own_meters
 from market.town.records import Records
 from market.town.records.points import MeteringPoint
 
-MOST_NAMES: Final = 10
 METERS: Final = ("meter", "feed_in_meter")
 TOTAL: Final = re.compile(r"(grand |sub|gesamt|zwischen)?(total|sum|summe|ergebnis)\W*|(ins)?gesamt\W*", re.I)
 
@@ -112,15 +111,7 @@ class ImportRoster:
         return found[0].home if found else ""
 
     def new_name(self) -> str:
-        """Return the next unused pseudonym, such as home0007; raise `CellProblem` if it would be a guess."""
-        if self._unclaimed:
-            raise CellProblem(
-                "the ledger has %(homes)s, which a restore has lost; in the column home, write the name that "
-                "this home had, or else a new one",
-                "home",
-                homes=", ".join(self._unclaimed[:MOST_NAMES])
-                + (", ..." if self._unclaimed[MOST_NAMES:] else ""),
-            )
+        """Return the next unused pseudonym, such as home0007."""
         return next(each for each in self._free if each not in self._lost)
 
     def lost_name(self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]) -> str:
@@ -131,7 +122,7 @@ class ImportRoster:
     def doubts_of_name(
         self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]
     ) -> Iterator[CellProblem]:
-        """Yield a warning if a new home's name does not fit the invoices from before a restore."""
+        """Yield a warning if a new home's name may not be the one that it had before a restore."""
         if home.home in (own := self._invoiced_as(home, customer, points)):
             return
         if home.home in self._lost:
@@ -145,6 +136,13 @@ class ImportRoster:
             yield CellProblem(
                 "the invoices of this home are those of %(home)s; write that name", "home", home=own[0]
             )
+        elif home.home not in self._named and self._town.lost_note(home.home).exists():
+            yield CellProblem(
+                "gets %(home)s by the order of the rows, and with it the account that this name has from "
+                "before the restore; in the column home, write the name that this home had, or a new one",
+                "home",
+                home=home.home,
+            )
 
     def _invoiced_as(
         self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]
@@ -156,12 +154,6 @@ class ImportRoster:
     @cached_property
     def _lost(self) -> dict[str, list[IssuedInvoice]]:
         return read_lost_homes(self._town, self._known)
-
-    @cached_property
-    def _unclaimed(self) -> list[str]:
-        """The lost homes of a network's ledger that no row names, and that no invoice can identify."""
-        noted = {each.stem for each in self._town.keys.glob(self._town.lost_note("*").name)}
-        return sorted(filter(self._town.is_free_name, noted - self._named - self._known - self._lost.keys()))
 
     def namesake(self, customer: Customer) -> str | None:
         """Return a home whose customer has the same name and address."""

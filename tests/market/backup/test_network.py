@@ -167,6 +167,10 @@ def imported(town, text, clock):
         return import_homes(town, records, read_home_table(file), today=today, now_s=now_s, apply=True)
 
 
+def doubted_names(result):
+    return [each.sentence.partition(",")[0] for each in result.warnings if each.column == "home"]
+
+
 async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(tmp_path):
     clock = ReplayClock(start_s(OPENS) + 3_600)
     homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
@@ -186,10 +190,8 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
         assert missed.other_tariff == old.tariffs.first_days()[-1]
         assert (new.keys / "ca/ca.pem").read_bytes() == (old.keys / "ca/ca.pem").read_bytes()
 
-        [fault] = imported(new, "home,meter\n,AT4\n,AT3\n", clock).faults[:1]
-        assert "the ledger has cleo" in fault.sentence
         again = imported(new, "home,meter\n,AT4\ncleo,AT3\n", clock)
-        assert [each.home for each in again.new] == ["home0001", "cleo"]
+        assert ([each.home for each in again.new], doubted_names(again)) == (["home0001", "cleo"], [])
         assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is RenewalResult.UNKNOWN_KEY
         (new.keys / "cleo" / "pairing.json").write_text("{}")
         await renew_keys(new, endpoint_at(new, clock), take_back=["cleo"])
@@ -215,7 +217,8 @@ async def test_a_restore_names_a_home_that_came_and_left_after_the_backup(
             monkeypatch.setattr(AsyncClient, "events", Mock(side_effect=Refused("PRUNED", {}, "gone")))
         new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
     assert missed.new_homes == [name]
-    assert f"the ledger has {name}" in imported(new, "home,meter\n,AT3\n", clock).faults[0].sentence
+    again = imported(new, "home,meter\n,AT3\n,AT4\n", clock)
+    assert doubted_names(again) == ["gets home0001 by the order of the rows"] * (name == "home0001")
 
 
 WEEK = [DAYS[0] + timedelta(days=more) for more in range(7)]
