@@ -4,6 +4,7 @@ A side's **word** is all that the other needs from it so far. It is repeated unt
 hash. Taking a word only adds to a trade, so letters may be lost, repeated, or come in any order.
 """
 
+import asyncio
 import secrets
 import time
 from collections.abc import Callable, Sequence
@@ -38,11 +39,19 @@ MOST_UNANSWERED: Final = 20
 """A code drops new offers while it has so many for the future, withdrawn ones too, that the family has
 neither agreed to nor declined. A new code begins anew."""
 
+MOST_RECEIVED: Final = 100
+"""All codes drop new offers while the home has received so many, declined ones too. Each counts until its
+delivery begins; an agreed one until its hold would expire."""
+
 MOST_LAPSED: Final = 200
 """Offers that a home keeps after they came to nothing; the oldest give way."""
 
 LINGER_S: Final = 600
 """How long a key still listens after its trade, to confirm the other side's last word, s."""
+
+LEAST_REST_S, REST_FACTOR = 0.1, 20
+"""After a letter, a home takes no other for this many times the CPU time that it took, and for this long at
+least. Hosted homes share the loop that steers them, and one address's calls to the backbone."""
 
 
 class Word(Record, frozen=True, kw_only=True):
@@ -163,7 +172,9 @@ def _offered(
     first = letter.word.message
     coming = (each for each in trades if each.key == name and at_s < each.delivery.start)
     unanswered = sum(not each.is_agreed and each.left is not each.side for each in coming)
-    if first is None or unanswered >= MOST_UNANSWERED:
+    received = (each for each in trades if each.messages[0].message.sender is not each.side)
+    ends_s = (each.terms.expires_at_s if each.is_agreed else each.delivery.start for each in received)
+    if first is None or unanswered >= MOST_UNANSWERED or sum(at_s < each for each in ends_s) >= MOST_RECEIVED:
         return None
     offer = first.message
     side = Side.BUYER if offer.sender is Side.SELLER else Side.SELLER
@@ -190,6 +201,7 @@ class Post:
         self._desk, self._backbone, self._now_s = desk, backbone, now_s
         self._open: dict[str, tuple[NegotiationKey, Mailbox, AsyncExitStack]] = {}
         self._needed_at: dict[str, float] = {}
+        self._turn = asyncio.Lock()  # keys take turns, so a flood to one does not shut out the others
 
     async def listen(self, names: set[str]) -> None:
         """Receive under these keys, and soon under no others; raise `BackboneError`."""
@@ -224,10 +236,20 @@ class Post:
             async with mailbox.next_content() as content:
                 try:
                     letter = decode(content, TradeLetter)
-                    trade = take_letter(self._desk, name, key, letter, int(self._now_s()))
+                    trade = await self._take(name, key, letter)
                     if trade is not None and letter.confirms is None:
                         await self.send(trade, letter.word.digest)
                 except (MalformedRecord, IdentityRejected, MessageRefused) as error:
                     log.debug("letter refused", reason=type(error).__name__)
                 except Exception as error:  # noqa: BLE001 - such as a full disk; the sender repeats it
                     log.warning("letter not taken", reason=str(error))
+
+    async def _take(self, name: str, key: NegotiationKey, letter: TradeLetter) -> DeskTrade | None:
+        """Store a letter in its turn, and rest; return its trade as it is then."""
+        async with self._turn:
+            began_s = time.thread_time()
+            try:
+                trade = take_letter(self._desk, name, key, letter, int(self._now_s()))
+            finally:
+                await asyncio.sleep(max(REST_FACTOR * (time.thread_time() - began_s), LEAST_REST_S))
+        return trade and self._desk.trade(trade.trade_id)

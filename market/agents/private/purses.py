@@ -160,9 +160,9 @@ class AgentPurses(PurseOwner):
         amount_nano = purse_for(trade.terms.amount_nano, self._home.amounts_nano)
         if amount_nano is None:
             return Obstacle.LARGER_PURSE
-        term = (await self.nodes()).term.number
-        term = min(term, max(each.term for each in trade.payees))
-        if trade.terms.expires_at_s > (await self._term(term)).ends_at_s:
+        newest = (await self.nodes()).term.number
+        term = max((each.term for each in trade.payees if each.term <= newest), default=None)
+        if term is None or trade.terms.expires_at_s > (await self._term(term)).ends_at_s:
             return Obstacle.NEIGHBOUR  # its purses are of no use
         orders = self.wallet.unsigned().items()
         order_id = next((name for name, (it, *_) in orders if it.place[:2] == (term, amount_nano)), None)

@@ -1,5 +1,6 @@
 """One private trade as a home keeps it, from the first offer to the declaration."""
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -165,6 +166,23 @@ class DeskTrade(Record, frozen=True, kw_only=True):
 def delivery_of(terms: Terms) -> range:
     """Return the seconds of delivery under some terms."""
     return range(terms.starts_at_s, terms.expires_at_s - SETTLE_WITHIN_S)
+
+
+def most_sold_w(trades: Iterable[DeskTrade], delivery: range) -> float:
+    """Return the highest power that a home's sales take within a time, W.
+
+    A sale counts from the home's offer or consent on, as the buyer needs nothing more to pay for it.
+    """
+    sales = [
+        each
+        for each in trades
+        if each.side is Side.SELLER and each.left is None and (each.paid is not None or not each.is_closed)
+        if each.is_agreed or not each.negotiation.my_turn
+    ]
+    return max(
+        sum(each.terms.energy_wh * 3_600 / len(each.delivery) for each in sales if at_s in each.delivery)
+        for at_s in delivery[::QUARTER_S]
+    )
 
 
 def is_usual(terms: Terms) -> bool:

@@ -11,7 +11,7 @@ from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.private.facts import CENT_NANO_PER_WH
-from market.agents.private.trade import MOST_NANO_PER_WH, MOST_WH, NAME_LETTERS, DeskTrade
+from market.agents.private.trade import MOST_NANO_PER_WH, MOST_WH, NAME_LETTERS, DeskTrade, most_sold_w
 from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages, TooManyNegotiations
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show
@@ -119,7 +119,7 @@ def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
     if minutes not in MINUTES or start_s not in site.starts():
         raise FormError(gettext("Choose a time that has not begun, and how long it lasts."))
     delivery, (energy_wh, price) = range(start_s, start_s + 60 * minutes), _read_terms()
-    _require_possible(site, side, energy_wh, price, delivery)
+    _require_possible(site, trade_id, side, energy_wh, price, delivery)
     try:
         return site.desk.offer(
             form.get("code", ""),
@@ -145,12 +145,12 @@ def _answer(site: DeskSite, trade: DeskTrade) -> None:
         if action == "end":
             desk.leave(trade.trade_id, at_s=site.now_s)
         elif action == "accept":
-            terms = trade.terms
-            _require_possible(site, trade.side, terms.energy_wh, terms.price_nano_per_wh, trade.delivery)
+            energy_wh, price = trade.terms.energy_wh, trade.terms.price_nano_per_wh
+            _require_possible(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
             desk.accept(trade.trade_id, answers=answers, at_s=site.now_s)
         elif action == "counter":
             energy_wh, price = _read_terms()
-            _require_possible(site, trade.side, energy_wh, price, trade.delivery)
+            _require_possible(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
             desk.counter(
                 trade.trade_id, answers=answers, energy_wh=energy_wh, price_nano_per_wh=price, at_s=site.now_s
             )
@@ -175,7 +175,9 @@ def _read_terms() -> tuple[int, int]:
     return round(energy_kwh * WH_PER_KWH), round(cents * CENT_NANO_PER_WH)
 
 
-def _require_possible(site: DeskSite, side: Side, energy_wh: int, price: int, delivery: range) -> None:
+def _require_possible(
+    site: DeskSite, trade_id: str, side: Side, energy_wh: int, price: int, delivery: range
+) -> None:
     """Refuse terms that neither money nor a meter could make possible; those may come until delivery."""
     calendar, household = site.calendar, site.household
     if not site.may_trade or not all(household.takes_part(calendar.day(at_s)) for at_s in delivery[::900]):
@@ -184,8 +186,13 @@ def _require_possible(site: DeskSite, side: Side, energy_wh: int, price: int, de
         raise FormError(gettext("Your agent's key is revoked. Let it trade again under Home, Keys."))
     if any(calendar.start_of(at_s) != at_s for at_s in (delivery.start, delivery.stop)):
         raise FormError(gettext("Your meter counts in longer steps than this time. Choose whole hours."))
-    if energy_wh > household.connection_kw * WH_PER_KWH * len(delivery) / 3_600:
+    connection_w, hours = household.connection_kw * WH_PER_KWH, len(delivery) / 3_600
+    if energy_wh > connection_w * hours:
         raise FormError(gettext("This is more than your connection carries in that time."))
+    others = (each for each in site.desk.trades() if each.trade_id != trade_id)
+    if side is Side.SELLER and energy_wh > (connection_w - most_sold_w(others, delivery)) * hours:
+        # The hold node would refuse its declaration, and the buyer would pay both purse and bill.
+        raise FormError(gettext("With your other sales at that time, this is too much for your connection."))
     if side is Side.BUYER and energy_wh * price > (most_nano := max(site.amounts_nano, default=0)):
         raise FormError(
             gettext("One trade may cost at most %(amount)s. Buy in several parts.", amount=money(most_nano))

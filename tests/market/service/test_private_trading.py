@@ -16,6 +16,8 @@ from typer.testing import CliRunner
 from werkzeug.serving import make_server
 
 from market.agents.private.desk import TradeDesk
+from market.agents.private.purses import AgentPurses
+from market.agents.private.trade import PayeePurse
 from market.at_home import joining
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink
@@ -262,6 +264,38 @@ async def test_a_replaced_key_opens_no_later_purse_and_its_own_are_emptied(tmp_p
         await town.until(lambda: [each.purses().total_nano for each in desks] == [0, EURO])
         paid_nano = drawn_wh(tmp_path, "h2")[9] * 120_000
         assert [await town.balance_nano(each) for each in ("bea", "carl")] == [paid_nano, EURO - paid_nano]
+
+
+async def test_a_seller_whose_purses_are_of_no_open_term_makes_its_buyer_order_none(tmp_path):
+    async with street(tmp_path) as town:
+        north, bea, carl, noon = town.north, town.family("bea"), town.family("carl"), hour(12)
+        await give_money(north, "carl", 5 * EURO)
+        carl.offer(bea.code(), noon)
+        await town.until(lambda: bea.trade(noon, stage="your-turn"))
+        unopened = [PayeePurse(term=2, purse=f"north.{'a' * 64}")]
+        with patch.object(AgentPurses, "open_payees", return_value=unopened):
+            bea.answer(noon)
+            await town.until(lambda: desk_of(north.town, "carl").trades()[0].payees)
+            await town.step()
+        assert carl.trade(noon, stage="agreed", waits_for="neighbour")
+        assert await town.balance_nano("carl") == 5 * EURO
+
+
+async def test_a_page_sells_no_more_at_a_time_than_the_hold_node_lets_the_home_declare(tmp_path):
+    async with street(tmp_path) as town:
+        bea, carl, noon = town.family("bea"), town.family("carl"), hour(12)
+        code, sale = carl.code(), {"side": "sell", "price_ct": "1"}
+        bea.offer(code, noon, energy_kwh="16", minutes=120, **sale)  # 8 of its 14 kW
+        assert "With your other sales" in bea.offer(code, hour(13), 422, energy_kwh="7", **sale).text
+        bea.offer(code, hour(14), energy_kwh="14", **sale)
+        carl.offer(bea.code(), hour(13), energy_kwh="7", price_ct="1")
+        await town.until(lambda: bea.trade(hour(13), stage="your-turn"))
+        bea.answer(hour(13), status=422)
+        bea.answer(hour(13), "counter", 422, energy_kwh="6,5", price_ct="1")
+        bea.answer(noon, "end")
+        asked = {"energy_kwh": "14", "price_ct": "1", "answers": bea.trade(hour(13))["answers"]}
+        for _ in range(2):  # a form that is sent twice does not count against itself
+            bea.answer(hour(13), "counter", **asked)
 
 
 @contextmanager

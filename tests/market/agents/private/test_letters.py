@@ -1,8 +1,13 @@
 """Two homes' folders, between which the tests carry the letters."""
 
+import asyncio
+from contextlib import asynccontextmanager, nullcontext
+from itertools import count
+
 import pytest
 from msgspec.structs import replace
 
+from chaincode.api.records import encode
 from identity.errors import IdentityRejected
 from market.agents.private import desk as desks
 from market.agents.private import letters
@@ -170,3 +175,50 @@ def test_a_damaged_file_is_named_and_old_trades_go_with_their_keys(ann, bob):
     (ann.path / "trades" / f"{running.trade_id}.json").write_text("{")
     with pytest.raises(Unreadable, match=f"{running.trade_id}.json: is damaged"):
         ann.trades()
+
+
+def test_neither_declining_nor_new_codes_let_a_home_pile_up_offers(ann, bob, monkeypatch):
+    monkeypatch.setattr(letters, "MOST_RECEIVED", 2)
+
+    def offered(at_s):
+        terms = TERMS | {"at_s": at_s, "delivery": range(at_s + 900, at_s + 1_800)}
+        letter = written(ann, ann.offer(bob.new_code(), Side.BUYER, **terms))
+        return take_letter(bob, bob.code_key(), bob.key(bob.code_key()), letter, at_s)
+
+    declined, accepted = offered(NOW_S), offered(NOW_S)
+    bob.leave(declined.trade_id, at_s=NOW_S)
+    bob.accept(accepted.trade_id, answers=accepted.answers, at_s=NOW_S)
+    assert offered(NOW_S) is None
+    assert [offered(NOW_S + 900) is not None for _ in range(2)] == [True, False]
+
+
+async def test_a_flood_of_letters_to_many_keys_takes_a_small_share_of_the_loop(ann, bob, monkeypatch):
+    content, events = encode(written(ann, ann.offer(bob.code(), Side.BUYER, **TERMS))), []
+    is_enough, turn = asyncio.Event(), asyncio.sleep
+
+    class Flooded(nullcontext):
+        def __init__(self, *_):
+            super().__init__(self)
+
+        @asynccontextmanager
+        async def next_content(self):
+            await turn(0)
+            if len(events) >= 6:
+                is_enough.set()
+            yield content
+
+    async def rest(pause_s):
+        events.append("rest")
+        await turn(0)
+        events.append(pause_s)
+
+    monkeypatch.setattr(letters, "Mailbox", Flooded)
+    monkeypatch.setattr(letters, "take_letter", lambda *_: events.append("letter"))
+    monkeypatch.setattr(letters.time, "thread_time", count().__next__)  # each letter takes a second
+    monkeypatch.setattr(asyncio, "sleep", rest)
+    bob.new_code()
+    post = letters.Post(bob, None, lambda: NOW_S)
+    await post.listen({each.name for each in bob.path.glob("keys/*")})
+    await is_enough.wait()
+    await post.close()
+    assert events[:6] == ["letter", "rest", 20] * 2
