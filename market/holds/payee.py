@@ -3,6 +3,7 @@
 from contextlib import suppress
 from typing import Final
 
+from chaincode.api import NotFound
 from chaincode.api.records import organisation_of
 from chaincode.escrow.offers import Offered, OfferRef, check_sale
 from chaincode.escrow.records import HoldRoot, PurseRef, PurseView
@@ -13,6 +14,7 @@ from identity.transparency_log import verify_inclusion
 from market.holds.errors import PaymentRefused
 from market.holds.home import Payment, PurseOwner
 from market.holds.ledger import read_root
+from network.client import Refused
 
 SETTLE_S: Final = 3_600
 """Least time between the end of delivery and a commitment's expiry that a payee accepts, s."""
@@ -23,7 +25,7 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
 
     Raises
     ------
-    PaymentRefused : it is for another deal or payee, or expires too early
+    PaymentRefused : it is for another deal or payee, expires too early, or is out of an unknown purse
     NodeRefused, OtherPurpose, SoldOut : it names an offer that does not cover it
     ProofRefused, TooFewVotes : no quorum of hold nodes holds it
     """
@@ -54,7 +56,12 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
             raise PaymentRefused("the ledger does not know the purse, and its opening is missing")
     else:
         amount_nano, issuer = held.opening.amount_nano, organisation_of(commitment.purse)
-        series = await home.series(commitment.term, amount_nano, issuer)
+        try:
+            series = await home.series(commitment.term, amount_nano, issuer)
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+            raise PaymentRefused(f"{issuer} signs no purses of {amount_nano} nano") from refusal
         verify_opening(home.chain_id, commitment.purse, held.opening, series)
     return commitment_id(home.chain_id, commitment)
 

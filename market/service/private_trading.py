@@ -17,6 +17,7 @@ from market.holds.declarations import Countersignature, TradeSide, countersign
 from market.holds.folder import HoldFolder
 from market.holds.home import Payment
 from market.negotiation.routing import Backbone
+from market.service.health.moment import some_of
 from market.service.market import Market
 from market.town.folder import Town
 from network.client import Refused
@@ -134,7 +135,7 @@ class HostedTraders:
                 stack.push_async_callback(self._traders.popitem()[1].close)
 
     async def step(self) -> None:
-        """Let each trader do what it can; no home holds up another's step. Then raise the first failure."""
+        """Let each trader do what it can; no home holds up another's step. Then name all that failed."""
         market = self._market
         self._facts = facts = self._facts or trading_facts(market.town)
         homes = sorted(each.parent.name for each in (market.town.path / PRIVATE).glob("*/keys"))
@@ -143,11 +144,14 @@ class HostedTraders:
         if looks := market.clock.seconds() > self._looked_s + LOOK_S:
             self._looked_s = market.clock.seconds()
         steps = (self._step(home, facts, looks=looks) for home in homes)
-        for home, error in zip(homes, await asyncio.gather(*steps, return_exceptions=True), strict=True):
-            if isinstance(error, WattloomError):
-                raise TradingFailed(f"{home}: {reason_of(error)}") from error
-            if error is not None:
-                raise error
+        errors = await asyncio.gather(*steps, return_exceptions=True)
+        if not (failed := {home: error for home, error in zip(homes, errors, strict=True) if error}):
+            return
+        first, *others = failed
+        if not isinstance(error := failed[first], WattloomError):
+            raise error
+        more = f"; trades of {some_of(others)} fail too" if others else ""
+        raise TradingFailed(f"{first}: {reason_of(error)}{more}") from error
 
     async def _step(self, home: str, facts: TradingFacts, *, looks: bool) -> None:
         market = self._market

@@ -33,6 +33,9 @@ async def test_a_payee_can_check_what_a_home_has_committed(town):
         others = replace(payment, deal=replace(agreed, payee="south." + "0" * 64))
         with pytest.raises(PaymentRefused):
             await check_payment(bob, others)
+        unsigned = replace(payment.held, opening=replace(payment.held.opening, amount_nano=7))
+        with pytest.raises(PaymentRefused, match="no purses of 7 nano"):
+            await check_payment(bob, replace(payment, held=unsigned))
         few = replace(payment, held=replace(payment.held, votes=payment.held.votes[:2]))
         with pytest.raises(TooFewVotes):
             await check_payment(bob, few)

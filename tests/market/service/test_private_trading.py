@@ -31,7 +31,7 @@ from market.holds.wallet import Wallet
 from market.replay.holds import give_money, play_neighbour
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
-from market.service.private_trading import HostedHome, desk_of
+from market.service.private_trading import HostedHome, TradingFailed, desk_of
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.test_pairing import code_of
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
@@ -296,6 +296,15 @@ async def test_a_page_sells_no_more_at_a_time_than_the_hold_node_lets_the_home_d
         asked = {"energy_kwh": "14", "price_ct": "1", "answers": bea.trade(hour(13))["answers"]}
         for _ in range(2):  # a form that is sent twice does not count against itself
             bea.answer(hour(13), "counter", **asked)
+
+
+async def test_one_homes_fault_hides_no_other_homes(tmp_path):
+    async with street(tmp_path) as town:
+        for home in ("bea", "carl"):
+            town.family(home).code()
+            (desk_of(town.north.town, home).path / "trades" / "damaged.json").write_text("{")
+        with pytest.raises(TradingFailed, match=r"bea: .*is damaged.*; trades of carl fail too"):
+            await town.step()
 
 
 @contextmanager
