@@ -1,5 +1,6 @@
 """The parties of an invoice: the utility, and its customers with their bank details and languages."""
 
+import unicodedata
 from datetime import date
 from enum import StrEnum
 from pathlib import Path
@@ -210,6 +211,11 @@ def _refuse_slips(customers: Customers) -> None:
         if customer.since and customer.until and customer.until < customer.since:
             what = f"{customer.until} is before since {customer.since}; write the home's last day"
             raise WrongField(("homes", home, "until"), what)
+
+
+def plain_iban(iban: str) -> str:
+    """Return an IBAN as banks read it; the check of its digits also passes those of other scripts."""
+    return "".join(str(unicodedata.decimal(each, each)) for each in stdnum.iban.compact(iban))
 
 
 def is_qr_iban(iban: str) -> bool:

@@ -12,7 +12,7 @@ import yaml
 from identity import files
 from market.billing.bank.swiss import FRANCS
 from market.billing.choices import Choice, with_choice
-from market.billing.customers import MAX_CUSTOMERS_BYTES, Utility, is_qr_iban
+from market.billing.customers import MAX_CUSTOMERS_BYTES, Utility, is_qr_iban, plain_iban
 from market.billing.invoicing.numbering import last_number
 from market.office import second_person
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
@@ -70,7 +70,7 @@ def save_community(town: Town, records: Records, cells: Cells, by: ChangeAuthor)
             fields["vat_treatments"] = _treatments(town, before, cells)
         if before and is_account_locked(town):
             for name in ACCOUNT:
-                if stdnum.iban.compact(fields[name]) != stdnum.iban.compact(known[name]):
+                if plain_iban(fields[name]) != plain_iban(known[name]):
                     raise BadCells([CellProblem("only the operator can change it, in customers.yaml", name)])
         text = form.read_text(file, max_bytes=MAX_CUSTOMERS_BYTES) if written else ""
         kept = parse_texts(text)["utility"] if written else _of_new_community(town)

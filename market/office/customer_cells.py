@@ -8,7 +8,7 @@ import stdnum.bic
 import stdnum.iban
 from msgspec.structs import asdict
 
-from market.billing.customers import Customer, Language, Mandate
+from market.billing.customers import Customer, Language, Mandate, plain_iban
 from market.data.meter_table.words import fold
 from market.office.cells import (
     BadCells,
@@ -166,7 +166,7 @@ def _lost_zeros(text: str, known: str) -> bool:
 
 
 def _iban(cell: str, column: str) -> str:
-    iban = str(stdnum.iban.compact(read_id(cell, column)))
+    iban = plain_iban(read_id(cell, column))
     if iban and not stdnum.iban.is_valid(iban):
         raise CellProblem("%(text)s is no valid IBAN; compare it with the bank's card", column, text=cell)
     return iban

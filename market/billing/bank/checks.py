@@ -121,10 +121,11 @@ def check_account(customer: Customer, utility: Utility | None) -> list[FieldFaul
 
 def check_in_francs(customer: Customer, utility: Utility | None) -> list[FieldFault]:
     """Return the faults that block a payout in CHF, which goes from one Swiss account to another."""
-    faults = []
+    faults = list[FieldFault]()
     for prefix, party in (("", customer), ("utility.", utility)):
         if party is None or not party.iban:
             continue
+        faults += _digit_faults(party, prefix)
         if not swiss.is_swiss(party.iban) or is_qr_iban(party.iban):
             what = "payouts in CHF need a Swiss IBAN that is no QR-IBAN; enter one, or settle it by hand"
             faults.append(FieldFault(f"{prefix}iban", what))
@@ -175,7 +176,13 @@ def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, FieldFault]:
     return faults
 
 
+def _digit_faults(party: Utility | Customer, prefix: str = "") -> Iterator[FieldFault]:
+    if not stdnum.iban.compact(party.iban).isascii():
+        yield FieldFault(f"{prefix}iban", "has digits that banks cannot read; type it again with 0 to 9")
+
+
 def _account_faults(party: Utility | Customer) -> Iterator[FieldFault]:
+    yield from _digit_faults(party)
     country = country_of(party.iban)
     if country not in SEPA:
         yield FieldFault("iban", f"{country} is outside SEPA; name an account in SEPA, or none")

@@ -13,7 +13,7 @@ import stdnum.iso11649
 from stdnum.iso7064 import mod_97_10
 from text_unidecode import unidecode
 
-from market.billing.customers import Customer, Utility, is_qr_iban
+from market.billing.customers import Customer, Utility, is_qr_iban, plain_iban
 
 FRANCS: Final = "CHF"
 COUNTRIES: Final = ("CH", "LI")
@@ -41,7 +41,7 @@ def is_swiss(iban: str) -> bool:
 
 def qr_account(utility: Utility) -> str:
     """Return the account that the utility's QR-bills name."""
-    return stdnum.iban.compact(utility.qr_iban or utility.iban)
+    return plain_iban(utility.qr_iban or utility.iban)
 
 
 def reference_of(utility: Utility, number: int) -> str:

@@ -21,6 +21,7 @@ from sqlalchemy.exc import OperationalError
 from identity.credentials import ClientIdentity, load_pem, to_pem
 from market.agents.household import FormerMeter
 from market.billing.bank.orders import read_orders
+from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
 from market.office import bank_files, second_person
 from market.office.bank import BankDesk
@@ -190,6 +191,19 @@ def test_a_fee_whose_name_imitates_another_fee_is_logged(tmp_path):
     earlier = logged(ask("market changes", town.path))
     edit(town, "tariff.yaml", both, '{name: "A, amount: 9), (name: B", amount: 1}')
     assert len(logged(ask("market changes", town.path))) == len(earlier) + 1
+
+
+def test_ibans_in_the_digits_of_another_script_are_stored_as_banks_read_them(staff, town):
+    def in_arabic(iban):
+        return iban[:2] + "".join(chr(0x660 + int(each)) for each in iban[2:4]) + iban[4:]
+
+    carl, qr_iban = staff("carl"), "CH4431999123000889012"
+    change(carl, "ann", iban=in_arabic(NEW))
+    carl.post("/office/community", data={"iban": in_arabic(OLD), "qr_iban": in_arabic(qr_iban)})
+    with closing(town.records()) as records:
+        found = customers_of(town, records)
+    assert (found.homes["ann"].iban, found.utility.iban) == (NEW, OLD)
+    assert qr_account(found.utility) == qr_iban
 
 
 def test_an_edit_of_the_sharing_key_is_logged(town):

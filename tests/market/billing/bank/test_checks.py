@@ -7,8 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank import rules
-from market.billing.bank.checks import check_customer, check_utility, postal_address, shared_mandates
-from market.billing.customers import Mandate
+from market.billing.bank.checks import (
+    check_customer,
+    check_in_francs,
+    check_utility,
+    postal_address,
+    shared_mandates,
+)
+from market.billing.customers import Customer, Mandate
 from tests.market.billing.hamlet import CUSTOMERS, TODAY
 
 UTILITY, ANN, BOB = CUSTOMERS.utility, CUSTOMERS.homes["ann"], CUSTOMERS.homes["bob"]
@@ -96,6 +102,13 @@ def test_debits_are_handed_in_two_banking_days_ahead():
 def test_faults_name_their_fields(changes, fields):
     faults = check_customer(replace(ANN, **changes), today=TODAY, utility=UTILITY)
     assert [each.field for each in faults] == fields
+
+
+def test_a_stored_iban_with_digits_of_another_script_is_a_named_fault():
+    iban = "CH\N{ARABIC-INDIC DIGIT NINE}300762011623852957"
+    customer = Customer(name="Ann", address=("Weg 1", "8001 Zürich"), iban=iban, bic="POFICHBE")
+    assert [each.field for each in check_customer(customer, today=TODAY)] == ["iban"]
+    assert [each.field for each in check_in_francs(customer, None)] == ["iban"]
 
 
 def test_a_collection_keeps_a_mandate_alive():
