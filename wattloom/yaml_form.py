@@ -26,6 +26,7 @@ __all__ = [
 ]
 
 _MOST_REPEATED: Final = 200_000
+_MOST_REPEATED_CHARACTERS: Final = 4_000_000
 _TAG: Final = "tag:yaml.org,2002:"
 _NOT_DECIMAL: Final = re.compile(r"[-+]?0[0-9_]+|.*:.*")
 """YAML 1.1 takes 012 for ten, and 1:30 for ninety."""
@@ -118,7 +119,14 @@ def read_form(
 
     `check` raises `WrongField` for what is refused in a file, though stored records may hold it.
     """
-    node, tree = _load(_as_typed(read_text(path, max_bytes=max_bytes)), _TextLoader)
+    return parse_form(read_text(path, max_bytes=max_bytes), record, check=check)
+
+
+def parse_form(
+    text: str, record: type[RecordT], *, check: Callable[[RecordT], None] | None = None
+) -> RecordT:
+    """Do `read_form` with a file's text."""
+    node, tree = _load(_as_typed(text), _TextLoader)
     with _locating(node):
         found = fill_record(tree, record)
         if check is not None:
@@ -128,7 +136,12 @@ def read_form(
 
 def read_stored(path: Path, record: type[RecordT]) -> RecordT:
     """Read a file whose meaning must never change: letter for letter, and with the numbers of YAML 1.1."""
-    node, tree = _load(read_text(path), _StoredLoader)
+    return parse_stored(read_text(path), record)
+
+
+def parse_stored(text: str, record: type[RecordT]) -> RecordT:
+    """Do `read_stored` with a file's text."""
+    node, tree = _load(text, _StoredLoader)
     with _locating(node):
         return fill_record(tree, record)
 
@@ -164,18 +177,22 @@ def _load(text: str, kind: type[_StoredLoader]) -> tuple[yaml.Node | None, Any]:
     with _explaining(text):
         loader = kind(text)
         node = loader.get_single_node()
-        if node is not None and "*" in text and _unfolded(node, {}) > _MOST_REPEATED + 2 * len(text):
+        values, characters = _unfolded(node, {}) if node is not None and "*" in text else (0, 0)
+        if max(values - _MOST_REPEATED, characters - _MOST_REPEATED_CHARACTERS) > 2 * len(text):
             raise FieldError(WHOLE_FILE, "repeats too many values by aliases; write them out")
         return node, None if node is None else loader.construct_document(node)
 
 
-def _unfolded(node: yaml.Node, known: dict[int, int]) -> int:
-    """Count a node's values with each alias written out; ten lines of aliases can stand for a billion."""
-    if isinstance(node, yaml.CollectionNode) and id(node) not in known:
-        known[id(node)] = 1  # for an alias within its own anchor
+def _unfolded(node: yaml.Node, known: dict[int, tuple[int, int]]) -> tuple[int, int]:
+    """Count a node's values and characters with each alias written out; ten lines can stand for a billion."""
+    if not isinstance(node, yaml.CollectionNode):
+        return 1, len(node.value)
+    if id(node) not in known:
+        known[id(node)] = 1, 0  # for an alias within its own anchor
         inner = chain.from_iterable(node.value) if isinstance(node, yaml.MappingNode) else node.value
-        known[id(node)] += sum(_unfolded(each, known) for each in inner)
-    return known.get(id(node), 1)
+        sizes = [_unfolded(each, known) for each in inner]
+        known[id(node)] = 1 + sum(values for values, _ in sizes), sum(length for _, length in sizes)
+    return known[id(node)]
 
 
 @contextmanager

@@ -1,11 +1,9 @@
 """The prices of a community that has no agenda: a form's cells, and the tariff file that they make."""
 
 import re
-import tempfile
 from collections.abc import Iterable, Sequence
 from datetime import date
 from decimal import Decimal
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -18,8 +16,9 @@ from market.billing.invoicing.months import months_later
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
 from market.office.change_log import changing_tariff
 from market.office.invoice_runs.progress import forget_preview
+from market.office.tariff_text import parse_tariff
 from market.tariffs.charges import Charge, ChargePart, EnergyFrom, Fixed, JoiningFee, MeterFee, Rate
-from market.tariffs.files import published_names, read_tariff
+from market.tariffs.files import published_names
 from market.tariffs.history import followed_by
 from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import Tariff, TariffError
@@ -152,7 +151,7 @@ def save_tariff_text(
     if settings.tariff in published_names():
         remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
         raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
-    tariff, before = _parse(text, settings.tariff), town.sharing_key()
+    tariff, before = parse_tariff(text.encode(), settings.tariff), town.sharing_key()
     if tariff.spot is not None:
         raise TariffError(f"{tariff.name}: this market has no spot prices; remove spot")
     town.require_usable(tariff)
@@ -197,15 +196,6 @@ def _first_day(cell: str, free: date) -> date:
     if first < free:
         raise CellProblem("days before %(day)s are billed, and keep their prices", "first", day=free)
     return first
-
-
-def _parse(text: str, shown_as: str) -> Tariff:
-    with tempfile.TemporaryDirectory(prefix="wattloom-") as folder:
-        (file := Path(folder) / "tariff.yaml").write_text(text, encoding="utf-8")
-        try:
-            return read_tariff(file).with_spot(None)
-        except TariffError as error:
-            raise TariffError(str(error).replace(str(file), shown_as)) from error
 
 
 def _dump(record: object) -> str:

@@ -2,10 +2,8 @@
 
 import dataclasses
 import hashlib
-import tempfile
 from collections.abc import Iterator
 from datetime import date, timedelta
-from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -17,9 +15,9 @@ from market.billing.bills.key import make_period
 from market.office.change_log import changing_tariff, command_user, line_label
 from market.office.invoice_runs.months import MorePrices
 from market.office.tariff_entry import first_day, follow_tariff_file, read_next
+from market.office.tariff_text import parse_tariff
 from market.office.today import market_today
-from market.tariffs.files import published_names, read_tariff
-from market.tariffs.history import require_clock
+from market.tariffs.files import published_names
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.marketable import require_marketable, require_rules
 from market.tariffs.mistakes import doubts
@@ -118,7 +116,7 @@ def enter_tariff(
     if town.settings.tariff in published_names():
         remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
         raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
-    tariff, file = _parse(text, shown_as), town.path / town.settings.tariff
+    tariff, file = parse_tariff(text, shown_as), town.path / town.settings.tariff
     follow_tariff_file(town, today)  # a change that has begun is not replaced
     noted, kept = read_next(town), town.tariffs.newest()
     waiting = noted.waiting if noted else None
@@ -161,11 +159,11 @@ def require_openable(town: Town, tariff: Tariff, *, today: date) -> None:
 
     Raises
     ------
-    TariffError : another clock, currency or VAT, or days of the coming week without prices
+    TariffError : another clock, currency, VAT or way of billing, or days of the coming week without prices
     BillingError : the sharing key does not fit the prices
     """
     settings, key, kept = town.settings, town.sharing_key(), town.tariffs.newest()
-    require_clock(tariff, settings.zone)
+    town.require_usable(tariff)
     town.tariffs.require_fit(tariff)
     first = today + timedelta(days=1 if kept is None else AHEAD + 1)
     for day in (first + timedelta(days=ahead) for ahead in range(366)):
@@ -175,15 +173,6 @@ def require_openable(town: Town, tariff: Tariff, *, today: date) -> None:
         make_period(
             holding, key, first=day, days=1, slot_s=settings.slot_s, organisation=settings.organisation
         )
-
-
-def _parse(text: bytes, shown_as: str) -> Tariff:
-    with tempfile.TemporaryDirectory(prefix="wattloom-") as folder:
-        (file := Path(folder) / "tariff.yaml").write_bytes(text)
-        try:
-            return read_tariff(file).with_spot(None)
-        except TariffError as error:
-            raise TariffError(str(error).replace(str(file), shown_as)) from error
 
 
 def _require_same_places(town: Town, tariff: Tariff, shown_as: str) -> None:

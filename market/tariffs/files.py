@@ -1,5 +1,6 @@
 """Tariff files: a utility's own, and the published ones that come with Wattloom."""
 
+from functools import lru_cache
 from pathlib import Path
 
 from market.tariffs.errors import NoPrice as NoPrice
@@ -7,8 +8,8 @@ from market.tariffs.errors import TariffError as TariffError
 from market.tariffs.mistakes import refuse_mistakes
 from market.tariffs.sources import PriceSource
 from market.tariffs.tariff import Tariff
-from wattloom.form import FieldError
-from wattloom.yaml_form import read_form, read_stored
+from wattloom.form import FieldError, read_text
+from wattloom.yaml_form import parse_form, parse_stored
 
 PUBLISHED = Path(__file__).parent / "published"
 
@@ -39,9 +40,15 @@ def read_tariff(name_or_file: str | Path, *, stored: bool = False) -> Tariff:
         known = ", ".join(published_names())
         raise TariffError(f"{name_or_file}: is neither a file nor a published tariff; those are {known}")
     try:
-        found = read_stored(file, Tariff) if stored else read_form(file, Tariff, check=refuse_mistakes)
+        found = _parsed(read_text(file), stored=stored)
     except FieldError as error:
         raise TariffError(error.in_file(file)) from error
     if found.spot is None:
         return found
     return found.with_spot(PriceSource(found.spot, file.parent, zone=found.zone, currency=found.currency))
+
+
+@lru_cache(maxsize=64)
+def _parsed(text: str, *, stored: bool) -> Tariff:
+    """Check each text once: a large one takes seconds, and pages and duties read it again and again."""
+    return parse_stored(text, Tariff) if stored else parse_form(text, Tariff, check=refuse_mistakes)

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
+from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +20,7 @@ from market.tariffs.files import read_tariff
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.tariffs.times import Validity
 from wattloom import DAY_S
+from wattloom.form import MAX_FILE_BYTES
 
 DAY: Final = timedelta(days=1)
 
@@ -62,9 +64,8 @@ class TariffHistory:
 
     def add(self, tariff: Tariff, first: date) -> None:
         """Store a tariff as valid from the day `first`."""
-        text = yaml.safe_dump(msgspec.to_builtins(tariff), sort_keys=False, allow_unicode=True)
         files.make_folder(self.path)
-        inventory.write(self._file(first), FIRST_LINE + text.encode() + LAST_LINE + b"\n", mode=files.PUBLIC)
+        inventory.write(self._file(first), _copy_of(tariff), mode=files.PUBLIC)
 
     def take_back(self, first: date) -> None:
         """Forget the tariff that was to begin on a day, if there is one."""
@@ -89,6 +90,21 @@ class TariffHistory:
 
     def _file(self, first: date) -> Path:
         return self.path / f"{first}.yaml"
+
+
+def _copy_of(tariff: Tariff) -> bytes:
+    fields = msgspec.to_builtins(tariff)
+    text = yaml.safe_dump(fields, sort_keys=False, allow_unicode=True)
+    if "\N{NEXT LINE}" in text:  # unless it is escaped, PyYAML reads it back as a space
+        text = yaml.safe_dump(fields, sort_keys=False)
+    return FIRST_LINE + text.encode() + LAST_LINE + b"\n"
+
+
+@lru_cache(maxsize=4)
+def require_small_copy(tariff: Tariff) -> None:
+    """Raise `TariffError` if a tariff's copy could not be read back; it may be larger than its file."""
+    if len(_copy_of(tariff)) > MAX_FILE_BYTES:
+        raise TariffError(f"{tariff.name}: is too large to be kept; shorten its texts")
 
 
 def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:

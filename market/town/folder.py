@@ -28,7 +28,7 @@ from market.agents.household import Household
 from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
 from market.tariffs.files import published_names, read_tariff
-from market.tariffs.history import TariffHistory, require_clock
+from market.tariffs.history import TariffHistory, require_clock, require_small_copy
 from market.tariffs.marketable import require_one_tariff, require_shared_only
 from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
@@ -262,6 +262,7 @@ class Town:
             require_shared_only(tariff)
         else:
             require_one_tariff(tariff)
+            require_small_copy(tariff)
 
     def earliest_day(self, today: date) -> date:
         """Return the first day whose bills a change of homes or meters can still correct."""

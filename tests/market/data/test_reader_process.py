@@ -232,3 +232,10 @@ def test_a_form_whose_aliases_stand_for_millions_of_values_is_refused(repeated):
     assert len(parse_texts("\n".join(["a0: &a0 {b: c}", *lines[:2]]))) == 3
     with pytest.raises(FieldError, match="repeats too many values by aliases"):
         parse_texts("\n".join(["a0: &a0 {b: c}", *lines]))
+
+
+def test_a_form_whose_aliases_repeat_one_long_text_is_refused():
+    text = f"[&a {'x' * 10_000}"
+    assert len(parse_texts(f"{text}{', *a' * 100}]")) == 101
+    with pytest.raises(FieldError, match="repeats too many values by aliases"):
+        parse_texts(f"{text}{', *a' * 1_000}]")

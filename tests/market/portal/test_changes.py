@@ -29,11 +29,13 @@ from market.office.change_log import author_of, follow_files, log_action
 from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
+from market.office.prices import save_tariff_text
 from market.portal.office.changes import logged_text
 from market.portal.people.accounts import Accounts, Role
 from market.replay.meters import example_manufacturer
 from market.service.health.checks import town_checks
 from market.service.mailing import keep_logging
+from market.tariffs.tariff import TariffError
 from market.town.agenda import events_of
 from market.town.folder import Town
 from market.town.mail import NoMailServer, NotSent
@@ -191,6 +193,36 @@ def test_a_fee_whose_name_imitates_another_fee_is_logged(tmp_path):
     earlier = logged(ask("market changes", town.path))
     edit(town, "tariff.yaml", both, '{name: "A, amount: 9), (name: B", amount: 1}')
     assert len(logged(ask("market changes", town.path))) == len(earlier) + 1
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ({"meter_fees": [{"name": "Meter", "per_month": 5}]}, "only the official split"),
+        pytest.param({"source": "\t" * 600_000}, "too large to be kept", marks=pytest.mark.long),
+    ],
+)
+def test_a_tariff_that_the_market_could_not_use_is_not_entered(staff, town, fields, words):
+    before = (town.path / "tariff.yaml").read_text()
+    text = yaml.safe_dump(yaml.safe_load(before) | fields, width=10**7).replace("\\t", "\t")
+    answer = staff("carl").post("/office/tariff", data={"text": text})
+    assert (answer.status_code, words in answer.text) == (422, True)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("page", ["tariff", "prices"])
+def test_a_tariff_that_takes_too_long_to_read_is_refused(staff, town, tmp_path, monkeypatch, page):
+    monkeypatch.setattr("market.office.tariff_text.READING_S", 1)
+    tariff = yaml.safe_load((town.path / "tariff.yaml").read_text())
+    line = {"name": "N", "part": "energy", "energy_from": "any", "cents_per_kwh": 1, "days": "mon"}
+    tariff["charges"] += [line] * 400
+    text = yaml.safe_dump(tariff | {"tariffs": [{"name": f"t{n}"} for n in range(100)]})
+    if page == "tariff":
+        assert "too much memory or time" in staff("carl").post("/office/tariff", data={"text": text}).text
+    else:
+        split = make_community(tmp_path / "split")
+        with closing(split.records()) as records, pytest.raises(TariffError, match="too much memory or time"):
+            save_tariff_text(split, records, text, author_of("carl"))
 
 
 def test_ibans_in_the_digits_of_another_script_are_stored_as_banks_read_them(staff, town):

@@ -4,6 +4,7 @@ from itertools import pairwise
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from market.local_time import time_zone
 from market.tariffs.files import published_names, read_tariff
@@ -48,6 +49,21 @@ def test_a_tariff_is_kept_as_it_was_stated(tmp_path, name):
     history, stated = TariffHistory(tmp_path / "tariffs"), read_tariff(name)
     history.add(stated, stated.valid_from)
     assert history.newest() == history.joined() == stated
+
+
+def test_a_text_with_an_unusual_line_end_is_kept_as_it_was_stated(tmp_path):
+    stated, history = replace(read_tariff(published_names()[0]), source="a\x85b"), TariffHistory(tmp_path)
+    history.add(stated, date(2026, 1, 1))
+    assert history.newest() == stated
+
+
+def test_a_copy_is_checked_once_for_each_content(tmp_path):
+    stated, history = read_tariff(published_names()[0]), TariffHistory(tmp_path)
+    history.add(stated, date(2026, 1, 1))
+    assert history.newest() is history.newest()
+    file = tmp_path / "2026-01-01.yaml"
+    file.write_text(file.read_text().replace(f"currency: {stated.currency}", "currency: XTS"))
+    assert history.newest().currency == "XTS"
 
 
 def test_a_tariff_needs_the_markets_clock_all_year_round():
