@@ -167,5 +167,25 @@ def printable(text: str) -> str:
     return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in text)
 
 
+def spelled_out(name: str) -> str:
+    r"""Return a sign-in name in which whatever could imitate another name is a code, such as `zoe\u0308`.
+
+    That is a repeated space, a backslash, and anything but ASCII and whole Latin letters beside a Latin one.
+    """
+    is_own_script = unicodedata.is_normalized("NFKC", name) and not any(map(_is_latin, name))
+
+    def spelled(found: re.Match[str]) -> str:
+        sign = found[0]
+        if not sign.isascii() and (is_own_script or _is_latin(sign)):
+            return sign
+        return f"\\u{ord(sign):04x}" if sign <= "\uffff" else f"\\U{ord(sign):08x}"
+
+    return re.sub(r"[^ -~]|\\|(?<= ) (?= *[^ ])", spelled, name)
+
+
+def _is_latin(sign: str) -> bool:
+    return unicodedata.name(sign, "").startswith("LATIN") and unicodedata.is_normalized("NFKC", sign)
+
+
 def _short(text: str) -> str:
     return printable(text if len(text) <= 80 else f"{text[:77]}...")

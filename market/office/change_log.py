@@ -441,9 +441,12 @@ def _tariff_texts(tariff: Tariff) -> dict[str, str]:
 
 def line_label(part: str, naming: Texts) -> str:
     """Join a tariff line's name and times. A name of several words is quoted: it could imitate the times."""
-    name = naming.get("name", "")
-    quoted = {"name": _quoted(name)} if re.search(r'[\s"]', name) else {}
-    return " ".join([part, *{**naming, **quoted}.values()])
+    return " ".join([part, *(as_one_word(it) if field == "name" else it for field, it in naming.items())])
+
+
+def as_one_word(name: str) -> str:
+    """Quote a typed name of several words, so that it imitates nothing that stands beside it."""
+    return _quoted(name) if re.search(r'[\s"]', name) else name
 
 
 def _quoted(text: str) -> str:

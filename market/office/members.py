@@ -18,6 +18,7 @@ from market.billing.customers import Customer
 from market.data.meter_ids import ungrouped
 from market.data.splits.points import PointDirection
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
+from market.office.change_log import as_one_word
 from market.office.customer_cells import customer_from
 from market.office.home_table import Row
 from market.town.records.change_log import FieldChange
@@ -105,7 +106,8 @@ def point_changes(before: Sequence[MeteringPoint], after: Sequence[MeteringPoint
 
 def _told(point: MeteringPoint) -> str:
     price = "" if point.cents_per_kwh is None else f" {point.cents_per_kwh.normalize():f} ct/kWh"
-    return f"{point.point} {point.direction} {point.since}..{point.until or ''}{price} {point.tariff}".strip()
+    days, tariff = f"{point.since}..{point.until or ''}", as_one_word(point.tariff)
+    return f"{point.point} {point.direction} {days}{price} {tariff}".strip()
 
 
 def _by_member(

@@ -10,7 +10,7 @@ from identity import files
 from market.commands.market.customers import Folder, Semicolons
 from market.local_time import local_time
 from market.office import change_notices, second_person
-from market.office.cells import printable
+from market.office.cells import printable, spelled_out
 from market.office.change_log import command_user
 from market.office.changes_list import ChangesList, is_known, list_changes
 from market.town.folder import Town
@@ -74,7 +74,7 @@ def _show(town: Town, found: ChangesList) -> None:
         (
             each.number,
             f"{local_time(each.at_s, town.settings.zone):%Y-%m-%d %H:%M}",
-            printable(f"{each.by.way} {each.by.name}".strip()),
+            printable(f"{each.by.way} {spelled_out(each.by.name)}".strip()),
             f"{each.subject} {each.home}".strip(),
             *map(printable, (field.column, field.before, field.after)),
         )

@@ -140,7 +140,7 @@ def invite(
     town, becomes = Town(folder), Role(role)
     accounts = Accounts.of(town)
     if lost:
-        account = accounts.account(accounts.stored_name(lost))
+        account = accounts.account(accounts.listed_name(lost))
         if account is None:
             fail(f"--lost {lost}: there is no such account")
         lost, home, becomes = account.name, account.home, account.role

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from market.local_time import local_time
+from market.office.cells import spelled_out
 from market.town.folder import Town
 from wattloom.terminal import AsJson, Commands, fail, show_json, show_table, tell, warn
 
@@ -43,7 +44,9 @@ def users(
         show_json(found)
         return
     if found.users:
-        show_table(("name", "role", "home"), [(e.name, e.role.value, e.home) for e in found.users])
+        show_table(
+            ("name", "role", "home"), [(spelled_out(e.name), e.role.value, e.home) for e in found.users]
+        )
     else:
         typer.echo("no user is found; `wattloom market invite` makes a link for one")
     _show_links(town, found.links, "open links")
@@ -68,14 +71,16 @@ def remove_user(
         if not dry_run:
             records.require_writable()
         try:
-            removal = accounts.remove(accounts.stored_name(name), now_s=int(time.time()), save=not dry_run)
+            removal = accounts.remove(accounts.listed_name(name), now_s=int(time.time()), save=not dry_run)
         except AccountError:
             fail(f"{name[:100]!r}: there is no such account; see `wattloom market users {folder}`")
         if not dry_run:
             log_removal(records, command_user(), removal)
         has_keys = keeps_keys(town, records, removal.account)
     account, done = removal.account, "would remove" if dry_run else "removed"
-    typer.echo(f"{done} {account.name} ({', '.join(filter(None, (account.role.value, account.home)))})")
+    typer.echo(
+        f"{done} {spelled_out(account.name)} ({', '.join(filter(None, (account.role.value, account.home)))})"
+    )
     for guest in removal.guests:
         typer.echo(f"{done} {guest} (guest, {account.home})")
     _show_links(town, removal.links, "links that end with it; invite these people again")

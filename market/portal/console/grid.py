@@ -40,7 +40,7 @@ bp.add_app_template_global(calls_of)
 bp.add_app_template_global(can_be_called)
 
 MOST_MINUTES: Final = 25 * 60
-LOGGED: Final = ("programme", "group", "start", "end", "minutes", "kw", "import_kw", "export_kw", "test")
+LOGGED: Final = ("programme", "group", "start", "end", "minutes", "kw", "import_kw", "export_kw")
 """The fields of the forms, as the log of changes keeps them."""
 
 
@@ -127,6 +127,7 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
         )
     else:
         texts = {"action": done} | {name: request.form.get(name, "").strip() for name in LOGGED}
+        texts["test"] = "1" if "test" in request.form else ""  # it counts whatever its value
         log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
         return redirect(url_for(".show", done=done), code=303)
     return render_template("grid.html", figures=_figures(), refusal=problem), status

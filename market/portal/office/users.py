@@ -6,6 +6,7 @@ from typing import Final
 from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
+from market.office.cells import spelled_out
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
@@ -18,6 +19,7 @@ from market.portal.people.users import Users, keeps_keys, log_removal, log_withd
 
 bp = Blueprint("users", __name__)
 bp.before_request(require_staff)
+bp.add_app_template_global(spelled_out)
 
 SHOWN: Final = 200
 """Rows of each table on the page; the JSON has all."""

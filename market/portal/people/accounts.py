@@ -27,6 +27,7 @@ from sqlalchemy import (
 from werkzeug.security import check_password_hash, generate_password_hash
 
 from market import inventory
+from market.office.cells import spelled_out
 from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
 from market.portal.money.stated_prices import PriceBook
 from market.portal.notices.subscriptions import Subscriptions
@@ -283,6 +284,11 @@ class Accounts:
         padded = plain.ljust(LONGEST_NAME)
         spellings = (padded, plain) if len(typed) >= LONGEST_NAME else (plain, padded)
         return next((each for each in spellings if self._row(each) is not None), plain)
+
+    def listed_name(self, typed: str) -> str:
+        """Do `stored_name` for an operator, who may copy a name as lists spell it out."""
+        listed = (each.name for each in self.everybody() if each.name != typed == spelled_out(each.name))
+        return next(listed, None) or self.stored_name(typed)
 
     def sign_in(self, name: str, password: str) -> Account | None:
         """Return the account if the password is right; an unknown name takes as long as a wrong password."""

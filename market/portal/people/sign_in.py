@@ -6,6 +6,7 @@ from typing import Final
 from flask import Blueprint, abort, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
 
+from market.office.cells import spelled_out
 from market.office.change_log import log_console_account, log_first_sign_in
 from market.portal.context import the_portal
 from market.portal.language import gettext
@@ -143,7 +144,7 @@ def accept(code: str) -> ResponseReturnValue:
     if used and used.home and not used.account and (used.role is Role.HOME or not used.invited_by):
         log_first_sign_in(the_portal().town, the_portal().records, account.home)
     elif used and not used.home and not used.account:
-        log_console_account(the_portal().records, f"{account.name} ({account.role})")
+        log_console_account(the_portal().records, f"{spelled_out(account.name)} ({account.role})")
     start_session(account)
     return redirect(first_page(account), code=303)
 

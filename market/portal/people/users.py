@@ -4,6 +4,7 @@ import time
 
 import msgspec
 
+from market.office.cells import spelled_out
 from market.portal.people.accounts import Account, Accounts, OpenLink, Removal, Role
 from market.town.folder import Town
 from market.town.records import Records
@@ -45,7 +46,10 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
 def log_removal(records: Records, by: ChangeAuthor, removal: Removal) -> None:
     """Write a removed account and its guests into the log of changes."""
     account = removal.account
-    names = [f"{account.name} ({account.role})", *(f"{each} ({Role.GUEST})" for each in removal.guests)]
+    names = [
+        f"{spelled_out(account.name)} ({account.role})",
+        *(f"{each} ({Role.GUEST})" for each in removal.guests),
+    ]
     _log(records, by, account.home, FieldChange("user", ", ".join(names), ""))
 
 

@@ -10,6 +10,7 @@ import time
 from contextlib import closing
 from dataclasses import replace
 from datetime import date
+from decimal import Decimal
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -23,12 +24,14 @@ from market.agents.household import FormerMeter
 from market.billing.bank.orders import read_orders
 from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
+from market.data.splits.points import PointDirection
 from market.office import bank_files, second_person
 from market.office.bank import BankDesk
 from market.office.change_log import author_of, follow_files, log_action
 from market.office.change_notices import GIVE_UP_S, send_notices
 from market.office.customers import customers_of
 from market.office.importing import import_homes, one_row
+from market.office.members import point_changes
 from market.office.prices import save_tariff_text
 from market.portal.office.changes import logged_text
 from market.portal.people.accounts import Accounts, Role
@@ -41,6 +44,7 @@ from market.town.folder import Town
 from market.town.mail import NoMailServer, NotSent
 from market.town.meters import trust_manufacturer
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, NoticeState
+from market.town.records.points import MeteringPoint
 from tests.market.backup.towns import june_town, live
 from tests.market.office.official import import_members, make_community, point_id
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
@@ -195,6 +199,13 @@ def test_a_fee_whose_name_imitates_another_fee_is_logged(tmp_path):
     assert len(logged(ask("market changes", town.path))) == len(earlier) + 1
 
 
+def test_a_point_whose_tariff_imitates_its_price_is_logged():
+    priced = MeteringPoint(
+        point="AT1", direction=PointDirection.GENERATION, since=date(2025, 1, 1), cents_per_kwh=Decimal(9)
+    )
+    assert list(point_changes([priced], [structs.replace(priced, cents_per_kwh=None, tariff="9 ct/kWh")]))
+
+
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
@@ -223,6 +234,26 @@ def test_a_tariff_that_takes_too_long_to_read_is_refused(staff, town, tmp_path, 
         split = make_community(tmp_path / "split")
         with closing(split.records()) as records, pytest.raises(TariffError, match="too much memory or time"):
             save_tariff_text(split, records, text, author_of("carl"))
+
+
+@pytest.mark.parametrize(
+    ("name", "twin", "shown"),
+    [
+        ("zoë", "zoe\N{COMBINING DIAERESIS}", r"zoe\u0308"),
+        ("carl", "\N{CYRILLIC SMALL LETTER ES}arl", r"\u0441arl"),
+        ("jo b", "jo  b", r"jo \u0020b"),
+    ],
+)
+def test_a_clerk_whose_name_looks_like_a_colleagues_is_told_apart(staff, portal, town, name, twin, shown):
+    colleague = staff(name)
+    change(staff(twin), "ann", iban=NEW)
+    assert f"<b>{shown}</b>" in colleague.get(PAGE).text
+    users = colleague.get("/office/users").text
+    assert all(f'class="long">{each}</th>' in users for each in (name, shown))
+    for command in ("changes", "users"):
+        assert shown in attempt(f"market {command}", town.path).stdout
+    assert shown in attempt("market remove-user", town.path, shown).stdout
+    assert [each.name for each in portal.accounts.everybody()] == [name]
 
 
 def test_ibans_in_the_digits_of_another_script_are_stored_as_banks_read_them(staff, town):

@@ -98,8 +98,9 @@ def test_padding_hides_no_value_of_a_form_from_the_log(console):
 
 def test_staff_test_the_reserve_from_the_next_slot(console):
     assert "Test now" in console.staff.get("/console/grid").text
-    form = {"programme": "reserve", "start": "2024-06-07T16:00+01:00", "test": "1"}
+    form = {"programme": "reserve", "start": "2024-06-07T16:00+01:00", "test": ""}
     assert console.staff.post("/console/grid/call", data=form).status_code == 303
+    assert console.staff.get("/office/changes.json").json["changes"][0]["fields"][-1]["column"] == "test"
     assert events_of(console)[0]["calls"] == [
         {"start_s": at(TODAY, 17), "end_s": at(TODAY, 18), "is_test": True}
     ]
