@@ -51,8 +51,8 @@ class LedgerViews:
         self._chain_id = chain_id
         self._terms: dict[int, Term] = {}
         self._series: dict[SeriesRef, Series] = {}
-        self._views: OrderedDict[str, PurseView] = OrderedDict()
-        self._opened: OrderedDict[str, Opening] = OrderedDict()
+        self._views: OrderedDict[tuple[str, int], PurseView] = OrderedDict()  # callers choose the term
+        self._opened: OrderedDict[tuple[str, int], Opening] = OrderedDict()
 
     async def term(self, number: int) -> Term:
         """Return a term; raise `Refused` if there is none, or `NotAnswered`."""
@@ -74,8 +74,8 @@ class LedgerViews:
         """
         purse, term = commitment.purse, commitment.term
         if opening is not None:
-            await self._check_opening(purse, term, opening)
-        view = self._views.get(purse)
+            await self.check_opening(purse, term, opening)
+        view = self._views.get((purse, term))
         if view is None and opening is not None and commitment.number == 1:
             view = PurseView(purse=Purse(purse=purse, term=term), balance_nano=0, block_time_s=0)
         view = view or await self.ask(purse, term)
@@ -88,20 +88,21 @@ class LedgerViews:
         view = await self.client.evaluate(
             "escrow:read_purse", PurseRef(purse=purse, term=term), whole(PurseView)
         )
-        _remember(self._views, purse, view)
+        _remember(self._views, (purse, term), view)
         return view
 
-    async def _check_opening(self, purse: str, term: int, opening: Opening) -> None:
-        if self._opened.get(purse) == opening:
+    async def check_opening(self, purse: str, term: int, opening: Opening) -> None:
+        """Verify that its organisation has signed a purse; raise as `purse` does."""
+        if self._opened.get((purse, term)) == opening:
             return
         named = SeriesRef(organisation=organisation_of(purse), term=term, amount_nano=opening.amount_nano)
         if named not in self._series:
             self._series[named] = await self.client.evaluate("escrow:read_series", named, whole(Series))
         verify_opening(self._chain_id, purse, opening, self._series[named])
-        _remember(self._opened, purse, opening)
+        _remember(self._opened, (purse, term), opening)
 
 
-def _remember(known: OrderedDict[str, Fact], purse: str, fact: Fact) -> None:
+def _remember(known: OrderedDict[tuple[str, int], Fact], purse: tuple[str, int], fact: Fact) -> None:
     known.pop(purse, None)
     known[purse] = fact
     if len(known) > MAX_PURSES:

@@ -36,6 +36,7 @@ from market.holds.database import SqlBooks
 from market.holds.declarations import IN_BROWSER, Declaration, verify_declaration
 from market.holds.errors import DeclarationRefused, NotCovered, NotRelayed
 from market.holds.ledger import LedgerViews
+from market.holds.relaying import require_stake
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
 from market.holds.statements import verify_recovery
@@ -137,6 +138,7 @@ class HoldService:
         client, function = self._ledger.client, f"escrow:{request.function}"
         if request.function in SUBMITTED:
             argument = decode(request.arguments, SUBMITTED[request.function])
+            await require_stake(self._chain_id, self._ledger, argument)
             return wire.RelayResponse(result=(await client.submit(function, argument)).data)
         if request.function in ASKED:
             asked, answer = ASKED[request.function]

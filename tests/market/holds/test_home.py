@@ -4,12 +4,15 @@ import time
 import pytest
 from msgspec.structs import replace
 
+from chaincode.api import Record
 from chaincode.escrow.errors import TooFewVotes
-from chaincode.escrow.records import Purse
+from chaincode.escrow.records import Exit, OrderRef, Purse, Withdraw
 from market.holds.errors import NodeRefused, NoPurse, PaymentRefused, PurseSpoiled
+from market.holds.ledger import LedgerViews
 from market.holds.ordering import fill_purses, renew_purse
 from market.holds.payee import check_payment, prove_payment
 from market.holds.wallet import SECRET_FILE, Wallet
+from network.client import AsyncClient
 from tests.market.holds.town import UNIT, deal, fill, running_nodes, running_town, soon
 from wattloom import DAY_S
 
@@ -52,6 +55,49 @@ async def test_a_payment_out_of_an_offer_that_there_is_not_is_refused_before_del
         with pytest.raises(NodeRefused) as refusal:
             await check_payment(bob, payment)
         assert refusal.value.code == "NOT_FOUND"
+
+
+async def test_a_node_puts_nothing_into_a_block_for_a_caller_without_money_at_stake(town, monkeypatch):
+    async with town.home("ann") as ann:
+        await fill(ann)
+        purse, term, way = ann.wallet.purses()[-1], town.term.number, Exit(party_id="north.ann")
+        await ann.withdraw(purse.name, 1)
+        spent, nodes, submitted = ann.wallet.promises(purse.name)[-1].held, await ann.nodes(), []
+        real = AsyncClient.submit
+
+        def submit(client, function, *more, **named):
+            submitted.append(function)
+            return real(client, function, *more, **named)
+
+        monkeypatch.setattr(AsyncClient, "submit", submit)
+        forged = replace(spent, commitment=replace(spent.commitment, number=2))
+        for function, request, code in (
+            ("withdraw", Withdraw(held=spent, exit=way), "NUMBER_USED"),
+            ("withdraw", Withdraw(held=forged, exit=way), "PROOF_REFUSED"),
+            ("cancel_order", OrderRef(term=term, organisation="north", order_id="ab" * 32), "NOT_FOUND"),
+        ):
+            with pytest.raises(NodeRefused) as refusal:
+                await nodes.relay(function, request, Record)
+            assert refusal.value.code == code
+        with pytest.raises(NodeRefused):
+            await ann.reclaim(ann.wallet.open_for_payments(term))
+        assert not {"escrow:withdraw", "escrow:cancel_order", "escrow:reclaim"}.intersection(submitted)
+        await fill(ann)
+        for each in (each for each in ann.wallet.purses() if each.opening):  # a used one, and a new one
+            with pytest.raises(NodeRefused) as refusal:
+                await ann.reclaim(each.name)
+            assert refusal.value.code == "TERM_OVER"
+
+
+async def test_asking_for_a_purse_under_another_term_does_not_count_its_opening_twice(town):
+    async with town.home("ann") as ann:
+        await fill(ann)
+        purse = ann.wallet.purses()[-1]
+        await ann.withdraw(purse.name, 1)
+        commitment = replace(ann.wallet.promises(purse.name)[-1].held.commitment, number=2)
+        views = LedgerViews(ann.chain_id, ann.client)
+        await views.ask(purse.name, commitment.term + 1)
+        assert (await views.purse(commitment, purse.opening)).balance_nano == UNIT - 1
 
 
 async def test_a_purse_promises_no_more_than_it_has(town):
