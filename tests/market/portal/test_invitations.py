@@ -15,8 +15,8 @@ from market.portal import server
 from market.portal.office import invitations
 from market.portal.people import inviting
 from tests.market.portal.browsers import running_portal
+from tests.market.portal.changes.conftest import change, edit, logged, portal, staff, town  # noqa: F401 - fixtures
 from tests.market.portal.conftest import PASSWORD
-from tests.market.portal.test_changes import change, edit, logged, portal, staff, town  # noqa: F401 - fixtures
 from tests.market.portal.test_notices import mail_server
 from wattloom.processes import check_stop
 
