@@ -37,7 +37,16 @@ app = Commands(
     "the currency.",
     panels={
         "Wallet": ("init", "order", "list", "renew", "withdraw", "reclaim"),
-        "A trade, step by step": ("receive", "pay", "check", "prove", "settle", "declare"),
+        "A trade, step by step": (
+            "receive",
+            "pay",
+            "check",
+            "prove",
+            "announce",
+            "check-seller",
+            "settle",
+            "declare",
+        ),
     },
 )
 
@@ -230,6 +239,26 @@ def prove(folder: Folder, payment: PaymentFile, passphrase_file: PassphraseFile 
         typer.echo(f"{organisation}: root {root.root} over {root.commitments} commitments covers it")
     if not found:
         fail("no root on the ledger covers it yet: ask again in some minutes", exit_code=1)
+
+
+@app.command()
+def announce(folder: Folder, payment: PaymentFile, passphrase_file: PassphraseFile = None) -> None:
+    """Seller: declare the sale before it is paid, so that the buyer can rely on it."""
+    given = _read(payment, Payment)
+    _run(folder, passphrase_file, lambda home: home.announce(given))
+    typer.echo("announced: the sale counts as declared once it is paid")
+
+
+@app.command()
+def check_seller(folder: Folder, payment: PaymentFile, passphrase_file: PassphraseFile = None) -> None:
+    """Buyer: verify that the seller has announced the sale, before your meter signs the receipt.
+
+    Else you may pay the seller, and your utility for the same energy.
+    """
+    given = _read(payment, Payment)
+    if not _run(folder, passphrase_file, lambda home: home.is_announced(given)):
+        fail("not announced: give no receipt until the seller has run `wattloom purse announce`", exit_code=1)
+    typer.echo("announced: your own declaration will be enough")
 
 
 @app.command()

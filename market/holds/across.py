@@ -11,7 +11,7 @@ from it which trades were declared together, and so may be one home's.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from itertools import pairwise
 from typing import Annotated, Final
@@ -23,7 +23,7 @@ from chaincode.api import NotFound, Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import HexDigest, Name, encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
-from chaincode.escrow.records import HoldNode, TermNumber
+from chaincode.escrow.records import HoldNode, Paid, PaidRef, TermNumber
 from chaincode.existence.errors import ProofRefused
 from chaincode.registry.membership import rejections_as
 from chaincode.registry.records import Home, HomeId, Signature
@@ -44,6 +44,9 @@ STEP_WH: Final = 10_000
 
 ASKED_S: Final = 90 * DAY_S
 """How long after delivery a trade can still be agreed on: about as long as bills can be corrected."""
+
+SALES_AT_A_TIME: Final = 200
+"""Sales at one time beside which a home can announce no other: announcing is free, and comparing is slow."""
 
 AT_ONCE: Final = 500
 HOUR_S: Final = 3_600
@@ -94,9 +97,50 @@ class Agreements:
         DeclarationRefused : with what it has sold at that time it is too much, or it is another home's trade
         Refused, NotAnswered : an unregistered home sells to another organisation's, or there is no answer
         """
+        await self.count_announced([trade.commitment_id])
         seller = await self._seller(trade) if trade.energy_wh < 0 else None
         check = None if seller is None else partial(self._require_carried, trade, seller)
         await asyncio.to_thread(self._trades.add, trade, check)
+
+    async def announce(self, sale: PrivateTrade) -> None:
+        """Store a sale before its payment, and keep room for all its energy in the seller's connection.
+
+        Raises
+        ------
+        DeclarationRefused : as `declare`; or the seller is not registered now, so no bill would count it
+        NotAnswered : the ledger does not answer
+        """
+        named = HomeId(party_id=sale.party_id)
+        try:
+            seller = await self._ledger.client.evaluate("registry:read_home", named, whole(Home))
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+            raise DeclarationRefused(f"{sale.party_id} is no registered home; ask your utility") from refusal
+
+        def check() -> None:
+            if len(self._trades.sales_during(sale)) >= SALES_AT_A_TIME:
+                raise DeclarationRefused(f"{sale.party_id} has {SALES_AT_A_TIME} sales in that time already")
+            self._require_carried(sale, seller)
+
+        await asyncio.to_thread(self._trades.forget_unpaid, int(self._ledger.clock.contracts_s()) - ASKED_S)
+        await asyncio.to_thread(self._trades.add, sale, check, is_paid=False)
+
+    async def count_announced(self, commitment_ids: Collection[str]) -> None:
+        """Turn those announced sales that the ledger has paid into declared ones."""
+        for sale in await asyncio.to_thread(self._trades.unpaid, commitment_ids):
+            asked = PaidRef(term=sale.term, commitment_id=sale.commitment_id)
+            try:
+                paid = await self._ledger.client.evaluate("escrow:read_paid", asked, Paid)
+            except Refused as refusal:
+                if refusal.code != NotFound.code:
+                    raise
+            else:
+                await asyncio.to_thread(self._trades.note_paid, paid)
+
+    async def has_sale(self, commitment_id: str, payer: str) -> bool:
+        """Tell whether the payment of a commitment out of the purse `payer` would count as a home's sale."""
+        return await asyncio.to_thread(self._trades.has_sale, commitment_id, payer)
 
     async def _seller(self, trade: PrivateTrade) -> Home | None:
         """Return the home that sells, also if it has moved out since; None if the ledger never had it."""
@@ -190,6 +234,7 @@ class Agreements:
         )
         with rejections_as(ProofRefused):
             VerifyingKey(node.public_key).verify(question.signature, statement)
+        await self.count_announced(names)
         sold, total_wh = await asyncio.to_thread(
             self._trades.trades_with, TradeSide.SOLD, buyer, term, set(names)
         )

@@ -19,16 +19,18 @@ from sqlalchemy import (
     String,
     Table,
     bindparam,
+    delete,
     func,
     insert,
     not_,
     or_,
     select,
+    true,
     update,
 )
 
 from chaincode.api.records import decode, encode
-from chaincode.escrow.records import Held
+from chaincode.escrow.records import Held, Paid
 from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import DeclarationRefused
 from market.holds.rule import BookEntry
@@ -67,6 +69,9 @@ trades = Table(
     Column("ends_at_s", BigInteger, nullable=False),
     Column("agreed", Boolean, nullable=False),  # with the partner, if that is another organisation
     Column("price_nano_per_wh", BigInteger),
+    Column(
+        "paid", Boolean, nullable=False, server_default=true()
+    ),  # else only announced, with all its energy
 )
 """The private trades that the organisation's homes have declared: `declarations.PrivateTrade`."""
 
@@ -78,7 +83,12 @@ _ALL: Final = select(holds.c.held).where(holds.c.purse == bindparam("purse")).or
 _ONE: Final = select(holds.c.held).where(
     holds.c.purse == bindparam("purse"), holds.c.number == bindparam("number")
 )
-_TWICE: Final = select(trades.c.commitment_id).group_by(trades.c.commitment_id).having(func.count() == 2)
+_TWICE: Final = (
+    select(trades.c.commitment_id)
+    .where(trades.c.paid)
+    .group_by(trades.c.commitment_id)
+    .having(func.count() == 2)
+)
 _COMPLETE: Final = or_(trades.c.agreed, trades.c.commitment_id.in_(_TWICE))
 _ADD: Final = insert(holds)
 _CERTIFY: Final = (
@@ -167,7 +177,9 @@ class DeclaredTrades:
     def __init__(self, database: HoldDatabase) -> None:
         self._database = database
 
-    def add(self, trade: PrivateTrade, check: Callable[[], None] | None = None) -> None:
+    def add(
+        self, trade: PrivateTrade, check: Callable[[], None] | None = None, *, is_paid: bool = True
+    ) -> None:
         """Store a declared trade; raise `DeclarationRefused` if another home has declared it.
 
         `check` may raise to refuse it. No process stores another trade between the two.
@@ -178,9 +190,28 @@ class DeclaredTrades:
             mine = trades.c.commitment_id == trade.commitment_id, trades.c.purse == trade.purse
             known = connection.execute(select(trades.c.party_id).where(*mine)).scalar_one_or_none()
             if known is None:
-                connection.execute(insert(trades), to_builtins(trade) | {"agreed": False})
+                connection.execute(insert(trades), to_builtins(trade) | {"agreed": False, "paid": is_paid})
             elif known != trade.party_id:
                 raise DeclarationRefused("another home has declared this trade")
+
+    def unpaid(self, commitment_ids: Collection[str]) -> list[PrivateTrade]:
+        """Return the announced sales among `commitment_ids` whose payment the node has not seen."""
+        return self._list(trades.c.commitment_id.in_(commitment_ids), not_(trades.c.paid))
+
+    def note_paid(self, paid: Paid) -> None:
+        """Turn an announced sale, if there is one, into the declaration of what was paid for."""
+        with self._database.writing() as connection:
+            announced = trades.c.commitment_id == paid.commitment_id, not_(trades.c.paid)
+            connection.execute(update(trades).where(*announced).values(paid=True, energy_wh=-paid.energy_wh))
+
+    def forget_unpaid(self, before_s: int) -> None:
+        """Delete the announcements of deliveries that ended before a time, and have no known payment."""
+        with self._database.writing() as connection:
+            connection.execute(delete(trades).where(not_(trades.c.paid), trades.c.ends_at_s < before_s))
+
+    def has_sale(self, commitment_id: str, payer: str) -> bool:
+        """Tell whether a home has announced or declared the sale that the purse `payer` pays."""
+        return bool(self._list(trades.c.commitment_id == commitment_id, trades.c.purse != payer))
 
     def sold_during_wh(self, trade: PrivateTrade) -> int:
         """Return the Wh that the home's other sales deliver during `trade`, assuming an even flow."""
@@ -189,13 +220,13 @@ class DeclaredTrades:
         )
 
     def sales_during(self, trade: PrivateTrade) -> list[PrivateTrade]:
-        """Return the home's other sales that overlap `trade`."""
+        """Return the home's other sales that overlap `trade`, announced ones too."""
         others = trades.c.party_id == trade.party_id, trades.c.commitment_id != trade.commitment_id
         overlap = trades.c.starts_at_s < trade.ends_at_s, trades.c.ends_at_s > trade.starts_at_s
         return self._list(*others, *overlap, trades.c.energy_wh < 0)
 
     def sold_by(self, purse: str) -> set[str]:
-        """Return the IDs of the commitments that were declared as sales paid into `purse`."""
+        """Return the IDs of the commitments that were announced or declared as sales paid into `purse`."""
         with self._database.reading() as connection:
             found = select(trades.c.commitment_id).where(trades.c.purse == purse, trades.c.energy_wh <= 0)
             return set(connection.execute(found).scalars())
@@ -242,7 +273,7 @@ class DeclaredTrades:
         """
         energy_wh = trades.c.energy_wh if side is TradeSide.BOUGHT else -trades.c.energy_wh
         named = trades.c.commitment_id.in_(commitment_ids)
-        alike = trades.c.partner == partner, trades.c.term == term, energy_wh > 0
+        alike = trades.c.partner == partner, trades.c.term == term, energy_wh > 0, trades.c.paid
         with self._database.reading() as connection:
             found = connection.execute(select(trades.c.commitment_id).where(named, *alike)).scalars()
             total = select(func.sum(energy_wh)).where(or_(named, trades.c.agreed), *alike)

@@ -3,6 +3,7 @@
 The utility bills the rest of the home's energy, so it has to know. Nobody else does: a declaration goes to
 the home's organisation alone, and the ledger sees neither it nor the home's name. A home that hides a
 purchase pays the ordinary tariff for it. One that hides a sale gets no new purses for what it has earned.
+Its buyer would pay twice, so a seller announces the sale: it hands in its declaration before the payment.
 """
 
 import time

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18market/holds/holds.proto\x12\x11wattloom.holds.v1\"+\n\x0bHoldRequest\x12\x0c\n\x04held\x18\x01 \x01(\x0c\x12\x0e\n\x06\x62\x65\x66ore\x18\x02 \x03(\x0c\"S\n\x0cHoldResponse\x12\x13\n\tsignature\x18\x01 \x01(\x0cH\x00\x12\x0f\n\x05lacks\x18\x02 \x01(\rH\x00\x12\x12\n\x08\x63onflict\x18\x03 \x01(\x0cH\x00\x42\t\n\x07outcome\"T\n\x0eRecoverRequest\x12\r\n\x05purse\x18\x01 \x01(\t\x12\x0c\n\x04term\x18\x02 \x01(\r\x12\x12\n\npublic_key\x18\x03 \x01(\x0c\x12\x11\n\tsignature\x18\x04 \x01(\x0c\"\x1f\n\x0fRecoverResponse\x12\x0c\n\x04held\x18\x01 \x03(\x0c\"3\n\x0cRelayRequest\x12\x10\n\x08\x66unction\x18\x01 \x01(\t\x12\x11\n\targuments\x18\x02 \x01(\x0c\"\x1f\n\rRelayResponse\x12\x0e\n\x06result\x18\x01 \x01(\x0c\" \n\x10ProveHoldRequest\x12\x0c\n\x04held\x18\x01 \x01(\x0c\"E\n\x11ProveHoldResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x13\n\x0b\x63ommitments\x18\x02 \x01(\x04\x12\x0c\n\x04path\x18\x03 \x03(\x0c\"%\n\x0e\x44\x65\x63lareRequest\x12\x13\n\x0b\x64\x65\x63laration\x18\x01 \x01(\x0c\"\x11\n\x0f\x44\x65\x63lareResponse\"\'\n\x13\x43onfirmSalesRequest\x12\x10\n\x08question\x18\x01 \x01(\x0c\".\n\x14\x43onfirmSalesResponse\x12\x16\n\x0e\x63ommitment_ids\x18\x01 \x03(\t2\xfc\x03\n\x08HoldNode\x12G\n\x04Hold\x12\x1e.wattloom.holds.v1.HoldRequest\x1a\x1f.wattloom.holds.v1.HoldResponse\x12P\n\x07Recover\x12!.wattloom.holds.v1.RecoverRequest\x1a\".wattloom.holds.v1.RecoverResponse\x12J\n\x05Relay\x12\x1f.wattloom.holds.v1.RelayRequest\x1a .wattloom.holds.v1.RelayResponse\x12V\n\tProveHold\x12#.wattloom.holds.v1.ProveHoldRequest\x1a$.wattloom.holds.v1.ProveHoldResponse\x12P\n\x07\x44\x65\x63lare\x12!.wattloom.holds.v1.DeclareRequest\x1a\".wattloom.holds.v1.DeclareResponse\x12_\n\x0c\x43onfirmSales\x12&.wattloom.holds.v1.ConfirmSalesRequest\x1a\'.wattloom.holds.v1.ConfirmSalesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18market/holds/holds.proto\x12\x11wattloom.holds.v1\"+\n\x0bHoldRequest\x12\x0c\n\x04held\x18\x01 \x01(\x0c\x12\x0e\n\x06\x62\x65\x66ore\x18\x02 \x03(\x0c\"S\n\x0cHoldResponse\x12\x13\n\tsignature\x18\x01 \x01(\x0cH\x00\x12\x0f\n\x05lacks\x18\x02 \x01(\rH\x00\x12\x12\n\x08\x63onflict\x18\x03 \x01(\x0cH\x00\x42\t\n\x07outcome\"T\n\x0eRecoverRequest\x12\r\n\x05purse\x18\x01 \x01(\t\x12\x0c\n\x04term\x18\x02 \x01(\r\x12\x12\n\npublic_key\x18\x03 \x01(\x0c\x12\x11\n\tsignature\x18\x04 \x01(\x0c\"\x1f\n\x0fRecoverResponse\x12\x0c\n\x04held\x18\x01 \x03(\x0c\"3\n\x0cRelayRequest\x12\x10\n\x08\x66unction\x18\x01 \x01(\t\x12\x11\n\targuments\x18\x02 \x01(\x0c\"\x1f\n\rRelayResponse\x12\x0e\n\x06result\x18\x01 \x01(\x0c\" \n\x10ProveHoldRequest\x12\x0c\n\x04held\x18\x01 \x01(\x0c\"E\n\x11ProveHoldResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x13\n\x0b\x63ommitments\x18\x02 \x01(\x04\x12\x0c\n\x04path\x18\x03 \x03(\x0c\"%\n\x0e\x44\x65\x63lareRequest\x12\x13\n\x0b\x64\x65\x63laration\x18\x01 \x01(\x0c\"\x11\n\x0f\x44\x65\x63lareResponse\"4\n\x0f\x41nnounceRequest\x12\x13\n\x0b\x64\x65\x63laration\x18\x01 \x01(\x0c\x12\x0c\n\x04held\x18\x02 \x01(\x0c\"\x12\n\x10\x41nnounceResponse\"L\n\x0f\x46indSaleRequest\x12\x12\n\ncommitment\x18\x01 \x01(\x0c\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12\x11\n\tsignature\x18\x03 \x01(\x0c\"$\n\x10\x46indSaleResponse\x12\x10\n\x08is_known\x18\x01 \x01(\x08\"\'\n\x13\x43onfirmSalesRequest\x12\x10\n\x08question\x18\x01 \x01(\x0c\".\n\x14\x43onfirmSalesResponse\x12\x16\n\x0e\x63ommitment_ids\x18\x01 \x03(\t2\xa6\x05\n\x08HoldNode\x12G\n\x04Hold\x12\x1e.wattloom.holds.v1.HoldRequest\x1a\x1f.wattloom.holds.v1.HoldResponse\x12P\n\x07Recover\x12!.wattloom.holds.v1.RecoverRequest\x1a\".wattloom.holds.v1.RecoverResponse\x12J\n\x05Relay\x12\x1f.wattloom.holds.v1.RelayRequest\x1a .wattloom.holds.v1.RelayResponse\x12V\n\tProveHold\x12#.wattloom.holds.v1.ProveHoldRequest\x1a$.wattloom.holds.v1.ProveHoldResponse\x12P\n\x07\x44\x65\x63lare\x12!.wattloom.holds.v1.DeclareRequest\x1a\".wattloom.holds.v1.DeclareResponse\x12S\n\x08\x41nnounce\x12\".wattloom.holds.v1.AnnounceRequest\x1a#.wattloom.holds.v1.AnnounceResponse\x12S\n\x08\x46indSale\x12\".wattloom.holds.v1.FindSaleRequest\x1a#.wattloom.holds.v1.FindSaleResponse\x12_\n\x0c\x43onfirmSales\x12&.wattloom.holds.v1.ConfirmSalesRequest\x1a\'.wattloom.holds.v1.ConfirmSalesResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -51,10 +51,18 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_DECLAREREQUEST']._serialized_end=524
   _globals['_DECLARERESPONSE']._serialized_start=526
   _globals['_DECLARERESPONSE']._serialized_end=543
-  _globals['_CONFIRMSALESREQUEST']._serialized_start=545
-  _globals['_CONFIRMSALESREQUEST']._serialized_end=584
-  _globals['_CONFIRMSALESRESPONSE']._serialized_start=586
-  _globals['_CONFIRMSALESRESPONSE']._serialized_end=632
-  _globals['_HOLDNODE']._serialized_start=635
-  _globals['_HOLDNODE']._serialized_end=1143
+  _globals['_ANNOUNCEREQUEST']._serialized_start=545
+  _globals['_ANNOUNCEREQUEST']._serialized_end=597
+  _globals['_ANNOUNCERESPONSE']._serialized_start=599
+  _globals['_ANNOUNCERESPONSE']._serialized_end=617
+  _globals['_FINDSALEREQUEST']._serialized_start=619
+  _globals['_FINDSALEREQUEST']._serialized_end=695
+  _globals['_FINDSALERESPONSE']._serialized_start=697
+  _globals['_FINDSALERESPONSE']._serialized_end=733
+  _globals['_CONFIRMSALESREQUEST']._serialized_start=735
+  _globals['_CONFIRMSALESREQUEST']._serialized_end=774
+  _globals['_CONFIRMSALESRESPONSE']._serialized_start=776
+  _globals['_CONFIRMSALESRESPONSE']._serialized_end=822
+  _globals['_HOLDNODE']._serialized_start=825
+  _globals['_HOLDNODE']._serialized_end=1503
 # @@protoc_insertion_point(module_scope)

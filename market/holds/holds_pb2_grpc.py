@@ -59,6 +59,16 @@ class HoldNodeStub:
                 request_serializer=market_dot_holds_dot_holds__pb2.DeclareRequest.SerializeToString,
                 response_deserializer=market_dot_holds_dot_holds__pb2.DeclareResponse.FromString,
                 _registered_method=True)
+        self.Announce = channel.unary_unary(
+                '/wattloom.holds.v1.HoldNode/Announce',
+                request_serializer=market_dot_holds_dot_holds__pb2.AnnounceRequest.SerializeToString,
+                response_deserializer=market_dot_holds_dot_holds__pb2.AnnounceResponse.FromString,
+                _registered_method=True)
+        self.FindSale = channel.unary_unary(
+                '/wattloom.holds.v1.HoldNode/FindSale',
+                request_serializer=market_dot_holds_dot_holds__pb2.FindSaleRequest.SerializeToString,
+                response_deserializer=market_dot_holds_dot_holds__pb2.FindSaleResponse.FromString,
+                _registered_method=True)
         self.ConfirmSales = channel.unary_unary(
                 '/wattloom.holds.v1.HoldNode/ConfirmSales',
                 request_serializer=market_dot_holds_dot_holds__pb2.ConfirmSalesRequest.SerializeToString,
@@ -104,6 +114,20 @@ class HoldNodeServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Announce(self, request, context):
+        """Take a seller's declaration before the payment. It counts once the commitment is paid, whatever the seller does then.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FindSale(self, request, context):
+        """Tell the payer of a commitment whether a home of the node's organisation has announced or declared its sale.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ConfirmSales(self, request, context):
         """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy.
         """
@@ -138,6 +162,16 @@ def add_HoldNodeServicer_to_server(servicer, server):
                     servicer.Declare,
                     request_deserializer=market_dot_holds_dot_holds__pb2.DeclareRequest.FromString,
                     response_serializer=market_dot_holds_dot_holds__pb2.DeclareResponse.SerializeToString,
+            ),
+            'Announce': grpc.unary_unary_rpc_method_handler(
+                    servicer.Announce,
+                    request_deserializer=market_dot_holds_dot_holds__pb2.AnnounceRequest.FromString,
+                    response_serializer=market_dot_holds_dot_holds__pb2.AnnounceResponse.SerializeToString,
+            ),
+            'FindSale': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindSale,
+                    request_deserializer=market_dot_holds_dot_holds__pb2.FindSaleRequest.FromString,
+                    response_serializer=market_dot_holds_dot_holds__pb2.FindSaleResponse.SerializeToString,
             ),
             'ConfirmSales': grpc.unary_unary_rpc_method_handler(
                     servicer.ConfirmSales,
@@ -280,6 +314,60 @@ class HoldNode:
             '/wattloom.holds.v1.HoldNode/Declare',
             market_dot_holds_dot_holds__pb2.DeclareRequest.SerializeToString,
             market_dot_holds_dot_holds__pb2.DeclareResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Announce(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.holds.v1.HoldNode/Announce',
+            market_dot_holds_dot_holds__pb2.AnnounceRequest.SerializeToString,
+            market_dot_holds_dot_holds__pb2.AnnounceResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindSale(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.holds.v1.HoldNode/FindSale',
+            market_dot_holds_dot_holds__pb2.FindSaleRequest.SerializeToString,
+            market_dot_holds_dot_holds__pb2.FindSaleResponse.FromString,
             options,
             channel_credentials,
             insecure,

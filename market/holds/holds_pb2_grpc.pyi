@@ -44,6 +44,10 @@ class HoldNodeStub:
     """Prove that the root which this node has recorded on the ledger covers a commitment."""
     Declare: _grpc.UnaryUnaryMultiCallable[_holds_pb2.DeclareRequest, _holds_pb2.DeclareResponse]
     """Take what a home of the node's organisation declares to have traded, so that its bill leaves it out."""
+    Announce: _grpc.UnaryUnaryMultiCallable[_holds_pb2.AnnounceRequest, _holds_pb2.AnnounceResponse]
+    """Take a seller's declaration before the payment. It counts once the commitment is paid, whatever the seller does then."""
+    FindSale: _grpc.UnaryUnaryMultiCallable[_holds_pb2.FindSaleRequest, _holds_pb2.FindSaleResponse]
+    """Tell the payer of a commitment whether a home of the node's organisation has announced or declared its sale."""
     ConfirmSales: _grpc.UnaryUnaryMultiCallable[_holds_pb2.ConfirmSalesRequest, _holds_pb2.ConfirmSalesResponse]
     """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy."""
 
@@ -60,6 +64,10 @@ class HoldNodeAsyncStub(HoldNodeStub):
     """Prove that the root which this node has recorded on the ledger covers a commitment."""
     Declare: _aio.UnaryUnaryMultiCallable[_holds_pb2.DeclareRequest, _holds_pb2.DeclareResponse]  # type: ignore[assignment]
     """Take what a home of the node's organisation declares to have traded, so that its bill leaves it out."""
+    Announce: _aio.UnaryUnaryMultiCallable[_holds_pb2.AnnounceRequest, _holds_pb2.AnnounceResponse]  # type: ignore[assignment]
+    """Take a seller's declaration before the payment. It counts once the commitment is paid, whatever the seller does then."""
+    FindSale: _aio.UnaryUnaryMultiCallable[_holds_pb2.FindSaleRequest, _holds_pb2.FindSaleResponse]  # type: ignore[assignment]
+    """Tell the payer of a commitment whether a home of the node's organisation has announced or declared its sale."""
     ConfirmSales: _aio.UnaryUnaryMultiCallable[_holds_pb2.ConfirmSalesRequest, _holds_pb2.ConfirmSalesResponse]  # type: ignore[assignment]
     """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy."""
 
@@ -103,6 +111,22 @@ class HoldNodeServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_holds_pb2.DeclareResponse, _abc.Awaitable[_holds_pb2.DeclareResponse]]:
         """Take what a home of the node's organisation declares to have traded, so that its bill leaves it out."""
+
+    @_abc_1.abstractmethod
+    def Announce(
+        self,
+        request: _holds_pb2.AnnounceRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_holds_pb2.AnnounceResponse, _abc.Awaitable[_holds_pb2.AnnounceResponse]]:
+        """Take a seller's declaration before the payment. It counts once the commitment is paid, whatever the seller does then."""
+
+    @_abc_1.abstractmethod
+    def FindSale(
+        self,
+        request: _holds_pb2.FindSaleRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_holds_pb2.FindSaleResponse, _abc.Awaitable[_holds_pb2.FindSaleResponse]]:
+        """Tell the payer of a commitment whether a home of the node's organisation has announced or declared its sale."""
 
     @_abc_1.abstractmethod
     def ConfirmSales(

@@ -9,7 +9,7 @@ from collections.abc import Callable, Container
 from typing import Final, Self
 
 from chaincode.api import Record
-from chaincode.api.records import organisation_of
+from chaincode.api.records import encode, organisation_of
 from chaincode.escrow.errors import NumberUsed
 from chaincode.escrow.hold_nodes import TERM_S
 from chaincode.escrow.records import (
@@ -42,10 +42,10 @@ from chaincode.existence.records import Spend
 from identity.credentials import AgentIdentity, ClientIdentity
 from identity.parsing import parse
 from market.holds import holds_pb2 as wire
-from market.holds.declarations import Countersignature, TradeSide, countersign, declare_with
+from market.holds.declarations import Countersignature, Declaration, TradeSide, countersign, declare_with
 from market.holds.errors import NodeRefused, NoPurse, PurseSpoiled
 from market.holds.nodes import HoldNodes
-from market.holds.statements import recovery_statement
+from market.holds.statements import find_sale_statement, recovery_statement
 from market.holds.wallet import KeptPurse, Wallet
 from network.client import AsyncClient
 
@@ -235,13 +235,34 @@ class PurseOwner:
         ------
         NoPurse : neither purse of the trade is in this wallet
         """
+        said = await self._declaration(payment)
+        await (await self.nodes(said.commitment.term)).declare(self.organisation, said)
+
+    async def announce(self, payment: Payment) -> None:
+        """Declare a sale before it is paid, so that the buyer can rely on it; raise as `declare`."""
+        said = await self._declaration(payment)
+        await (await self.nodes(said.commitment.term)).announce(self.organisation, said, payment.held)
+
+    async def is_announced(self, payment: Payment) -> bool:
+        """Tell a buyer whether the seller's organisation knows the sale. If not, paying may cost it twice.
+
+        Raises
+        ------
+        NoPurse : the paying purse is not in this wallet
+        """
+        commitment = payment.held.commitment
+        key = self.wallet.signer(self.wallet.purse(commitment.purse))
+        signature = key.sign(find_sale_statement(commitment_id(self.chain_id, commitment)))
+        asked = wire.FindSaleRequest(commitment=encode(commitment), public_key=key.spki, signature=signature)
+        return await (await self.nodes(commitment.term)).has_sale(organisation_of(payment.deal.payee), asked)
+
+    async def _declaration(self, payment: Payment) -> Declaration:
         commitment, deal = payment.held.commitment, payment.deal
         bought = self.wallet.owns(commitment.purse)
         side = TradeSide.BOUGHT if bought else TradeSide.SOLD
         key = self.wallet.signer(self.wallet.purse(commitment.purse if bought else deal.payee))
         signed = await self.countersign(side, payment)
-        said = declare_with(signed, key, side, commitment, deal, chain_id=self.chain_id)
-        await (await self.nodes(commitment.term)).declare(self.organisation, said)
+        return declare_with(signed, key, side, commitment, deal, chain_id=self.chain_id)
 
     async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
         """Return the home's own signature for its declaration of a trade."""

@@ -232,10 +232,23 @@ class HoldNodes:
 
     async def declare(self, organisation: str, said: Declaration) -> None:
         """Hand a declaration to the node of an organisation alone; raise `NodeRefused` or `NodeSilent`."""
-        own = next((node for node in self._nodes if node.name == organisation), None)
-        if own is None:
-            raise NodeRefused("NO_NODE", f"{organisation} has no hold node in this term: tell it yourself")
-        await own.call("Declare", wire.DeclareRequest(declaration=encode(said)))
+        await self._node_of(organisation).call("Declare", wire.DeclareRequest(declaration=encode(said)))
+
+    async def announce(self, organisation: str, said: Declaration, held: Held) -> None:
+        """Hand a seller's declaration to its organisation's node before the payment; raise as `declare`."""
+        request = wire.AnnounceRequest(declaration=encode(said), held=encode(held))
+        await self._node_of(organisation).call("Announce", request)
+
+    async def has_sale(self, organisation: str, request: wire.FindSaleRequest) -> bool:
+        """Tell whether an organisation's node knows a sale; raise `NodeRefused` or `NodeSilent`."""
+        has_node = any(node.name == organisation for node in self._nodes)
+        return has_node and bool((await self._node_of(organisation).call("FindSale", request)).is_known)
+
+    def _node_of(self, organisation: str) -> NodeConnection:
+        for node in self._nodes:
+            if node.name == organisation:
+                return node
+        raise NodeRefused("NO_NODE", f"{organisation} has no hold node in this term: tell it yourself")
 
     async def relay(self, function: str, argument: Record, result: type[Result]) -> Result:
         """Call an escrow function through a random hold node; raise `NodeRefused` or `NodeSilent`.

@@ -18,7 +18,7 @@ async def require_stake(chain_id: str, ledger: LedgerViews, request: Record) -> 
     """Raise `ChaincodeError` or `Refused` unless a request rests on money; or `NotAnswered`."""
     match request:
         case Settle() | Withdraw():
-            await _require_open(chain_id, ledger, request.held)
+            await require_open(chain_id, ledger, request.held)
         case Reclaim():
             await _require_money(chain_id, ledger, request)
         case OrderRef():
@@ -29,7 +29,8 @@ async def require_stake(chain_id: str, ledger: LedgerViews, request: Record) -> 
                 )
 
 
-async def _require_open(chain_id: str, ledger: LedgerViews, held: Held) -> None:
+async def require_open(chain_id: str, ledger: LedgerViews, held: Held) -> None:
+    """Raise `ChaincodeError` unless a quorum holds a commitment that is neither paid nor expired."""
     commitment = held.commitment
     view = await ledger.ask(commitment.purse, commitment.term)
     if view.block_time_s > commitment.expires_at_s:

@@ -13,6 +13,7 @@ from chaincode.api.records import MalformedRecord, decode, encode, organisation_
 from chaincode.escrow.errors import NotAPurse
 from chaincode.escrow.offers import Offered, OfferRef
 from chaincode.escrow.records import (
+    Commitment,
     Held,
     Ordered,
     OrderRef,
@@ -26,20 +27,20 @@ from chaincode.escrow.records import (
     SignedCommitment,
     Withdraw,
 )
-from chaincode.escrow.statements import commitment_id
+from chaincode.escrow.statements import commitment_id, verify_own
 from chaincode.registry.records import Binding, CertificateStanding
 from identity.digests import client_id
 from identity.parsing import describe
 from market.holds import holds_pb2 as wire
 from market.holds.across import Agreements, SalesQuestion
 from market.holds.database import SqlBooks
-from market.holds.declarations import IN_BROWSER, Declaration, verify_declaration
+from market.holds.declarations import IN_BROWSER, Declaration, PrivateTrade, TradeSide, verify_declaration
 from market.holds.errors import DeclarationRefused, NotCovered, NotRelayed
 from market.holds.ledger import LedgerViews
-from market.holds.relaying import require_stake
+from market.holds.relaying import require_open, require_stake
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
-from market.holds.statements import verify_recovery
+from market.holds.statements import find_sale_statement, verify_recovery
 from network.client import ClientError, Refused, whole
 from wattloom.rpc.border import FAILED, error_status
 from wattloom.rpc.rates import RateLimiter
@@ -163,11 +164,50 @@ class HoldService:
             term=said.commitment.term, commitment_id=commitment_id(self._chain_id, said.commitment)
         )
         paid = await self._ledger.client.evaluate("escrow:read_paid", reference, Paid)
+        await self._agreements.declare(await self._verified(said, paid))
+        return wire.DeclareResponse()
+
+    async def Announce(self, request: wire.AnnounceRequest) -> wire.AnnounceResponse:  # noqa: N802
+        """Store a seller's declaration before the payment, so that its buyer can rely on it."""
+        self._limiter.require()
+        said, held = decode(request.declaration, Declaration), decode(request.held, Held)
+        commitment, deal = said.commitment, said.deal
+        if said.side is not TradeSide.SOLD or held.commitment != commitment:
+            raise DeclarationRefused(
+                "only the seller announces a trade, with the proof that its money is held"
+            )
+        if deal.ends_at_s >= commitment.expires_at_s:
+            raise DeclarationRefused("the hold expires before delivery ends")
+        await require_open(self._chain_id, self._ledger, held)
+        in_full = Paid(
+            commitment_id=commitment_id(self._chain_id, commitment),
+            purse=commitment.purse,
+            payee=deal.payee,
+            energy_wh=deal.energy_wh,
+            amount_nano=commitment.amount_nano,
+        )
+        await self._agreements.announce(await self._verified(said, in_full))
+        return wire.AnnounceResponse()
+
+    async def FindSale(self, request: wire.FindSaleRequest) -> wire.FindSaleResponse:  # noqa: N802
+        """Tell a payer whether its seller has announced or declared the sale here."""
+        self._limiter.require()
+        commitment = decode(request.commitment, Commitment)
+        name = commitment_id(self._chain_id, commitment)
+        verify_own(
+            commitment.purse,
+            commitment.term,
+            find_sale_statement(name),
+            public_key=request.public_key,
+            signature=request.signature,
+        )
+        return wire.FindSaleResponse(is_known=await self._agreements.has_sale(name, commitment.purse))
+
+    async def _verified(self, said: Declaration, paid: Paid) -> PrivateTrade:
         at_s = int(self._ledger.clock.certificates_s())
         trade = verify_declaration(self._chain_id, said, paid, authority=self._authority, at_s=at_s)
         await self._require_standing(trade.party_id, said.chain[0])
-        await self._agreements.declare(trade)
-        return wire.DeclareResponse()
+        return trade
 
     async def _require_standing(self, party_id: str, certificate: bytes) -> None:
         """Refuse a revoked certificate, and a browser's through which the home does not act.

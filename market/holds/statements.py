@@ -7,6 +7,7 @@ from chaincode.escrow.statements import verify_own
 from identity.digests import with_lengths
 
 _LABEL: Final = b"wattloom/holds/recover/v1"
+_FIND_SALE: Final = b"wattloom/holds/find-sale/v1"
 _SALES: Final = b"wattloom/holds/sales/v1"
 
 
@@ -19,6 +20,11 @@ def verify_recovery(chain_id: str, purse: str, term: int, *, public_key: bytes, 
     """Raise `ProofRefused` unless the holder of the purse asks."""
     statement = recovery_statement(chain_id, purse)
     verify_own(purse, term, statement, public_key=public_key, signature=signature)
+
+
+def find_sale_statement(commitment_id: str) -> bytes:
+    """Return what a payer signs to ask about its seller: others must not learn which trades are declared."""
+    return with_lengths(_FIND_SALE, bytes.fromhex(commitment_id))
 
 
 def sales_statement(

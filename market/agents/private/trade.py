@@ -53,6 +53,7 @@ class Obstacle(StrEnum):
     PURSE = "purse"
     SERVERS = "servers"
     VALID_PAYMENT = "valid-payment"
+    ANNOUNCEMENT = "announcement"
     RECEIPT = "receipt"
     DECLARATION = "declaration"
 
@@ -74,6 +75,7 @@ class DeskTrade(Record, frozen=True, kw_only=True):
     left : the side that has declined or withdrawn
     payment : the buyer's commitment with the hold nodes' votes
     is_checked : the seller has verified it. Only then does the buyer settle, as only then can both declare
+    is_announced : the seller's utility knows the sale. Only then does the buyer pay, or it might pay twice
     confirmed : hash of this side's last word that the other one has confirmed
     is_closed : the agent has nothing more to do
     """
@@ -89,6 +91,7 @@ class DeskTrade(Record, frozen=True, kw_only=True):
     payees: list[PayeePurse] = field(default_factory=list)
     payment: Payment | None = None
     is_checked: bool = False
+    is_announced: bool = False
     receipt: Spend | None = None
     received_wh: int | None = None
     paid: Paid | None = None

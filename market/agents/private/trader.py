@@ -4,6 +4,7 @@
     offer, counter, accept      <->         offer, counter, accept
                                 <-          purses to be paid into
     orders a purse, has it held ->          verifies the payment
+    asks the seller's hold node <-          announces the sale to it, after delivery
     meter's receipt, settles    ->          finds the payment on the ledger
     declares                                declares
 
@@ -139,7 +140,8 @@ class PrivateTrader:
         except Waits as waits:
             self._store(trade, obstacle=waits.obstacle)
         except WattloomError:
-            self._store(trade, obstacle=Obstacle.DECLARATION if trade.paid else Obstacle.SERVERS)
+            announces = trade.side is Side.SELLER and trade.is_checked and not trade.is_announced
+            self._store(trade, obstacle=Obstacle.DECLARATION if trade.paid or announces else Obstacle.SERVERS)
             raise
 
     def _store(self, trade: DeskTrade, **changes: object) -> DeskTrade:
@@ -209,6 +211,8 @@ class PrivateTrader:
     async def _settle(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
         now_s, commitment = self.home.now_s(), payment.held.commitment
         is_in_time = now_s <= commitment.expires_at_s
+        if not trade.is_announced and is_in_time and await self._is_announced(trade, payment):
+            return {"is_announced": True}
         if trade.side is Side.BUYER and trade.receipt is None and is_in_time:
             subject = commitment_id(self.home.chain_id, commitment)
             receipt = await self.home.services.receipt(subject, trade.terms.energy_wh, trade.delivery)
@@ -228,7 +232,18 @@ class PrivateTrader:
             return {"paid": paid, "received_wh": paid.energy_wh}
         if now_s > commitment.expires_at_s + SETTLE_S:  # by then the ledger's time has passed it too
             return {"is_closed": True}
-        raise Waits(Obstacle.RECEIPT)
+        raise Waits(Obstacle.RECEIPT if trade.is_announced else Obstacle.ANNOUNCEMENT)
+
+    async def _is_announced(self, trade: DeskTrade, payment: Payment) -> bool:
+        """Announce a sale, or as the buyer wait for that; False if it is paid already, as after a restore."""
+        purses = await self._purses(trade)
+        if await purses.find_paid(payment) is not None:
+            return False
+        if trade.side is Side.SELLER:
+            await purses.announce(payment)
+        elif not await purses.is_announced(payment):
+            raise Waits(Obstacle.ANNOUNCEMENT)
+        return True
 
     async def _tidy(self, takes_out: bool) -> None:
         """Search for purses after a restore, fill late ones, take money out, and forget old trades."""

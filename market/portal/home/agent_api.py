@@ -229,7 +229,7 @@ def countersignature() -> Response:
     if not is_possible or purpose_of(deal) != asked.commitment.purpose:
         _refuse(422, "the deal is beyond the limits of a private trade, or is not the commitment's")
     if deal.ends_at_s > the_portal().now_s():  # else a key could sell the home's energy after its own end
-        _refuse(422, "the delivery is not over; ask again once the trade is paid")
+        _refuse(422, "the delivery is not over; ask again then")
     member = town.member(household.home)
     return answer(countersign(member, asked.side, asked.commitment, chain_id=town.settings.chain_id))
 

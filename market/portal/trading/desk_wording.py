@@ -91,6 +91,7 @@ def obstacle_sentence(trade: TradeFigures, funds: MoneyFigures) -> str:
         Obstacle.PURSE: gettext("Your utility's signature for a new purse is missing."),
         Obstacle.SERVERS: gettext("The servers for private trades have not done their part."),
         Obstacle.VALID_PAYMENT: gettext("The buyer's money was not held as agreed."),
+        Obstacle.ANNOUNCEMENT: gettext("The seller has not announced the sale to its utility."),
         Obstacle.RECEIPT: gettext("The receipt of the buyer's meter is missing."),
         Obstacle.DECLARATION: gettext(
             "Your utility has not taken the trade for your bill. If this stays, tell your utility."

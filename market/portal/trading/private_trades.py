@@ -44,12 +44,19 @@ SHOWN: Final = 50
 
 
 class DeclaredTrade(msgspec.Struct, frozen=True, kw_only=True):
-    """A paid trade; positive energy was bought. `is_complete`: the other side has declared it, too."""
+    """A declared trade; positive energy was bought.
+
+    Fields
+    ------
+    is_complete : the other side has declared it, too
+    is_announced : it is a sale that the home has announced, and of whose payment the utility knows nothing
+    """
 
     from_s: int
     until_s: int
     energy_wh: int
     is_complete: bool
+    is_announced: bool = False
 
 
 class PrivateTrades(msgspec.Struct, frozen=True, kw_only=True):
@@ -183,9 +190,14 @@ def declared_by(portal: Portal, home: str) -> list[DeclaredTrade]:
     """Return the private trades that a home has declared, the latest first; raise `HoldNodeUnusable`."""
     with declared_trades(portal.town) as declared:
         found = declared.list_of(portal.town.party(home)) if declared else []
+        unpaid = declared.unpaid([each.commitment_id for each, _ in found]) if declared else []
     return [
         DeclaredTrade(
-            from_s=each.starts_at_s, until_s=each.ends_at_s, energy_wh=each.energy_wh, is_complete=is_complete
+            from_s=each.starts_at_s,
+            until_s=each.ends_at_s,
+            energy_wh=each.energy_wh,
+            is_complete=is_complete,
+            is_announced=each in unpaid,
         )
         for each, is_complete in reversed(found)
     ]

@@ -10,6 +10,7 @@ from functools import partial
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from chaincode.accounts.debts import DebtDays, DebtStatement
 from chaincode.accounts.records import Party
@@ -29,7 +30,7 @@ from market.holds.folder import HoldFolder, HoldSettings
 from market.holds.home import PurseOwner
 from market.holds.nodes import NodeConnection
 from market.holds.ordering import fill_purses, order_purses
-from market.holds.statements import sales_statement
+from market.holds.statements import find_sale_statement, sales_statement
 from market.holds.wallet import Wallet
 from market.meter.meter import Meter
 from network.client import AsyncClient, Client
@@ -46,7 +47,7 @@ from wattloom.ports import free_address
 HOUR_S = 3_600
 LIMIT_WH = 200_000
 """What Bob's connection carries in an hour; all trades are of the last one."""
-KILLED = 5
+KILLED = 4
 """Trades after which nodes are killed; the meter has keys for 16 in all."""
 VALE = Authority.create("vale CA", organisation="vale", not_before_s=START_S, path_length=1)
 
@@ -117,8 +118,8 @@ class TwoOrganisations:
             ):
                 yield home
 
-    async def buy(self, energy_wh, payee):
-        """Let Ann pay a purse for energy that her meter has received, and declare that."""
+    async def hold(self, energy_wh, payee):
+        """Let Ann have the price of energy of the last hour held for a purse."""
         now_s = int(time.time())
         deal = Deal(
             payee=payee,
@@ -133,7 +134,14 @@ class TwoOrganisations:
                 await order_purses(ann, UNIT, 1)
             while await fill_purses(ann):
                 pass
-            payment = await ann.pay(deal, expires_at_s=now_s + 9_000)
+            return await ann.pay(deal, expires_at_s=now_s + 9_000)
+
+    async def buy(self, energy_wh, payee):
+        return await self.pay(await self.hold(energy_wh, payee), energy_wh)
+
+    async def pay(self, payment, energy_wh):
+        """Let Ann pay for energy that her meter has received, and declare that."""
+        async with self.home("hills", "ann") as ann:
             receipt = self.meter.receipt(
                 epoch=1,
                 subject=bytes.fromhex(name_of(payment)),
@@ -243,6 +251,47 @@ async def test_a_key_that_has_ended_declares_no_sale_in_its_homes_name(two):
         for good in (kept, browser):
             await declare_as(good)
     assert name_of(sale) in two.billed("hills")
+
+
+async def test_an_announced_sale_counts_as_far_as_it_is_paid_although_its_seller_stays_silent(two):
+    async with two.home("vale", "bob") as bob:
+        payment = await two.hold(9, bob.wallet.open_for_payments(1))
+        name, commitment = name_of(payment), payment.held.commitment
+        async with two.home("hills", "ann") as ann:
+            assert not await ann.is_announced(payment)
+            with pytest.raises(NodeRefused, match="only the seller"):
+                await ann.announce(payment)
+            with pytest.raises(NodeRefused, match="0 hold nodes hold"):
+                await bob.announce(replace(payment, held=replace(payment.held, votes=[])))
+            await bob.announce(payment)
+            assert await ann.is_announced(payment)
+        stranger = key("a reader of the ledger")
+        signature = stranger.sign(find_sale_statement(name))
+        asked = wire.FindSaleRequest(
+            commitment=encode(commitment), public_key=stranger.spki, signature=signature
+        )
+        with pytest.raises(NodeRefused, match="key"):
+            await (await bob.nodes(1)).has_sale("vale", asked)
+    assert await two.ask_vale(two.nodes["hills"].key(), name) == [], "nothing is owed before the payment"
+    await two.pay(payment, 7)
+    two.wait_until_billed(name)
+    assert (two.billed("hills")[name], two.billed("vale")[name]) == (7, -7)
+
+
+async def test_a_home_announces_only_what_its_bill_can_count(two, monkeypatch):
+    async with two.home("hills", "eve") as eve:
+        first, second, small = [await two.hold(wh, eve.wallet.open_for_payments(1)) for wh in (600, 600, 1)]
+        with pytest.raises(NodeRefused, match="no registered home"):
+            await eve.announce(first)
+        with two.client("hills", "office", "registrar") as office:
+            office.submit("registry:register_home", HomeOfLedger(party_id="hills.eve", limit_wh=1_000))
+        for _ in range(2):
+            await eve.announce(first)
+        with pytest.raises(NodeRefused, match="its grid connection allows 1000"):
+            await eve.announce(second)
+        monkeypatch.setattr("market.holds.across.SALES_AT_A_TIME", 1)
+        with pytest.raises(NodeRefused, match="sales in that time already"):
+            await eve.announce(small)
 
 
 async def test_a_purse_of_the_buyers_own_that_bears_another_organisation_changes_no_bill(two):

@@ -85,7 +85,16 @@ def kill_at_each_step(monkeypatch):
         monkeypatch.setattr(owner, name, awaited if iscoroutinefunction(real) else plain)
 
     def progress(_, trade):
-        fields = ("payees", "payment", "is_checked", "receipt", "paid", "is_declared", "is_closed")
+        fields = (
+            "payees",
+            "payment",
+            "is_checked",
+            "is_announced",
+            "receipt",
+            "paid",
+            "is_declared",
+            "is_closed",
+        )
         return trade.side, *(bool(getattr(trade, each)) for each in fields)
 
     watch(TradeDesk, "put", progress)
@@ -94,6 +103,7 @@ def kill_at_each_step(monkeypatch):
     watch(HostedHome, "order")
     watch(HostedHome, "receipt")
     watch(HoldNodes, "hold")
+    watch(HoldNodes, "announce")
     watch(HoldNodes, "declare", lambda _, organisation, __: organisation)
     watch(HoldNodes, "relay", lambda _, function, *__: function)
     return seen
@@ -144,7 +154,18 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         await town.until(lambda: not any(each.desk()["money"]["is_taking_out"] for each in (bea, ann)))
         assert [each.desk()["money"]["purses_nano"] for each in (bea, ann)] == [0, 0]
         assert [await town.balance_nano(each) for each in ("bea", "ann")] == [2_945_000_000, 55_000_000]
-        steps = {"order", "fill", "commit", "hold", "receipt", "settle", "withdraw", "north", "east"}
+        steps = {
+            "order",
+            "fill",
+            "commit",
+            "hold",
+            "announce",
+            "receipt",
+            "settle",
+            "withdraw",
+            "north",
+            "east",
+        }
         assert steps <= {word for when, *words in seen if when == "after" for word in words}
         assert town.restarts > 30
         monkeypatch.undo()
@@ -279,6 +300,37 @@ async def test_a_seller_whose_purses_are_of_no_open_term_makes_its_buyer_order_n
             await town.step()
         assert carl.trade(noon, stage="agreed", waits_for="neighbour")
         assert await town.balance_nano("carl") == 5 * EURO
+
+
+async def test_a_seller_that_hides_its_sale_cannot_make_its_buyer_pay_twice(tmp_path, monkeypatch):
+    announce, declare = AgentPurses.announce, AgentPurses.declare
+
+    async def only_the_later(purses, payment):
+        if payment.deal.starts_at_s == hour(10):
+            await announce(purses, payment)
+
+    async def only_purchases(purses, payment):
+        if not purses.wallet.owns(payment.deal.payee):
+            await declare(purses, payment)
+
+    monkeypatch.setattr(AgentPurses, "announce", only_the_later)
+    monkeypatch.setattr(AgentPurses, "declare", only_purchases)
+    async with street(tmp_path) as town:
+        north, bea, carl = town.north, town.family("bea"), town.family("carl")
+        await give_money(north, "carl", EURO)
+        async with running(play_neighbour(north, "bea", price_nano_per_wh=120_000)):
+            code = bea.code()
+            for at in (9, 10):
+                carl.offer(code, hour(at))
+            await town.until(lambda: all(carl.trade(hour(at), stage="held") for at in (9, 10)))
+        await town.live_until(hour(11) + 60)
+        await town.until(lambda: carl.trade(hour(10), is_declared=True))
+        assert carl.trade(hour(9), stage="held", waits_for="announcement")
+        assert "has not announced the sale" in carl.page(hour(9))
+        with declared_trades(north.town) as declared:
+            billed = [(each.party_id, each.energy_wh) for each in declared.list_complete()]
+        used_wh = drawn_wh(tmp_path, "h2")[10]
+        assert billed == [("north.bea", -used_wh), ("north.carl", used_wh)]
 
 
 async def test_a_page_sells_no_more_at_a_time_than_the_hold_node_lets_the_home_declare(tmp_path):
