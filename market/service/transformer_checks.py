@@ -9,6 +9,7 @@ import numpy as np
 from market.agents.household import Household
 from market.agents.ports import DeviceError
 from market.agents.store import Source, metered
+from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.local_time import SlotCalendar
 from market.town.records import Records
@@ -36,7 +37,8 @@ WRONG_SIGN: Final = "transformer.wrong-sign"
 class TransformerChecks:
     """Judges each reading by the earlier ones, by the homes' connections, and by their meter readings.
 
-    Reports cannot show a wrong sign, because a home may lie. Without a `calendar` the sign is not checked.
+    Reports and a home's own files cannot show a wrong sign, because a home may lie. Without a `calendar` the
+    sign is not checked.
     """
 
     def __init__(self, records: Records, calendar: SlotCalendar | None) -> None:
@@ -93,12 +95,13 @@ class TransformerChecks:
                         self._finding.touch()
 
     def _counted_w(self, slots: range) -> FloatArray:
-        """Return the homes' summed power in each slot of a day, as far as their readings have come."""
+        """Return the homes' summed power in each slot of a day, by the readings that are no estimates."""
         drawn, fed_in = (
             self._records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
             for source in (Source.METER, Source.FEED_IN_METER)
         )
         counted_wh = np.zeros(len(slots))
         for home in self._homes if drawn else ():
-            counted_wh += metered(home, drawn, fed_in, slots).net_wh
+            reading = metered(home, drawn, fed_in, slots)
+            counted_wh += np.where(np.array(reading.quality) > Quality.ESTIMATED, reading.net_wh, 0)
         return counted_wh * 3600 / slots.step

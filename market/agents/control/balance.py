@@ -98,7 +98,11 @@ class BalanceAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MeteredLimit(NamedTuple):
-    """A limit on all homes together, which the transformer's meter can check, and the pool that keeps it."""
+    """A limit on all homes together, which the transformer's meter can check, and the pool that keeps it.
+
+    Without `groups` it is a planned peak. That rests on forecasts, which a home can falsify, so the meter may
+    lower the pool's reported excess and never raises it.
+    """
 
     groups: int
     lower_w: float
@@ -284,7 +288,8 @@ def _response_at(
         over_w, under_w, less_w, more_w = map(math.fsum, zip(*pools[groups], strict=True))
         if limit is not None and groups == limit.groups:  # it comes last, so it knows what other pools shift
             unreported_w, weight = correction.unreported_w, correction.weight
-            over_w += unreported_w + weight * (flow_w - limit.upper_w - over_w)
+            correction_w = unreported_w + weight * (flow_w - limit.upper_w - over_w)
+            over_w += correction_w if groups else min(correction_w, 0.0)
             under_w += weight * (limit.lower_w - flow_w - under_w) - unreported_w
         over_w, under_w = max(over_w, 0.0), max(under_w, 0.0)
         relief[groups] = under_w / max(more_w, under_w, 1.0) - over_w / max(less_w, over_w, 1.0)

@@ -13,6 +13,7 @@ from market.agents.control.balance import BalanceReport, Room
 from market.agents.household import Household
 from market.agents.ports import Telemetry
 from market.agents.store import Reading, Source
+from market.data.curves.quality import Quality
 from market.grid.limits import set_group, state_limits
 from market.service import live_balance
 from market.service.live_balance import METERING, LiveBalance
@@ -128,7 +129,9 @@ def test_the_meter_checks_a_peak_only_if_the_market_has_planned_it_for_all_homes
 
 
 @pytest.mark.parametrize(
-    ("is_hosted", "flow_wh"), [(False, -12_000), (True, 1_500)], ids=["false flows", "a plan above the peak"]
+    ("is_hosted", "flow_wh"),
+    [(False, -12_000), (True, -12_000), (True, 1_500)],
+    ids=["false flows", "a hosted home's false sun", "a plan above the peak"],
 )
 def test_the_meter_leaves_homes_their_plans_however_low_the_peak(tmp_path, is_hosted, flow_wh):
     found = relief_at_a_peak(tmp_path, true_reports, is_hosted=is_hosted, peak_wh=4, flow_wh=flow_wh)
@@ -202,9 +205,17 @@ def test_a_reading_that_the_homes_cannot_cause_moves_no_battery(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("sign", "read_homes", "fails"), [(-1, NAMES, True), (1, NAMES, False), (-1, NAMES[:1], False)]
+    ("sign", "read_homes", "quality", "fails"),
+    [
+        (-1, NAMES, Quality.MEASURED, True),
+        (1, NAMES, Quality.MEASURED, False),
+        (-1, NAMES[:1], Quality.MEASURED, False),
+        pytest.param(-1 / 4, ["liar"], Quality.ESTIMATED, False, id="a home's own file"),
+    ],
 )
-def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(tmp_path, sign, read_homes, fails):
+def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(
+    tmp_path, sign, read_homes, quality, fails
+):
     town, tasks = make_town(tmp_path / "town", []), Supervisor()
     with closing(town.records()) as records:
         meter = SimpleNamespace(read=lambda at_s: Telemetry(at_s=at_s, grid_w=sign * 4_000 + at_s % 7))
@@ -219,7 +230,7 @@ def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(tmp_p
         for at_s in range(EVENING_S, EVENING_S + 6 * 3_600, 900):
             balance.signal([], at_s)
         assert not tasks.is_failing(METERING)
-        day = dict.fromkeys(read_homes, Reading(net_wh=[1_000] * 24))
+        day = dict.fromkeys(read_homes, Reading(net_wh=[1_000] * 24, quality=[int(quality)] * 24))
         records.put_readings(start_s(FIRST), day, source=Source.METER)
         for at_s in range(EVENING_S + 14 * 3_600, EVENING_S + 16 * 3_600, 900):
             records.put_reports(dict.fromkeys(NAMES, (at_s, BalanceReport(draw_w=1_000, less_w=5_000))))
