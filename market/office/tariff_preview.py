@@ -189,9 +189,9 @@ def _require_same_places(town: Town, tariff: Tariff, shown_as: str) -> None:
 def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermChange]:
     """Yield each difference between the two tariffs once, on the first day that has it."""
     days = {first.toordinal(), *tariff.changes(), *(kept.changes() if kept else ())}
-    listed = set()
+    listed, old_lines, new_lines = set(), _lines(kept) if kept else [], _lines(tariff)
     for day in sorted(day for day in days if first.toordinal() <= day < tariff.end):
-        old, new = _terms(kept, day) if kept else {}, _terms(tariff, day)
+        old, new = _terms(kept, old_lines, day) if kept else {}, _terms(tariff, new_lines, day)
         for what in {**old, **new}:
             before, after = old.get(what, ""), new.get(what, "")
             if before != after and (what, before, after) not in listed:
@@ -199,7 +199,7 @@ def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermC
                 yield TermChange(first=date.fromordinal(day), what=what, before=before, after=after)
 
 
-def _terms(tariff: Tariff, day: int) -> dict[str, str]:
+def _terms(tariff: Tariff, lines: list[tuple[range, str, str]], day: int) -> dict[str, str]:
     """Return the fields and lines of a day by their names; a URL may be secret, so it is a hash."""
     terms = {name: str(getattr(tariff, name) or "") for name in ("name", "valid_until")}
     terms["vat_percent"] = str(tariff.vat_percent)
@@ -208,16 +208,25 @@ def _terms(tariff: Tariff, day: int) -> dict[str, str]:
         terms[f"spot.{field}"] = (
             f"URL {hashlib.sha256(value.encode()).hexdigest()[:6]}" if is_url else str(value)
         )
+    for days, what, written in lines:
+        if day in days:
+            terms[what] = f"{terms[what]}; {written}" if what in terms else written
+    return terms
+
+
+def _lines(tariff: Tariff) -> list[tuple[range, str, str]]:
+    """Return the days, the label and the other fields of each line."""
+    lines = []
     for part in LINES:
-        for line in (each for each in getattr(tariff, part) if each.covers(day)):
+        for line in getattr(tariff, part):
             fields = {name: value for name, value in msgspec.to_builtins(line.undated()).items() if value}
             fields = {
                 name: value for name, value in fields.items() if value != "0" or name == "cents_per_kwh"
             }
             what = line_label(part, {name: fields.pop(name) for name in _NAMING if name in fields})
             written = ", ".join(f"{name}: {value}" for name, value in fields.items())
-            terms[what] = f"{terms[what]}; {written}" if what in terms else written
-    return terms
+            lines.append((range(line.first, line.end), what, written))
+    return lines
 
 
 def _as_on(tariff: Tariff, day: date) -> Tariff:

@@ -11,7 +11,7 @@ from market.tariffs.files import read_tariff
 from market.tariffs.tariff import Tariff, TariffError
 
 READING_S: Final = 20
-"""Time by the clock to read a tariff, s. Lines are compared in pairs, and 500 take about four seconds."""
+"""Time by the clock to read a tariff, s. Charges are compared in pairs, and 500 take about a second."""
 
 
 def parse_tariff(text: bytes, shown_as: str) -> Tariff:

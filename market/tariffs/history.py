@@ -1,11 +1,13 @@
 """A market's tariff history. Each day keeps the tariff under which it was opened."""
 
 import time
+from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
 from functools import lru_cache
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -73,13 +75,10 @@ class TariffHistory:
 
     def joined(self, *, before: date = date.max) -> Tariff | None:
         """Return all tariffs that began before a day as one, with the name and the VAT of the last."""
-        whole = None
-        for first in self.first_days():
-            if whole is None:
-                whole = self._read(first)
-            elif first < before:
-                whole = followed_by(whole, self._read(first), first)
-        return whole
+        if not (days := self.first_days()):
+            return None
+        later = [(self._read(first), first) for first in days[1:] if first < before]
+        return _joined(self._read(days[0]), later)
 
     def _read(self, first: date) -> Tariff:
         inventory.require(file := self._file(first), TariffError)
@@ -109,12 +108,21 @@ def require_small_copy(tariff: Tariff) -> None:
 
 def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
     """Join two tariffs at the day `first`; if the earlier one ends too soon, its last lines are extended."""
-    last = min(first.toordinal(), earlier.end) - 1
-    lines = {part: _join(getattr(earlier, part), getattr(later, part), last, first) for part in LINES}
-    for part in ("meter_fees", "joining_fees"):
-        if fees := _join(getattr(earlier, part) or (), getattr(later, part) or (), last, first):
-            lines[part] = fees
-    return replace(later, valid_from=earlier.valid_from, spot=later.spot or earlier.spot, **lines)
+    return _joined(earlier, [(later, first)])
+
+
+def _joined(oldest: Tariff, later: Sequence[tuple[Tariff, date]]) -> Tariff:
+    """Do `followed_by` for each later tariff and its first day; the whole is built, and so checked, once."""
+    if not later:
+        return oldest
+    lines = {part: getattr(oldest, part) or () for part in (*LINES, "meter_fees", "joining_fees")}
+    newest, spot = oldest, oldest.spot
+    for tariff, first in later:
+        last = min(first.toordinal(), newest.end) - 1
+        lines = {part: _join(own, getattr(tariff, part) or (), last, first) for part, own in lines.items()}
+        newest, spot = tariff, tariff.spot or spot
+    stated = {part: own for part, own in lines.items() if own or part in LINES}
+    return replace(newest, valid_from=oldest.valid_from, spot=spot, **stated)
 
 
 def _join(
@@ -125,16 +133,17 @@ def _join(
     A line that stays the same stays one line, or invoices would show it twice.
     """
     ending = [replace(line, valid_until=first - DAY) for line in earlier if line.covers(last)]
-    coming = []
+    alike, coming = defaultdict[Validity, list[int]](list), []
+    for at, line in enumerate(ending):
+        alike[line.undated()].append(at)
     for line in later:
         if line.covers(first.toordinal()):
-            same = next((each for each in ending if each.undated() == line.undated()), None)
-            coming.append(replace(line, valid_from=first if same is None else same.valid_from))
-            if same is not None:
-                ending.remove(same)
+            same = alike[line.undated()]
+            coming.append(replace(line, valid_from=ending[same.pop(0)].valid_from if same else first))
         elif line.first > first.toordinal():
             coming.append(line)
-    return (*(line for line in earlier if line.end <= last), *ending, *coming)
+    ended = (ending[at] for at in sorted(chain.from_iterable(alike.values())))
+    return (*(line for line in earlier if line.end <= last), *ended, *coming)
 
 
 def require_clock(tariff: Tariff, zone: tzinfo) -> None:

@@ -1,23 +1,27 @@
 """Checks that a tariff must pass to be used in a running market."""
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
 from typing import Final
 
 import numpy as np
 
 from chaincode.governance.records import MarketRules
-from market.local_time import day_start_s
-from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom
+from market.local_time import Ints, day_start_s
+from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom, Rate, by_name
 from market.tariffs.errors import TariffError
 from market.tariffs.spot import QUARTER_S
 from market.tariffs.tariff import SlotPrices, Tariff
-from market.tariffs.times import QUARTERS, Calendar, first_time
+from market.tariffs.times import QUARTERS, Bools, Calendar, first_time
 
 HIGHEST_NANO_PER_WH: Final = MarketRules().highest_price_cap_nano_per_wh
 """The highest price that a ledger accepts, unless its members have voted for less."""
 
 _WEEKS: Final = (12, 7, QUARTERS)
+
+_PAID_ON: Final = ({EnergyFrom.UTILITY, EnergyFrom.ANY}, {EnergyFrom.NEIGHBOURS, EnergyFrom.ANY}, {None})
+"""The `energy_from` of the lines that add up to each field of `SlotPrices`; feed-in has none."""
 
 
 def require_marketable(tariff: Tariff) -> None:
@@ -90,10 +94,28 @@ def require_rules(tariff: Tariff, rules_version: int) -> None:
 
 
 def _weeks(tariff: Tariff) -> Iterator[tuple[date, SlotPrices]]:
-    """Yield each day on which prices change, with the prices of every time of year (spot at its fallback)."""
-    month, weekday, quarter = np.indices(_WEEKS).reshape(3, -1)
+    """Yield each day on which prices change, with the prices of every time of year (spot at its fallback).
+
+    A tariff can have two thousand such days, so each prices only the lines of the names that change on it.
+    """
+    one = np.zeros(1, dtype=np.int64)
+    slot = Calendar(one, one, one, one, one + (tariff.spot.fallback_nano_per_wh if tariff.spot else 0))
+    totals = np.zeros((len(_PAID_ON), *_WEEKS), dtype=np.int64)
+    groups: list[tuple[Sequence[Rate], EnergyFrom | None]] = [(tariff.feed_in, None)]
+    groups += [(rates, rates[0].energy_from) for rates in by_name(tariff.charges)]
+    priced, changing = list[list[tuple[range, Bools, int]]](), defaultdict[int, list[int]](list)
+    for at, (rates, _) in enumerate(groups):
+        windows_last = sorted(rates, key=lambda rate: bool(rate.part_of_week))
+        priced.append([(range(it.first, it.end), it.week(), int(it.prices(slot)[0])) for it in windows_last])
+        for day in tariff.changes(rates):
+            changing[day].append(at)
+    held = dict[int, Ints]()
     for day in tariff.changes():
-        yield (
-            date.fromordinal(day),
-            tariff.prices_at(Calendar(np.full_like(month, day), month, weekday, quarter)),
-        )
+        for at in changing[day]:
+            prices = np.zeros(_WEEKS, dtype=np.int64)
+            for days, week, nano_per_wh in priced[at]:
+                if day in days:
+                    np.copyto(prices, nano_per_wh, where=week)
+            totals[[groups[at][1] in sources for sources in _PAID_ON]] += prices - held.get(at, 0)
+            held[at] = prices
+        yield date.fromordinal(day), SlotPrices(*totals.reshape(len(_PAID_ON), -1).copy())

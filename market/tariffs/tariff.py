@@ -3,12 +3,11 @@
 Prices are without VAT, which stands on the invoice alone.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import date, tzinfo
 from decimal import Decimal
-from itertools import combinations
 from typing import Annotated
 
 import msgspec
@@ -232,23 +231,18 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
 
     def _refuse_overlaps(self, part: str, rates: Sequence[Rate]) -> None:
         """Refuse overlapping lines that replace each other, except time windows with the same price."""
-        for one, other in combinations(rates, 2):
-            day = max(self.first, one.first, other.first)
-            if day >= min(self.end, one.end, other.end) or bool(one.part_of_week) != bool(other.part_of_week):
-                continue
-            if one.part_of_week and _terms(one) == _terms(other):
-                continue
-            if (both := one.week() & other.week()).any():
-                problem = f"two prices for one time from {date.fromordinal(day)}"
-                if one.part_of_week:
-                    problem += f", such as {first_time(both)}; change months, days or hours so that one holds"
-                else:
-                    problem += "; give the older a valid_until, or one of them months, days or hours"
-                problem += ", or name them differently if both are due" if part == "charges" else ""
-                first, second, *_ = (
-                    at for at, line in enumerate(getattr(self, part)) if line in (one, other)
-                )
-                raise WrongField((part, second), problem, other=(part, first))
+        if (pair := min(_overlaps(rates, self), default=None)) is None:
+            return
+        one, other = (rates[at] for at in pair)
+        problem = f"two prices for one time from {date.fromordinal(max(self.first, one.first, other.first))}"
+        if one.part_of_week:
+            when = first_time(one.week() & other.week())
+            problem += f", such as {when}; change months, days or hours so that one holds"
+        else:
+            problem += "; give the older a valid_until, or one of them months, days or hours"
+        problem += ", or name them differently if both are due" if part == "charges" else ""
+        first, second, *_ = (at for at, line in enumerate(getattr(self, part)) if line in (one, other))
+        raise WrongField((part, second), problem, other=(part, first))
 
     def _require_energy(self) -> None:
         energy = [
@@ -265,6 +259,26 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
                     "charges",
                     f"leave the utility's energy {problem}, such as {first_time(unpriced)}; {remedy}",
                 )
+
+
+def _overlaps(rates: Sequence[Rate], within: Validity) -> Iterator[tuple[int, int]]:
+    """Yield the indexes of each two lines that give one time two prices.
+
+    Every read of a tariff checks this, and a market's history has the lines of all its tariffs. So a line
+    meets only those that hold on its first day, and each pair costs a few operations on integers.
+    """
+    kinds, earlier = dict[Rate, int](), list[tuple[int, int, int, int]]()
+    for at, rate in sorted(enumerate(rates), key=lambda each: each[1].first) if len(rates) > 1 else ():
+        first, end = max(within.first, rate.first), min(within.end, rate.end)
+        if first >= end:
+            continue
+        kind = kinds.setdefault(_terms(rate), len(kinds) + 1) if rate.part_of_week else 0
+        week = int.from_bytes(np.packbits(rate.week()).tobytes())
+        earlier = [each for each in earlier if each[0] > first]
+        for _, other, other_kind, other_week in earlier:
+            if (other_kind and other_kind != kind and week & other_week) if kind else not other_kind:
+                yield min(at, other), max(at, other)
+        earlier.append((end, at, kind, week))
 
 
 def _terms(rate: Rate) -> Rate:

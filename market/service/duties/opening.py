@@ -188,7 +188,7 @@ async def _stated_tariff(market: Market) -> Tariff:
     """Read the tariff for days to come; raise `TariffError` for a change that would close the market."""
     stated, kept = market.town.stated_tariff(), market.town.tariffs.newest()
     if kept not in (None, stated):
-        require_marketable(stated)
+        await asyncio.to_thread(require_marketable, stated)  # a large one takes seconds
         require_rules(stated, (await market.utility.describe()).rules_version)
     return stated
 

@@ -9,7 +9,9 @@ from msgspec.structs import replace
 from market.local_time import time_zone
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import TariffHistory, followed_by, require_clock
+from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import TariffError
+from market.tariffs.times import TimeWindow
 from tests.market.tariffs.samples import ENERGY, tariff
 
 DAYS = [date(2026, 5, 1) + timedelta(days=more) for more in range(10)]
@@ -64,6 +66,34 @@ def test_a_copy_is_checked_once_for_each_content(tmp_path):
     file = tmp_path / "2026-01-01.yaml"
     file.write_text(file.read_text().replace(f"currency: {stated.currency}", "currency: XTS"))
     assert history.newest().currency == "XTS"
+
+
+@pytest.fixture
+def looks(monkeypatch):
+    """The lines that are built or priced, once for each time."""
+    seen, week = [], TimeWindow.week
+    monkeypatch.setattr(TimeWindow, "week", lambda line: seen.append(line) or week(line))
+    return seen
+
+
+def test_a_history_of_large_tariffs_is_joined_without_comparing_lines_in_pairs(tmp_path, looks):
+    history, lines = TariffHistory(tmp_path), 40
+    for cents, day in enumerate(DAYS[:3]):
+        history.add(tariff(feed_in=[{"cents_per_kwh": cents, "hours": "01:00-23:00"}] * lines), day)
+    looks.clear()
+    assert len(history.joined().feed_in) == 3 * lines
+    assert len(looks) < 20 * 3 * lines
+
+
+def test_a_market_checks_a_tariff_without_pricing_all_lines_for_each_change(looks):
+    days = [DAYS[0] + timedelta(days=2 * more) for more in range(40)]
+    large = tariff(
+        energy=[ENERGY | {"name": f"Energy {day}"} for day in days],
+        feed_in=[{"cents_per_kwh": 7, "valid_from": day, "valid_until": day} for day in days],
+    )
+    looks.clear()
+    require_marketable(large)
+    assert len(looks) < 20 * len(days)
 
 
 def test_a_tariff_needs_the_markets_clock_all_year_round():
