@@ -1,6 +1,8 @@
+from dataclasses import astuple
 from datetime import date, timedelta
 from itertools import pairwise
 
+import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -9,9 +11,9 @@ from msgspec.structs import replace
 from market.local_time import time_zone
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import TariffHistory, followed_by, require_clock
-from market.tariffs.marketable import require_marketable
+from market.tariffs.marketable import _weeks, require_marketable
 from market.tariffs.tariff import TariffError
-from market.tariffs.times import TimeWindow
+from market.tariffs.times import QUARTERS, Calendar, TimeWindow
 from tests.market.tariffs.samples import ENERGY, tariff
 
 DAYS = [date(2026, 5, 1) + timedelta(days=more) for more in range(10)]
@@ -94,6 +96,22 @@ def test_a_market_checks_a_tariff_without_pricing_all_lines_for_each_change(look
     looks.clear()
     require_marketable(large)
     assert len(looks) < 20 * len(days)
+
+
+@pytest.mark.parametrize("name", published_names())
+def test_a_market_checks_the_prices_that_it_bills(name):
+    """The check adds up changes, and bills price each slot."""
+    stated = read_tariff(name)
+    later = tariff(
+        energy=[ENERGY, ENERGY | {"cents_per_kwh": 31, "hours": "16:00-21:00", "valid_until": "2100-02-01"}],
+        feed_in=[{"cents_per_kwh": 7, "days": "sat"}, {"cents_per_kwh": 4, "valid_from": "2100-03-01"}],
+    )
+    joined, times = followed_by(stated, later, date(2100, 1, 1)), np.indices((12, 7, QUARTERS)).reshape(3, -1)
+    checked = dict(_weeks(joined))
+    assert len(checked) >= 4
+    for day, prices in checked.items():
+        billed = joined.prices_at(Calendar(np.full_like(times[0], day.toordinal()), *times))
+        assert np.array_equal(astuple(prices), astuple(billed))
 
 
 def test_a_tariff_needs_the_markets_clock_all_year_round():
