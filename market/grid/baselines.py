@@ -160,15 +160,24 @@ def _with_habit(made: Baseline, workday_wh: list[int], weekend_wh: list[int], da
 
 
 def _profile(days: Mapping[int, Sequence[int]], called: Container[int], slot_s: int) -> DayProfile:
-    """Compute each slot's usual and high draw without called slots; if none is left, repeat the last."""
+    """Compute each slot's usual and high draw without called slots; if none is left, repeat the last.
+
+    Where calls leave few days, the called ones count for the high draw too: with an event on most evenings,
+    a neighbour's ordinary evening would else pass for load that it has taken.
+    """
     usual_wh, high_wh, drawn_wh = [], [], [0]
     for place in range(DAY_S // slot_s):
         free = [row[place] for start_s, row in days.items() if start_s + place * slot_s not in called]
         drawn_wh = sorted(free) or drawn_wh
         usual_wh.append(median_low(drawn_wh))
-        high_wh.append(drawn_wh[-1 if len(drawn_wh) < FEW_DAYS else -2])
+        all_days_wh = sorted(row[place] for row in days.values()) if len(free) < FEW_DAYS else drawn_wh
+        high_wh.append(max(_high_wh(drawn_wh), _high_wh(all_days_wh)))
     imports_wh = [sum(max(each, 0) for each in row) for row in days.values()]
     return DayProfile(usual_wh=usual_wh, import_wh=median_low(imports_wh), high_wh=high_wh)
+
+
+def _high_wh(ranked_wh: Sequence[int]) -> int:
+    return ranked_wh[-1 if len(ranked_wh) < FEW_DAYS else -2]
 
 
 def digest_of(baselines: Mapping[str, Baseline]) -> str:

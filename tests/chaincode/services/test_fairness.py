@@ -56,6 +56,15 @@ def test_an_idle_opt_in_takes_nothing_of_what_others_may_promise(rules_version, 
     assert paid(feeder, event, KEPT, KEPT) == [2 * wanted_firm_w[0] * PRICE] * 2 + [0]
 
 
+def test_a_neighbours_usual_evening_cuts_no_pay_when_each_evening_has_an_event():
+    car = day_with({18: 4_000, 19: 4_000})
+    feeder = opened([2_000, 0], usual=[FLAT, car])
+    for _ in range(16):
+        event = feeder.announce()
+        gained_nano, _ = paid(feeder, event, KEPT, car)
+        assert gained_nano == feeder.event(event).delivered_wh * PRICE > 0
+
+
 def test_a_promise_that_is_taken_back_before_the_gate_has_kept_nobody_out():
     feeder = opened([10_000, 2_000, 2_000])
     event = feeder.invite(wanted_w=4_000)
