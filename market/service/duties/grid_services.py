@@ -11,11 +11,14 @@ from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
 
+from msgspec.structs import replace
+
+from chaincode.api.records import split_party
 from chaincode.metering.records import Quality as Vouching
-from chaincode.services.delivery import calls_of
+from chaincode.services.delivery import calls_of, due
 from chaincode.services.errors import ReadingsAwaited
-from chaincode.services.messages import FixBaselines, Prove
-from chaincode.services.records import BASELINE_AGE_S, READINGS_S, Baselines, GridEvent
+from chaincode.services.messages import Delivery, FixBaselines, Prove
+from chaincode.services.records import BASELINE_AGE_S, PROOF_S, READINGS_S, Baselines, GridEvent, Promise
 from identity.errors import KeyFileError
 from market.agents.household import Household
 from market.billing.bills.archive import WithArchive
@@ -28,6 +31,7 @@ from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.market import Market
 from market.town.agenda import AHEAD, INCOMPLETE, DutyResult
+from market.town.outages import after_running, read_outages
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.settings import MarketSettings
@@ -45,6 +49,9 @@ KEPT_S: Final = 400 * DAY_S
 
 LOST_WAIT_S: Final = 7 * DAY_S
 """How long after an event its lost baselines wait for the readings that give the ledger's hash, s."""
+
+LONGEST_WAIT_S: Final = PROOF_S - 2 * DAY_S
+"""How long after an event outages let it wait for readings, s; two mornings later it would be void."""
 
 
 async def keep_baselines(market: Market) -> None:
@@ -194,7 +201,7 @@ async def proof_of(
     Raises
     ------
     GridError : the records lack these baselines
-    ReadingsAwaited : one of the `awaited` homes would count in the netting, and has no measured reading
+    ReadingsAwaited : one of the `awaited` homes would count in the proof, and has no measured reading
     """
     baselines = records.baselines(event.baselines.digest) or remade or {}
     if not baselines and digest_of(baselines) != event.baselines.digest:
@@ -208,9 +215,29 @@ async def proof_of(
         if each.bill.quality is not Vouching.STATED and each.bill.digest == each.statement.digest
     }
     promises, rules = await list_promises(client, event.ref), await read_rules(client, event.ref)
-    if rules >= 3 and event.homes and (baselines.keys() - metered_wh.keys()).intersection(awaited):
+    counted = baselines.keys() if rules >= 3 else {_home(each) for each in promises if each.power_w}
+    if event.homes and ((counted & baselines.keys()) - metered_wh.keys()).intersection(awaited):
         raise ReadingsAwaited(until_s=event.end_s + READINGS_S)
     return make_proof(event, promises, baselines, metered_wh, settings.zone, rules_version=rules)
+
+
+def _home(promise: Promise) -> str:
+    return split_party(promise.party_id)[1]
+
+
+def _without_losses(proof: Prove, event: GridEvent, promises: Sequence[Promise]) -> Prove:
+    """Return a proof that neither pays nor charges measured homes whose penalty is more than they earn."""
+    stated = {each.party_id: each.delivered_wh for each in proof.deliveries}
+    for each in promises:
+        if delivered_wh := stated.get(each.party_id):
+            amounts = due(event, each.power_w, delivered_wh)
+            if amounts.penalty_nano > amounts.earned_nano:
+                stated[each.party_id] = []
+    return replace(
+        proof,
+        deliveries=[Delivery(party_id=party_id, delivered_wh=wh) for party_id, wh in stated.items()],
+        relief_wh=min(proof.relief_wh, sum(map(sum, stated.values()))),
+    )
 
 
 async def audit_event(
@@ -224,6 +251,9 @@ async def audit_event(
     made = {each.party_id: each.delivered_wh for each in proof.deliveries}
     wrong = [
         f"{each.party_id} was paid for {sum(each.delivered_wh)} Wh, its reading makes {sum(delivered_wh)}"
+        if each.delivered_wh
+        else f"{each.party_id} was not charged, as after an outage of the service; "
+        f"its reading makes {sum(delivered_wh)} Wh"
         for each in await list_promises(client, event.ref)
         if (delivered_wh := made.get(each.party_id, [0] * len(each.delivered_wh))) != each.delivered_wh
     ]
@@ -234,13 +264,18 @@ async def audit_event(
 
 async def _prove(market: Market, event: GridEvent, remade: Mapping[str, Baseline]) -> DutyResult:
     named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
-    homes = market.records.households() if market.clock.seconds() < event.end_s + READINGS_S else []
+    outages = read_outages(market.town)
+    awaits_s = min(after_running(outages, event.end_s, READINGS_S), event.end_s + LONGEST_WAIT_S)
+    homes = market.records.households() if market.clock.seconds() < awaits_s else []
     awaited = {each.home for each in homes if each.takes_part(market.day(event.start_s))}
     try:
         event = await read_event(market.utility, event.ref)  # whole, unlike those of the board
         proof = await proof_of(
             market.utility, market.records, market.settings, event, remade, awaited=awaited
         )
+        # Then no hosted agent has steered, or a restore has lost the calls and skips that homes went by.
+        if any(each.from_s < event.end_s and event.start_s < each.until_s for each in outages):
+            proof = _without_losses(proof, event, await list_promises(market.utility, event.ref))
         done = (await market.utility.submit("services:prove", proof, GridEvent)).result
     except (GridError, Refused, ReadingsAwaited) as error:
         if not isinstance(error, GridError) and error.code == ReadingsAwaited.code:

@@ -17,7 +17,7 @@ from market.agents.household import Household
 from market.billing.bank.collection import Collection, record_received
 from market.billing.bills.proof import check_proof
 from market.grid.baselines import digest_of
-from market.grid.operator import read_board, read_event
+from market.grid.operator import list_promises, read_board, read_event
 from market.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
 from market.service.duties.grid_services import (
     audit_event,
@@ -27,10 +27,11 @@ from market.service.duties.grid_services import (
 )
 from market.service.duties.opening import gather
 from market.service.hosted_services import HostedServices
+from market.service.run import run
 from market.service.views import keeping_views, open_views
 from market.store.records import MovementKind
 from market.store.views import Views
-from market.town.agenda import INCOMPLETE
+from market.town.agenda import DONE, INCOMPLETE, Duty, Event
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from market.town.proofs import latest_invoice, prove_bills
@@ -311,3 +312,45 @@ async def test_a_proof_waits_four_days_for_the_readings_of_neighbours(tmp_path, 
             write_day(town, EVENT_DAY, AT1=KEPT)
         note = await morning_after(market, EVENT_DAY + timedelta(days=1 if comes else 4))
         assert "4.0 of 4.0 kWh delivered, 2.00 paid" in note
+
+
+async def stop(market, from_s, until_s):
+    """Let the service be away between two times, and start it again."""
+    await market.clock.wait_until(from_s)
+    market.records.note(Event(from_s, Duty.SLOT, from_s - HOUR_S, from_s), DONE)
+    await market.clock.wait_until(until_s)
+    await run(market, until_s=from_s)
+
+
+@pytest.mark.long
+async def test_a_stop_of_the_service_does_not_use_up_the_wait_for_readings(tmp_path):
+    town, back = small_town(tmp_path / "town"), EVENT_DAY + timedelta(days=6)
+    async with opened(town) as market:
+        await announce(market)
+        await stop(market, at(EVENT_DAY, 21), at(back, 9))
+        assert (await serve_grid(market))[0].note.endswith("18:00 waits for measured readings")
+        write_day(town, EVENT_DAY, AT1=KEPT, AT2=KEPT)
+        assert "8.0 of 8.0 kWh delivered, 4.00 paid" in await morning_after(market, back)
+
+
+@pytest.mark.long
+async def test_nobody_pays_for_an_event_that_the_service_has_missed_or_lost(tmp_path):
+    """After a restore the ledger lacks the call at 17:00, and so tests the last slot."""
+    town = small_town(tmp_path / "town")
+    first = replace(WINDOW, start_s=at(EVENT_DAY, 22))  # a penalty takes earlier earnings
+    earlier = [
+        Announce(programme_id="reserve", start_s=first.start_s, duration_s=HOUR_S),
+        ScriptedPromise("ann", SetPromise(event=first, power_w=2_000)),
+    ]
+    async with opened(town) as market:
+        await announce(market, [*STEPS[:-1], *(ScriptStep(at(EVENT_DAY, 10), it) for it in earlier)])
+        write_day(town, EVENT_DAY, AT1={22: 1.5})
+        await morning_after(market, EVENT_DAY)
+        await stop(market, at(RESERVE_DAY, 9), at(RESERVE_DAY, 23))
+        write_day(town, RESERVE_DAY, AT1={17: 1.5}, AT2={19: 1.5})
+        await morning_after(market, RESERVE_DAY)
+        assert [each.paid_nano for each in await list_promises(market.utility, WINDOW)] == [0, 116 * CENT]
+        event = await read_event(market.utility, WINDOW)
+        assert await audit_event(market.utility, market.records, town.settings, event) == [
+            "town.ann was not charged, as after an outage of the service; its reading makes 0 Wh"
+        ]
