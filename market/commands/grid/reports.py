@@ -121,13 +121,9 @@ def _promise_row(shown: GridEvent, each: Promise) -> tuple[object, ...]:
     promised = (each.party_id, _k(each.power_w), _k(sum(asked_wh(shown, each.power_w))))
     if each.is_skipped or not each.power_w or shown.phase is not Phase.SETTLED:
         return *promised, "", "", "", "skipped" if each.is_skipped else ""
-    note = (
-        "no baseline, or an outage"
-        if not each.delivered_wh
-        else ""
-        if each.reading
-        else "no measured reading"
-    )
+    note = "" if each.reading else "no measured reading"
+    if not each.delivered_wh:
+        note = "no baseline, or an outage"
     money = (f"{nano / NANO:.2f}" for nano in (each.earned_nano, each.penalty_nano))
     return *promised, _k(sum(each.delivered_wh)), *money, note
 
