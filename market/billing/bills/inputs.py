@@ -1,6 +1,6 @@
 """The inputs of bills: readings, private trades, and the grid operator's split of shared energy."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from datetime import date, tzinfo
 from pathlib import Path
 
@@ -74,6 +74,12 @@ def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range)
             flowed_wh = abs(trade.energy_wh) * elapsed_s.astype(object) // length_s  # may pass 64 bits
             bought_wh[rows[trade.party_id]] += np.sign(trade.energy_wh) * np.diff(flowed_wh).astype(np.int64)
     return bought_wh
+
+
+def with_billed_sellers(trades: Sequence[PrivateTrade], billed: Container[str]) -> list[PrivateTrade]:
+    """Leave out both sides of each sale whose home is not among the `billed` party IDs: nobody would pay."""
+    void = {each.commitment_id for each in trades if each.energy_wh < 0 and each.party_id not in billed}
+    return [each for each in trades if each.commitment_id not in void]
 
 
 def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Ints]:

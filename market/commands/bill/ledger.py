@@ -13,7 +13,15 @@ from chaincode.metering.records import GainCap, Period, PeriodRef
 from chaincode.registry.membership import claimed_organisation
 from identity import files
 from market.billing.bank.collection import Collection, make_collection, record_received
-from market.billing.bills.inputs import alone, paid_per_slot, per_slot, read_billable, read_split, read_trades
+from market.billing.bills.inputs import (
+    alone,
+    paid_per_slot,
+    per_slot,
+    read_billable,
+    read_split,
+    read_trades,
+    with_billed_sellers,
+)
 from market.billing.bills.key import SharingKey, make_period, read_key
 from market.billing.bills.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, BillProof, make_proof
 from market.billing.bills.settlement import make_statements, settle
@@ -26,6 +34,7 @@ from market.commands.meter_file_options import Connections, Layouts
 from market.commands.tariff import days_of
 from market.data.curves.plausibility import parse_connections
 from market.data.curves.recording import Answers
+from market.holds.declarations import PrivateTrade
 from market.local_time import local_time
 from market.tariffs.files import read_tariff
 from market.tariffs.sealed import digest_of, seal
@@ -33,7 +42,7 @@ from market.units import NANO
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions
 from wattloom.formats import read_stated
-from wattloom.terminal import AsJson, fail, require_folder, show_table
+from wattloom.terminal import AsJson, fail, require_folder, show_table, warn
 
 T = TypeVar("T")
 
@@ -155,7 +164,7 @@ def settle_period(
     organisation = claimed_organisation(ledger.identity().certificate)
     homes = [f"{organisation}.{each.home_id}" for each in measured.homes]
     metered_wh = np.array([alone(measured, each).metered_wh for each in measured.homes])
-    trades = [] if private is None else read_trades(private)
+    trades = [] if private is None else _counted_trades(private, homes, measured.starts())
     statements = make_statements(
         PeriodRef(organisation=organisation, slot_start_s=measured.slot_start_s),
         homes,
@@ -177,6 +186,20 @@ def settle_period(
     amounts = ledger.run(lambda client: settle(client, statements, keep=keep))
     typer.echo(f"{readings}: {measured.understood}")
     show_table(("home", "pays"), [(home, _amount(nano)) for home, nano in amounts.items()])
+
+
+def _counted_trades(file: Path, homes: Sequence[str], slots: range) -> list[PrivateTrade]:
+    """Read a period's private trades; leave out and name those whose seller gets no bill."""
+    found = [
+        each for each in read_trades(file) if each.starts_at_s < slots.stop and each.ends_at_s > slots.start
+    ]
+    counted = with_billed_sellers(found, set(homes))
+    for seller in sorted({each.party_id for each in found if each.energy_wh < 0}.difference(homes)):
+        warn(
+            f"{file}: {seller or 'an erased home'} gets no bill, so its private buyers pay their tariff; "
+            "settle again with its readings, or credit the buyers and charge the seller"
+        )
+    return counted
 
 
 def collect(folder: Statements, ledger: LedgerOptions, as_json: AsJson = False) -> None:

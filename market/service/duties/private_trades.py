@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from sqlalchemy.exc import SQLAlchemyError
 
 from chaincode.escrow.records import PageOfPayments, Paid
-from market.billing.bills.inputs import per_slot
+from market.billing.bills.inputs import per_slot, with_billed_sellers
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.numbering import GAP
 from market.holds.database import DeclaredTrades
@@ -38,7 +38,7 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
         with closing(node.database(migrate=False)) as database:
             yield DeclaredTrades(database)
     except SQLAlchemyError as error:
-        remedy = "see that `wattloom hold serve` runs there"
+        remedy = "see that `wattloom hold serve` runs there, and is of this release"
         raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error
 
 
@@ -72,8 +72,7 @@ def trades_of_day(
         return []
     billed = {market.town.party(each.home) for each in market.records.households() if each.takes_part(day)}
     billed.update(also_billed)
-    void = {each.commitment_id for each in found if each.energy_wh < 0 and each.party_id not in billed}
-    return [each for each in found if each.commitment_id not in void]
+    return with_billed_sellers(found, billed)
 
 
 def with_lost_trades(

@@ -187,6 +187,24 @@ def test_a_statement_names_the_cap_that_has_cut_its_refund_and_is_checked_by_it(
     )
 
 
+@pytest.mark.long
+def test_a_private_purchase_stays_on_the_bill_if_its_seller_gets_none(town):
+    folder, address, yesterday = town
+    start_s = int(datetime(*yesterday.timetuple()[:3], tzinfo=UTC).timestamp())
+    deal = {"commitment_id": "ab" * 32, "purse": "purse", "partner": "community", "term": 1}
+    deal |= {"starts_at_s": start_s, "ends_at_s": start_s + DAY_S, "price_nano_per_wh": 0}
+    sides = {"community.ann": 24_000, "community.gone": -24_000}
+    trades = [PrivateTrade(party_id=home, energy_wh=wh, **deal) for home, wh in sides.items()]
+    (folder / "trades.json").write_bytes(encode(trades))
+    readings = write_readings(folder, yesterday, {"ann": (1, 0), "bob": (1, 0)})
+    options = ("--period", yesterday, "--to", folder / "told", "--private", folder / "trades.json")
+    shown = command_on(folder, address)(
+        "settle", readings, "--tariff", folder / "tariff.yaml", *options, by="grid"
+    )
+    assert ["community.ann", "7.20"] in map(str.split, shown.splitlines())
+    assert "community.gone gets no bill" in shown
+
+
 CUSTOMERS = """
 utility: {{name: Grid, address: [Main Street 1], iban: AT483200000012345864, creditor_id: AT61ZZZ01234567890}}
 homes:
