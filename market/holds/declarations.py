@@ -13,7 +13,7 @@ from typing import Final
 from chaincode.api import Record
 from chaincode.api.records import organisation_of
 from chaincode.escrow.records import Commitment, Deal, Paid
-from chaincode.escrow.statements import commitment_id, purpose_of, require_own_key
+from chaincode.escrow.statements import commitment_id, purpose_of, purse_id, require_own_key
 from chaincode.existence.errors import ProofRefused
 from chaincode.registry.membership import rejections_as
 from chaincode.registry.records import Certificate, PublicKey, Signature
@@ -26,6 +26,9 @@ from identity.verify import verify_client
 from market.holds.errors import DeclarationRefused
 
 _LABEL: Final = b"wattloom/holds/declaration/v1"
+
+OLDEST_TERMS: Final = 26
+"""How many terms a seller's purse can be older than its buyer's: the ledger forgets a term after a year."""
 
 IN_BROWSER: Final = {"keeper": "browser"}
 """Attributes of a browser's certificate, which declares trades only while its home acts through it."""
@@ -126,6 +129,13 @@ def _statement(side: TradeSide, commitment: str, certificate: bytes) -> bytes:
     return with_lengths(_LABEL, side.encode(), bytes.fromhex(commitment), certificate)
 
 
+def _term_of(purse: str, said: Declaration) -> int:
+    """Return the term of a declaring purse. A seller's may be older than its buyer's, or one term newer."""
+    term, organisation = said.commitment.term, organisation_of(purse)
+    terms = range(term + 1, max(term - OLDEST_TERMS, 0), -1) if said.side is TradeSide.SOLD else ()
+    return next((each for each in terms if purse_id(organisation, said.public_key, term=each) == purse), term)
+
+
 def verify_declaration(
     chain_id: str, said: Declaration, paid: Paid, *, authority: bytes, at_s: int | None = None
 ) -> PrivateTrade:
@@ -157,7 +167,7 @@ def verify_declaration(
         VerifyingKey(member.public_key).verify(said.home_signature, statement)
         # (2) the holder of the purse
         VerifyingKey(said.public_key).verify(said.signature, statement)
-    require_own_key(purse, commitment.term, said.public_key)
+    require_own_key(purse, _term_of(purse, said), said.public_key)
     # (3) a trade that was paid, out of or into a purse of this organisation
     if purpose_of(deal) != commitment.purpose or paid.commitment_id != name:
         raise DeclarationRefused("deal, commitment and payment do not belong together")

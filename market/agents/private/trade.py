@@ -59,7 +59,7 @@ class Obstacle(StrEnum):
 
 
 class PayeePurse(Record, frozen=True, kw_only=True):
-    """A purse that the seller is paid into. It can declare only a payment out of a purse of the same term."""
+    """A purse that the seller is paid into. The buyer pays it out of a purse of the same term."""
 
     term: TermNumber
     purse: PurseId

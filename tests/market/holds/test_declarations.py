@@ -45,6 +45,20 @@ def test_each_side_declares_the_energy_that_was_paid_to_its_own_organisation():
         verified(bought, organisation="south")
 
 
+@pytest.mark.parametrize(("payers", "payees"), [(1, 2), (5, 3)])
+def test_a_seller_declares_what_a_purse_of_another_term_has_paid(payers, payees):
+    sold = deal(purse_id("south", key("shop").spki, term=payees))
+    commitment = replace(COMMITMENT, term=payers, purpose=purpose_of(sold))
+    paid = replace(PAID, commitment_id=commitment_id(CHAIN, commitment))
+    own, stolen = (
+        declare(BOB, key(each), TradeSide.SOLD, commitment, sold, chain_id=CHAIN)
+        for each in ("shop", "thief")
+    )
+    assert verified(own, paid, "south").energy_wh == -900
+    with pytest.raises(ChaincodeError, match="not the purse's"):
+        verified(stolen, paid, "south")
+
+
 def test_nobody_declares_a_trade_of_others_or_in_anothers_name():
     said = declare(ANN, key("payer"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN)
     cat = member("north.cat", "home")
