@@ -108,8 +108,8 @@ def read_home(ctx: Context, request: HomeId) -> Home:
     return ctx.state.get(keys.home(request.party_id), Home)
 
 
-def read_former_home(ctx: Context, request: HomeId) -> Home:
-    """Show a home that has moved out or been changed, with its highest limit, to those who may `read_home`.
+def read_former_home(ctx: Context, request: HomeId) -> FormerHome:
+    """Show a home that has moved out or been changed, and when, to those who may `read_home`.
 
     Raises
     ------
@@ -117,7 +117,7 @@ def read_former_home(ctx: Context, request: HomeId) -> Home:
     """
     if request.party_id != ctx.caller.party_id:
         require_overseer(ctx, organisation_of(request.party_id), "settlement-agent")
-    return ctx.state.get(keys.former_home(request.party_id), FormerHome).home
+    return ctx.state.get(keys.former_home(request.party_id), FormerHome)
 
 
 def list_homes(ctx: Context, request: PageOfHomes) -> Page[Home]:

@@ -253,12 +253,18 @@ def announce(folder: Folder, payment: PaymentFile, passphrase_file: PassphraseFi
 def check_seller(folder: Folder, payment: PaymentFile, passphrase_file: PassphraseFile = None) -> None:
     """Buyer: verify that the seller has announced the sale, before your meter signs the receipt.
 
-    Else you may pay the seller, and your utility for the same energy.
+    Run it after delivery. Else you may pay the seller, and your utility for the same energy.
     """
     given = _read(payment, Payment)
     if not _run(folder, passphrase_file, lambda home: home.is_announced(given)):
-        fail("not announced: give no receipt until the seller has run `wattloom purse announce`", exit_code=1)
+        fail(
+            "not announced, or the seller's utility cannot bill that home or time: give no receipt; "
+            "ask the seller to run `wattloom purse announce`",
+            exit_code=1,
+        )
     typer.echo("announced: your own declaration will be enough")
+    if time.time() < given.deal.ends_at_s:
+        typer.echo("check again after delivery: a seller that moves out before then is not billed")
 
 
 @app.command()

@@ -26,9 +26,10 @@ from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
 from chaincode.escrow.records import HoldNode, Paid, PaidRef, TermNumber
 from chaincode.existence.errors import ProofRefused
 from chaincode.registry.membership import rejections_as
-from chaincode.registry.records import Home, HomeId, Signature
+from chaincode.registry.records import FormerHome, Home, HomeId, Signature
 from identity.signatures import VerifyingKey
 from market.holds import holds_pb2 as wire
+from market.holds.billable import ASKED_S, BillableSales
 from market.holds.database import DeclaredTrades, sold_within_wh
 from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import DeclarationRefused, HoldError
@@ -36,14 +37,10 @@ from market.holds.ledger import LedgerViews
 from market.holds.nodes import NodeConnection
 from market.holds.statements import sales_statement
 from network.client import Refused, whole
-from wattloom import DAY_S
 from wattloom.logs import log
 
 STEP_WH: Final = 10_000
 """Step in which debts between organisations grow, Wh; a debt exceeds the sales by one step at most."""
-
-ASKED_S: Final = 90 * DAY_S
-"""How long after delivery a trade can still be agreed on: about as long as bills can be corrected."""
 
 SALES_AT_A_TIME: Final = 200
 """Sales at one time beside which a home can announce no other: announcing is free, and comparing is slow."""
@@ -85,6 +82,7 @@ class Agreements:
     ) -> None:
         self._chain_id, self._organisation = chain_id, organisation
         self._ledger, self._trades, self._sign = ledger, trades, sign
+        self._billable = BillableSales(organisation, ledger)
 
     async def declare(self, trade: PrivateTrade) -> None:
         """Store a declared trade, unless it is a sale that the seller's connection could not carry.
@@ -127,8 +125,13 @@ class Agreements:
         await asyncio.to_thread(self._trades.add, sale, check, is_paid=False)
 
     async def count_announced(self, commitment_ids: Collection[str]) -> None:
-        """Turn those announced sales that the ledger has paid into declared ones."""
+        """Turn those announced sales that the ledger has paid into declared ones.
+
+        A home that has left before delivery ended makes its organisation owe no other one.
+        """
         for sale in await asyncio.to_thread(self._trades.unpaid, commitment_ids):
+            if sale.partner != self._organisation and not await self._billable.has_seller(sale):
+                continue
             asked = PaidRef(term=sale.term, commitment_id=sale.commitment_id)
             try:
                 paid = await self._ledger.client.evaluate("escrow:read_paid", asked, Paid)
@@ -140,20 +143,27 @@ class Agreements:
 
     async def has_sale(self, commitment_id: str, payer: str) -> bool:
         """Tell whether the payment of a commitment out of the purse `payer` would count as a home's sale."""
-        return await asyncio.to_thread(self._trades.has_sale, commitment_id, payer)
+        sale = await asyncio.to_thread(self._trades.find_sale, commitment_id, payer)
+        return (
+            sale is not None
+            and await self._billable.has_seller(sale)
+            and await self._billable.is_in_time(sale)
+        )
 
     async def _seller(self, trade: PrivateTrade) -> Home | None:
         """Return the home that sells, also if it has moved out since; None if the ledger never had it."""
-        for function in ("registry:read_home", "registry:read_former_home"):
-            try:
-                return await self._ledger.client.evaluate(
-                    function, HomeId(party_id=trade.party_id), whole(Home)
-                )
-            except Refused as refusal:
-                is_unknown = refusal.code in (NotFound.code, UnknownFunction.code)
-                if not is_unknown or trade.partner != self._organisation:
-                    raise
-        return None  # a market counts a sale only on days on which it bills the seller
+        named, client = HomeId(party_id=trade.party_id), self._ledger.client
+        try:
+            return await client.evaluate("registry:read_home", named, whole(Home))
+        except Refused as refusal:
+            if refusal.code != NotFound.code or trade.partner != self._organisation:
+                raise
+        try:
+            return (await client.evaluate("registry:read_former_home", named, whole(FormerHome))).home
+        except Refused as refusal:
+            if refusal.code not in (NotFound.code, UnknownFunction.code):
+                raise
+        return None  # bills count a sale only if its seller gets one
 
     def _require_carried(self, trade: PrivateTrade, home: Home) -> None:
         if trade.ends_at_s - trade.starts_at_s < QUARTER_S:  # bills count trades by the quarter hour
@@ -216,7 +226,7 @@ class Agreements:
         await asyncio.to_thread(self._trades.agree, bought)
 
     async def confirm(self, question: SalesQuestion) -> list[str]:
-        """Return the asked commitment IDs that our homes have declared as sales.
+        """Return the asked commitment IDs that our homes have declared as sales, if our bills can count them.
 
         Before it answers, it records on the ledger that this organisation owes the buyer's that energy.
 
@@ -235,8 +245,10 @@ class Agreements:
         with rejections_as(ProofRefused):
             VerifyingKey(node.public_key).verify(question.signature, statement)
         await self.count_announced(names)
+        new = await asyncio.to_thread(self._trades.unagreed_sales, names)
+        late = {each.commitment_id for each in new if not await self._billable.is_in_time(each)}
         sold, total_wh = await asyncio.to_thread(
-            self._trades.trades_with, TradeSide.SOLD, buyer, term, set(names)
+            self._trades.trades_with, TradeSide.SOLD, buyer, term, set(names) - late
         )
         if not sold:
             return []

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
@@ -37,6 +38,9 @@ from market.holds.rule import BookEntry
 from wattloom import databases
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
+
+BEFORE_ANNOUNCEMENTS: Final = "0003"
+"""The format of release 0.2.0. A market reads it too, as only the node migrates its database."""
 
 metadata = MetaData(naming_convention=databases.NAMING)
 
@@ -83,13 +87,6 @@ _ALL: Final = select(holds.c.held).where(holds.c.purse == bindparam("purse")).or
 _ONE: Final = select(holds.c.held).where(
     holds.c.purse == bindparam("purse"), holds.c.number == bindparam("number")
 )
-_TWICE: Final = (
-    select(trades.c.commitment_id)
-    .where(trades.c.paid)
-    .group_by(trades.c.commitment_id)
-    .having(func.count() == 2)
-)
-_COMPLETE: Final = or_(trades.c.agreed, trades.c.commitment_id.in_(_TWICE))
 _ADD: Final = insert(holds)
 _CERTIFY: Final = (
     update(holds)
@@ -177,6 +174,16 @@ class DeclaredTrades:
     def __init__(self, database: HoldDatabase) -> None:
         self._database = database
 
+    @cached_property
+    def _is_paid(self) -> ColumnElement[bool]:
+        return true() if self._database.require_known() == BEFORE_ANNOUNCEMENTS else trades.c.paid
+
+    @cached_property
+    def _is_complete(self) -> ColumnElement[bool]:
+        paid = select(trades.c.commitment_id).where(self._is_paid)
+        twice = paid.group_by(trades.c.commitment_id).having(func.count() == 2)
+        return or_(trades.c.agreed, trades.c.commitment_id.in_(twice))
+
     def add(
         self, trade: PrivateTrade, check: Callable[[], None] | None = None, *, is_paid: bool = True
     ) -> None:
@@ -196,7 +203,7 @@ class DeclaredTrades:
 
     def unpaid(self, commitment_ids: Collection[str]) -> list[PrivateTrade]:
         """Return the announced sales among `commitment_ids` whose payment the node has not seen."""
-        return self._list(trades.c.commitment_id.in_(commitment_ids), not_(trades.c.paid))
+        return self._list(trades.c.commitment_id.in_(commitment_ids), not_(self._is_paid))
 
     def note_paid(self, paid: Paid) -> None:
         """Turn an announced sale, if there is one, into the declaration of what was paid for."""
@@ -209,9 +216,14 @@ class DeclaredTrades:
         with self._database.writing() as connection:
             connection.execute(delete(trades).where(not_(trades.c.paid), trades.c.ends_at_s < before_s))
 
-    def has_sale(self, commitment_id: str, payer: str) -> bool:
-        """Tell whether a home has announced or declared the sale that the purse `payer` pays."""
-        return bool(self._list(trades.c.commitment_id == commitment_id, trades.c.purse != payer))
+    def find_sale(self, commitment_id: str, payer: str) -> PrivateTrade | None:
+        """Return the sale that the purse `payer` pays, if a home has announced or declared it."""
+        return next(iter(self._list(trades.c.commitment_id == commitment_id, trades.c.purse != payer)), None)
+
+    def unagreed_sales(self, commitment_ids: Collection[str]) -> list[PrivateTrade]:
+        """Return the sales among `commitment_ids` that the node has confirmed to no other one."""
+        named = trades.c.commitment_id.in_(commitment_ids)
+        return self._list(named, trades.c.energy_wh < 0, not_(trades.c.agreed))
 
     def sold_during_wh(self, trade: PrivateTrade) -> int:
         """Return the Wh that the home's other sales deliver during `trade`, assuming an even flow."""
@@ -236,12 +248,12 @@ class DeclaredTrades:
 
         Else a home could buy from a purse of its own, and have its whole consumption left out of its bill.
         """
-        return self._list(_COMPLETE)
+        return self._list(self._is_complete)
 
     def list_of(self, party_id: str) -> list[tuple[PrivateTrade, bool]]:
         """Return a home's trades by time, and of each whether both sides have declared it."""
         own = trades.c.party_id == party_id
-        complete = {each.commitment_id for each in self._list(own, _COMPLETE)}
+        complete = {each.commitment_id for each in self._list(own, self._is_complete)}
         return [(each, each.commitment_id in complete) for each in self._list(own)]
 
     def forget_home(self, party_id: str) -> None:

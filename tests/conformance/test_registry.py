@@ -15,6 +15,7 @@ from chaincode.registry.records import (
     ClientId,
     ClientIds,
     EnrolledMeters,
+    FormerHome,
     Home,
     HomeId,
     Installation,
@@ -186,7 +187,7 @@ def test_a_meter_measures_a_home_through_renewals_until_the_household_moves_out(
     registrar.submit("registry:move_out", wanted)
     assert home.refusal("registry:read_home", wanted, query=True).code == "PARTY_BOUND"
     assert registrar.refusal("registry:read_home", wanted, query=True).code == "NOT_FOUND"
-    assert registrar.query("registry:read_former_home", wanted, Home).party_id == home.party_id
+    assert registrar.query("registry:read_former_home", wanted, FormerHome).home.party_id == home.party_id
     registrar.submit("registry:move_back", Home(party_id=home.party_id, limit_wh=5_000))
     assert home.query("registry:read_home", wanted, Home).limit_wh == 5_000
 

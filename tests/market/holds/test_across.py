@@ -5,6 +5,7 @@ import random
 import time
 from collections import Counter
 from contextlib import ExitStack, asynccontextmanager, closing
+from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 from functools import partial
 from types import SimpleNamespace
@@ -18,9 +19,11 @@ from chaincode.api.records import encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
 from chaincode.escrow.statements import commitment_id, purse_id
+from chaincode.metering.records import PeriodRef
 from chaincode.registry.records import Binding, ClientId, HomeId
 from chaincode.registry.records import Home as HomeOfLedger
 from identity.certificates import Authority
+from market.billing.bills.key import SharingKey, make_period
 from market.holds import holds_pb2 as wire
 from market.holds.across import STEP_WH, Agreements, SalesQuestion
 from market.holds.database import DeclaredTrades, HoldDatabase
@@ -33,9 +36,11 @@ from market.holds.ordering import fill_purses, order_purses
 from market.holds.statements import find_sale_statement, sales_statement
 from market.holds.wallet import Wallet
 from market.meter.meter import Meter
+from market.tariffs.files import read_tariff
 from network.client import AsyncClient, Client
 from tests import two_utilities as by_hand
 from tests.chaincode.escrow.world import key
+from tests.market.billing.samples import write_tariff
 from tests.market.holds.test_commands import UNIT, vouched_meter
 from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import NodeProcess
@@ -118,15 +123,15 @@ class TwoOrganisations:
             ):
                 yield home
 
-    async def hold(self, energy_wh, payee):
-        """Let Ann have the price of energy of the last hour held for a purse."""
+    async def hold(self, energy_wh, payee, *, ends_in_s=-60):
+        """Let Ann have the price of an hour's energy held for a purse."""
         now_s = int(time.time())
         deal = Deal(
             payee=payee,
             energy_wh=energy_wh,
             price_nano_per_wh=1,
-            starts_at_s=now_s - 60 - HOUR_S,
-            ends_at_s=now_s - 60,
+            starts_at_s=now_s + ends_in_s - HOUR_S,
+            ends_at_s=now_s + ends_in_s,
             salt="5a" * 32,
         )
         async with self.home("hills", "ann") as ann:
@@ -276,6 +281,51 @@ async def test_an_announced_sale_counts_as_far_as_it_is_paid_although_its_seller
     await two.pay(payment, 7)
     two.wait_until_billed(name)
     assert (two.billed("hills")[name], two.billed("vale")[name]) == (7, -7)
+
+
+@pytest.mark.long
+async def test_an_announced_sale_does_not_count_if_its_seller_leaves_before_delivery_ends(two):
+    with two.client("vale", "office", "registrar") as office:
+        office.submit("registry:register_home", HomeOfLedger(party_id="vale.gus", limit_wh=1_000))
+        async with two.home("vale", "gus") as gus:
+            past, coming = [
+                await two.hold(1, gus.wallet.open_for_payments(1), ends_in_s=each) for each in (-60, 600)
+            ]
+            for each in (past, coming):
+                await gus.announce(each)
+        office.submit("registry:move_out", HomeId(party_id="vale.gus"))
+    async with two.home("hills", "ann") as ann:
+        assert [await ann.is_announced(each) for each in (past, coming)] == [True, False]
+
+
+@pytest.mark.long
+async def test_an_organisation_owes_for_no_sale_at_a_time_that_it_cannot_bill(two, tmp_path, monkeypatch):
+    """Else two friends could date all that one of them draws to such a time, at no cost to themselves."""
+    monkeypatch.setattr("market.holds.billable.FRESH_S", -1)
+    first, tariff = datetime.now(UTC).date() + timedelta(days=2), read_tariff(write_tariff(tmp_path))
+    terms = make_period(tariff, SharingKey(), first=first, days=1, slot_s=HOUR_S, organisation="vale")
+    payment = await two.hold(1, purse_id("vale", key("a shop").spki, term=1))
+    sale = PrivateTrade(
+        party_id="vale.bob",
+        commitment_id=name_of(payment),
+        purse=payment.deal.payee,
+        partner="hills",
+        term=1,
+        energy_wh=-1,
+        starts_at_s=payment.deal.starts_at_s,
+        ends_at_s=payment.deal.ends_at_s,
+    )
+    DeclaredTrades(two.databases["vale"]).add(sale)  # as if it was paid; the meter has few keys
+    async with two.home("hills", "ann") as ann:
+        with two.client("vale", "grid", "utility") as utility:
+            utility.submit("accounts:open", Party(party_id="vale.grid"))
+            utility.submit("metering:open_period", terms)
+            is_safe = await ann.is_announced(payment)
+            confirmed = await two.ask_vale(two.nodes["hills"].key(), sale.commitment_id)
+            opened = PeriodRef(organisation="vale", slot_start_s=terms.slot_start_s)
+            utility.submit("metering:cancel_period", opened)
+        assert await ann.is_announced(payment), "without periods, any time may still get one"
+    assert (is_safe, confirmed) == (False, [])
 
 
 async def test_a_home_announces_only_what_its_bill_can_count(two, monkeypatch):

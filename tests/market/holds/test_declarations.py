@@ -1,11 +1,14 @@
 import time
+from contextlib import closing
 
 import pytest
-from msgspec.structs import replace
+from alembic import command
+from msgspec.structs import asdict, replace
 
 from chaincode.api import ChaincodeError
 from chaincode.escrow.records import Commitment, Paid
 from chaincode.escrow.statements import commitment_id, purpose_of, purse_id
+from market.holds import database as tables
 from market.holds.database import DeclaredTrades, HoldDatabase
 from market.holds.declarations import TradeSide, declare, verify_declaration
 from market.holds.errors import DeclarationRefused
@@ -97,3 +100,18 @@ def test_a_bill_leaves_out_what_both_sides_have_declared(tmp_path):
     assert trades.list_complete() == []
     trades.add(sold)
     assert trades.list_complete() == [bought, sold]
+
+
+def test_a_market_reads_the_trades_of_a_node_that_still_runs_release_0_2_0(tmp_path):
+    bought = verified(declare(ANN, key("payer"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN))
+    sold = replace(bought, party_id="north.bob", purse="north.shop", energy_wh=-bought.energy_wh)
+    with closing(HoldDatabase(f"sqlite:///{tmp_path / 'hold.db'}")) as database:
+        with database.writing() as connection:
+            command.upgrade(database.alembic_config(connection), "0003")
+            connection.execute(
+                tables.trades.insert(), [asdict(each) | {"agreed": False} for each in (bought, sold)]
+            )
+        trades = DeclaredTrades(database)
+        assert trades.list_complete() == [bought, sold]
+        assert (trades.list_of("north.bob"), trades.unpaid([sold.commitment_id])) == ([(sold, True)], [])
+        assert database.require_known() == "0003"

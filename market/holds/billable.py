@@ -1,0 +1,79 @@
+"""Which private sales an organisation's bills can count.
+
+Any other sale takes energy off its buyer's bill that nobody pays for, or lets that buyer pay twice.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from chaincode.api import NotFound
+from chaincode.api.errors import UnknownFunction
+from chaincode.metering import keys
+from chaincode.metering.records import MAX_SLOTS, PageOfPeriods, Period
+from chaincode.registry.records import FormerHome, Home, HomeId
+from market.holds.declarations import PrivateTrade
+from market.holds.ledger import LedgerViews
+from network.client import Refused, list_all_async
+from wattloom import DAY_S
+
+ASKED_S: Final = 90 * DAY_S
+"""How long after delivery a trade can still be agreed on: about as long as bills can be corrected."""
+
+FRESH_S: Final = 60
+"""How long a node goes by the periods that it has read, s."""
+
+LAST_PART: Final = 15
+"""A sale is too late in this last part of a period's `correct_s`: a market needs 4 of 60 days to bill it."""
+
+
+def unbillable_times(periods: Sequence[Period], now_s: int) -> Iterator[range]:
+    """Yield the seconds before and between periods, and those of the periods that are closing or closed.
+
+    The time after the last period may still get one.
+    """
+    from_s = 0
+    for each in periods:
+        if now_s < each.end_s + each.correct_s - each.correct_s // LAST_PART:
+            yield range(from_s, each.slot_start_s)
+            from_s = each.end_s
+    yield range(from_s, periods[-1].end_s if periods else 0)
+
+
+class BillableSales:
+    """Judges the sales of an organisation's homes by the ledger; each method may raise `ClientError`."""
+
+    def __init__(self, organisation: str, ledger: LedgerViews) -> None:
+        self._organisation, self._ledger = organisation, ledger
+        self._times: list[range] = []
+        self._read_s: int | None = None
+
+    async def is_in_time(self, sale: PrivateTrade) -> bool:
+        """Tell whether all of a delivery lies in a time that the organisation can still bill."""
+        now_s = int(self._ledger.clock.contracts_s())
+        if self._read_s is None or abs(now_s - self._read_s) > FRESH_S:
+            since = keys.period(self._organisation, max(now_s - ASKED_S - MAX_SLOTS * 3_600, 0))
+            asked = PageOfPeriods(organisation=self._organisation, bookmark=since)
+            listed = list_all_async(self._ledger.client, "metering:list_periods", asked, Period)
+            periods = [each async for each in listed]
+            self._times, self._read_s = list(filter(None, unbillable_times(periods, now_s))), now_s
+        return not any(sale.starts_at_s < each.stop and sale.ends_at_s > each.start for each in self._times)
+
+    async def has_seller(self, sale: PrivateTrade) -> bool:
+        """Tell whether a sale's home is registered, or was until delivery ended."""
+        if not sale.party_id:  # it is erased
+            return False
+        named, client = HomeId(party_id=sale.party_id), self._ledger.client
+        try:
+            await client.evaluate("registry:read_home", named, Home)
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+        else:
+            return True
+        try:
+            former = await client.evaluate("registry:read_former_home", named, FormerHome)
+        except Refused as refusal:
+            if refusal.code not in (NotFound.code, UnknownFunction.code):
+                raise
+            return False
+        return sale.ends_at_s <= former.until_s
