@@ -22,8 +22,11 @@ ASKED_S: Final = 90 * DAY_S
 FRESH_S: Final = 60
 """How long a node goes by the periods that it has read, s."""
 
-LAST_PART: Final = 15
-"""A sale is too late in this last part of a period's `correct_s`: a market needs 4 of 60 days to bill it."""
+LAST_PART: Final = 20
+"""A sale is too late in this last part of a daily period's `correct_s`: a market corrects 57 of 60 days."""
+
+LONGEST_DAY_S: Final = 25 * 3_600
+"""Longer periods are billed by commands, which can correct them until they close."""
 
 
 def unbillable_times(periods: Sequence[Period], now_s: int) -> Iterator[range]:
@@ -33,7 +36,8 @@ def unbillable_times(periods: Sequence[Period], now_s: int) -> Iterator[range]:
     """
     from_s = 0
     for each in periods:
-        if now_s < each.end_s + each.correct_s - each.correct_s // LAST_PART:
+        margin_s = each.correct_s // LAST_PART if each.end_s - each.slot_start_s <= LONGEST_DAY_S else 0
+        if now_s < each.end_s + each.correct_s - margin_s:
             yield range(from_s, each.slot_start_s)
             from_s = each.end_s
     yield range(from_s, periods[-1].end_s if periods else 0)
