@@ -207,6 +207,8 @@ class Duties:
         except IdentityRejected as error:
             log.warning("order not signed", order_id=ordered.order_id, reason=str(error))
             return
+        # A restored ledger forgets the order, while its purses stay good: the operator needs this line then.
+        log.info("order signed", payer=ordered.payer, amount_nano=order.total_nano, order_id=ordered.order_id)
         signing = SignOrder(term=order.term, order_id=ordered.order_id, signatures=signatures)
         await self._submit("escrow:sign_order", signing)
 
