@@ -15,6 +15,7 @@ from tests.market.meter import town as meters
 from tests.market.meter.town import running_town, wait_for, wait_until
 from tests.network.community import CHAIN_ID
 from tests.network.waiting import wait_for as patiently
+from wattloom import logs
 from wattloom.ports import free_address
 
 UNIT, SMALL = 10**9, 10**8
@@ -22,6 +23,7 @@ UNIT, SMALL = 10**9, 10**8
 
 @pytest.fixture
 def town(tmp_path):
+    logs.configure()  # else the node's thread logs into the output of the command that runs
     with running_town(tmp_path, accounts=("ann", "bob")) as town:
         yield town
 
