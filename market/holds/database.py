@@ -73,9 +73,7 @@ trades = Table(
     Column("ends_at_s", BigInteger, nullable=False),
     Column("agreed", Boolean, nullable=False),  # with the partner, if that is another organisation
     Column("price_nano_per_wh", BigInteger),
-    Column(
-        "paid", Boolean, nullable=False, server_default=true()
-    ),  # else only announced, with all its energy
+    Column("paid", Boolean, nullable=False, server_default=true()),  # else only announced, in full
 )
 """The private trades that the organisation's homes have declared: `declarations.PrivateTrade`."""
 

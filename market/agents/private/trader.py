@@ -211,7 +211,7 @@ class PrivateTrader:
     async def _settle(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
         now_s, commitment = self.home.now_s(), payment.held.commitment
         is_in_time = now_s <= commitment.expires_at_s
-        if not trade.is_announced and is_in_time and await self._is_announced(trade, payment):
+        if not trade.is_announced and is_in_time and await self._announce_or_wait(trade, payment):
             return {"is_announced": True}
         if trade.side is Side.BUYER and trade.receipt is None and is_in_time:
             subject = commitment_id(self.home.chain_id, commitment)
@@ -234,7 +234,7 @@ class PrivateTrader:
             return {"is_closed": True}
         raise Waits(Obstacle.RECEIPT if trade.is_announced else Obstacle.ANNOUNCEMENT)
 
-    async def _is_announced(self, trade: DeskTrade, payment: Payment) -> bool:
+    async def _announce_or_wait(self, trade: DeskTrade, payment: Payment) -> bool:
         """Announce a sale, or as the buyer wait for that; False if it is paid already, as after a restore."""
         purses = await self._purses(trade)
         if await purses.find_paid(payment) is not None:
