@@ -11,12 +11,12 @@ from itertools import islice
 from msgspec.structs import replace
 
 from chaincode.accounts import issuing, transfers
-from chaincode.api import AlreadyExists, Context, InvalidArgument, Page, Record
-from chaincode.api.records import organisation_of
+from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Page, Record
+from chaincode.api.records import is_bearer, organisation_of
 from chaincode.escrow import keys
-from chaincode.escrow.errors import NotAPurse, OrderClosed
+from chaincode.escrow.errors import NotAPurse, NothingLeft, OrderClosed
 from chaincode.escrow.exchange import EnergyOwed
-from chaincode.escrow.hold_nodes import require_running
+from chaincode.escrow.hold_nodes import load_term, require_running
 from chaincode.escrow.records import (
     Newest,
     Opening,
@@ -29,6 +29,7 @@ from chaincode.escrow.records import (
     Purse,
     PurseRef,
     PurseView,
+    RestoreOrder,
     Series,
     SeriesRef,
     SignOrder,
@@ -103,7 +104,7 @@ def order_purses(ctx: Context, request: Order) -> Ordered:
 def check_order(ctx: Context, order: Order, *, payer: str) -> Ordered:
     """Return the order as it will be kept; raises as `order_purses` does."""
     require_running(ctx, order.term)
-    ctx.state.get(keys.series(order.term, order.organisation, order.amount_nano), Series)
+    _series_of(ctx, order)
     order_id = purpose_of(order)
     key = keys.order(order.term, order.organisation, order_id)
     if ctx.state.exists(key):
@@ -130,22 +131,70 @@ def sign_order(ctx: Context, request: SignOrder) -> Ordered:
     InvalidArgument : not one signature for each purse
     ProofRefused : a signature is not the series' key's
     """
-    # READ
-    organisation = ctx.caller.organisation
-    key = keys.order(request.term, organisation, request.order_id)
-    ordered = ctx.state.get(key, Ordered)
-    order = ordered.order
-    series = ctx.state.get(keys.series(order.term, organisation, order.amount_nano), Series)
-    # CHECK
+    ordered = ctx.state.get(keys.order(request.term, ctx.caller.organisation, request.order_id), Ordered)
+    series = _series_of(ctx, ordered.order)
     _require_open(ordered, in_time=ctx.block_time_s <= ordered.made_at_s + SIGN_S)
-    if len(request.signatures) != len(order.blinded):
+    return _sign(ctx, ordered, series, request.signatures)
+
+
+def restore_order(ctx: Context, request: RestoreOrder) -> Ordered:
+    """Put back a signed order that a restore from a backup has lost, and charge its payer again.
+
+    The purses are good without it, at their organisation's cost. A purse is charged only where that
+    organisation runs all hold nodes, because other nodes count on its balance.
+
+    Raises
+    ------
+    Forbidden : the order or its payer is another organisation's, or a purse has other hold nodes too
+    NotFound : no such series, or the payer has no account
+    OrderClosed : the ledger has it signed
+    InsufficientFunds, NothingLeft : the payer has less of its own free
+    InvalidArgument, ProofRefused : as for `sign_order`, or the opening does not hold
+    """
+    order, order_id = request.order, purpose_of(request.order)
+    require_own(ctx, order.organisation)
+    require_own(ctx, organisation_of(request.payer))
+    series = _series_of(ctx, order)
+    ordered = ctx.state.find(keys.order(order.term, order.organisation, order_id), Ordered)
+    if ordered is None:
+        _charge_again(ctx, request)
+        ordered = Ordered(order_id=order_id, order=order, payer=request.payer, made_at_s=ctx.block_time_s)
+        place_order(ctx, replace(ordered, signatures=request.signatures))
+    _require_open(ordered, in_time=True)
+    return _sign(ctx, ordered, series, request.signatures)
+
+
+def _charge_again(ctx: Context, request: RestoreOrder) -> None:
+    payer, total_nano = request.payer, request.order.total_nano
+    if not is_bearer(payer):
+        transfers.lock_own(ctx, payer, total_nano)
+        return
+    # A purse of either running term may pay. Older ones have no open commitments.
+    newest = ctx.state.get(keys.NEWEST, Newest).number
+    terms = [load_term(ctx, number) for number in range(max(newest - 1, 1), newest + 1)]
+    if any(node.organisation != ctx.caller.organisation for term in terms for node in term.nodes):
+        raise Forbidden(needed="an organisation that runs all hold nodes")
+    if request.payer_term is not None:
+        load_purse(ctx, payer, request.payer_term, request.opening)
+    if (left_nano := transfers.locked_nano(ctx, payer)) < total_nano:
+        raise NothingLeft(purse=payer, left_nano=left_nano)
+
+
+def _series_of(ctx: Context, order: Order) -> Series:
+    return ctx.state.get(keys.series(order.term, order.organisation, order.amount_nano), Series)
+
+
+def _sign(ctx: Context, ordered: Ordered, series: Series, signatures: list[bytes]) -> Ordered:
+    order, organisation = ordered.order, ordered.order.organisation
+    # CHECK
+    if len(signatures) != len(order.blinded):
         raise InvalidArgument(reason=f"signatures must be {len(order.blinded)}, one for each purse")
     with rejections_as(ProofRefused):
-        for blinded, signature in zip(order.blinded, request.signatures, strict=True):
+        for blinded, signature in zip(order.blinded, signatures, strict=True):
             verify_blind_signature(series.blind_key, blinded, signature)
     # WRITE
-    signed: Ordered = replace(ordered, signatures=request.signatures)
-    ctx.state.put(key, signed)
+    signed: Ordered = replace(ordered, signatures=signatures)
+    ctx.state.put(keys.order(order.term, organisation, ordered.order_id), signed)
     transfers.pay_locked(
         ctx, payer=unsigned(organisation), payee=unopened(organisation), amount_nano=order.total_nano
     )

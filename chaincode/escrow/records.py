@@ -317,6 +317,21 @@ class SignOrder(Record, frozen=True, kw_only=True):
     signatures: Annotated[list[BlindSignature], Meta(min_length=1, max_length=MAX_ORDERED)]
 
 
+class RestoreOrder(Record, frozen=True, kw_only=True):
+    """An order that was paid and signed in blocks that a restore from a backup has lost.
+
+    Fields
+    ------
+    payer_term, opening : of a purse that has paid, which the restored ledger may not know yet
+    """
+
+    order: Order
+    payer: PartyId
+    signatures: Annotated[list[BlindSignature], Meta(min_length=1, max_length=MAX_ORDERED)]
+    payer_term: TermNumber | None = None
+    opening: Opening | None = None
+
+
 class OrderRef(Record, frozen=True, kw_only=True):
     """Reference to an order of an organisation."""
 

@@ -77,6 +77,16 @@ trades = Table(
 )
 """The private trades that the organisation's homes have declared: `declarations.PrivateTrade`."""
 
+orders = Table(
+    "orders",
+    metadata,
+    Column("order_id", String(64), primary_key=True),
+    Column("term", BigInteger, nullable=False),
+    Column("made_at_s", BigInteger, nullable=False),
+    Column("request", LargeBinary, nullable=False),  # canonical JSON of escrow.RestoreOrder
+)
+"""The orders of purses that the organisation has signed, see `lost_orders`."""
+
 # Statements are built once: building one takes as long as running it.
 _ENTRIES: Final = select(
     holds.c.number, holds.c.amount_nano, holds.c.expires_at_s, holds.c.commitment_id, holds.c.certified

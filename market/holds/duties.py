@@ -2,6 +2,7 @@
 
 It opens terms, signs the purses that homes have paid for, records the root of what it holds, agrees with
 other organisations on private trades, and reports holders who have signed two commitments with one number.
+It also puts back the orders that a restored ledger has lost.
 All of it can be repeated, so a node that was killed goes on where it was.
 """
 
@@ -31,6 +32,7 @@ from market.holds.across import Agreements
 from market.holds.database import DeclaredTrades
 from market.holds.folder import HoldFolder
 from market.holds.ledger import LedgerViews, read_root
+from market.holds.lost_orders import SignedOrders
 from market.holds.roots import HoldTree
 from network.client import Event, Refused, list_all_async
 from wattloom.health import Part
@@ -62,9 +64,10 @@ class Duties:
         tree: HoldTree,
         trades: DeclaredTrades,
         agreements: Agreements,
+        signed: SignedOrders,
     ) -> None:
         self._folder, self._ledger, self._client, self._tree = folder, ledger, ledger.client, tree
-        self._trades, self._agreements = trades, agreements
+        self._trades, self._agreements, self._signed = trades, agreements, signed
         self._sales: dict[str, dict[str, int]] = {}  # by purse and commitment: what was paid, nano
         self._organisation = folder.registration().organisation
         self._amounts = folder.settings.amounts_nano
@@ -96,6 +99,7 @@ class Duties:
                         self._follow_ledger,
                         self._open_terms,
                         self._sign_orders,
+                        self._restore_orders,
                         self._record_holds,
                         self._agree_on_trades,
                         self._report_recovery,
@@ -130,6 +134,8 @@ class Duties:
                 await self._begin_term(event.read(Term))
             case "purses_ordered":
                 self._orders.put_nowait(event.read(Ordered))
+            case "order_signed":
+                await self._signed.keep([event.read(Ordered)])
             case "settled":
                 self._note_sale(event.read(Paid))
             case "purse_frozen":
@@ -158,6 +164,7 @@ class Duties:
     async def _begin_term(self, term: Term) -> None:
         """Publish the keys that sign this term's purses, and delete commitments older than the last term."""
         await asyncio.to_thread(self._tree.forget, first_term=term.number - 1)
+        await self._signed.forget(term.number)
         for amount_nano in self._amounts:
             key = await asyncio.to_thread(self._folder.make_series_key, term.number, amount_nano)
             await self._submit(
@@ -167,7 +174,9 @@ class Duties:
     async def _read_orders(self, term: int) -> None:
         if self._amounts:
             asked = PageOfOrders(organisation=self._organisation, term=term)
-            async for ordered in list_all_async(self._client, "escrow:list_orders", asked, Ordered):
+            listed = list_all_async(self._client, "escrow:list_orders", asked, Ordered)
+            await self._signed.keep(found := [each async for each in listed])
+            for ordered in found:
                 self._orders.put_nowait(ordered)
 
     async def _read_sales(self, term: int) -> None:
@@ -207,8 +216,6 @@ class Duties:
         except IdentityRejected as error:
             log.warning("order not signed", order_id=ordered.order_id, reason=str(error))
             return
-        # A restored ledger forgets the order, while its purses stay good: the operator needs this line then.
-        log.info("order signed", payer=ordered.payer, amount_nano=order.total_nano, order_id=ordered.order_id)
         signing = SignOrder(term=order.term, order_id=ordered.order_id, signatures=signatures)
         await self._submit("escrow:sign_order", signing)
 
@@ -225,6 +232,12 @@ class Duties:
         asked = PurseRef(purse=ordered.payer, term=ordered.order.term)  # the balance is that of any term
         view = await self._client.evaluate("escrow:read_purse", asked, PurseView)
         return view.balance_nano < sum(nano for name, nano in sold.items() if name not in declared)
+
+    async def _restore_orders(self) -> None:
+        await self._signed.compare()
+        while True:
+            await self._signed.restore()
+            await asyncio.sleep(min(EVERY_S, self._folder.settings.record_s))
 
     async def _record_holds(self) -> None:
         """Every `record_s`, put the Merkle root of the certified commitments on the ledger, if it is new."""

@@ -91,6 +91,11 @@ class LedgerViews:
         _remember(self._views, (purse, term), view)
         return view
 
+    def seen(self, purse: str) -> tuple[int | None, Opening | None]:
+        """Return a purse's term and its verified opening, if they are in the cache."""
+        known = ((term, opening) for (name, term), opening in self._opened.items() if name == purse)
+        return next(known, (None, None))
+
     async def check_opening(self, purse: str, term: int, opening: Opening) -> None:
         """Verify that its organisation has signed a purse; raise as `purse` does."""
         if self._opened.get((purse, term)) == opening:

@@ -13,6 +13,7 @@ from market.holds.database import DeclaredTrades, SqlBooks
 from market.holds.duties import Duties
 from market.holds.folder import HoldFolder
 from market.holds.ledger import REAL_TIME, LedgerTime, LedgerViews
+from market.holds.lost_orders import SignedOrders
 from market.holds.roots import HoldTree
 from market.holds.service import MAX_REQUEST_BYTES, HoldService, status_of
 from market.holds.tls import NodeTls
@@ -66,7 +67,8 @@ class HoldServer:
         trades = DeclaredTrades(self._database)
         organisation = folder.registration().organisation
         agreements = Agreements(settings.chain_id, organisation, self._ledger, trades, key.sign)
-        self.duties: Final = Duties(folder, self._ledger, tree, trades, agreements)
+        self._signed = SignedOrders(self._database, self._ledger, organisation)
+        self.duties: Final = Duties(folder, self._ledger, tree, trades, agreements, self._signed)
         limiter = RateLimiter(per_second=settings.calls_per_second, burst=settings.burst)
         books = SqlBooks(self._database)
         service = HoldService(
@@ -103,6 +105,7 @@ class HoldServer:
             self._database.check(DATABASE),
             check_disks(Part.HOLDS, [self._folder.path]),
             check_certificates(CERTIFICATE, {"the node's certificate": self._ends_s}, now_s=time.time()),
+            self._signed.check(),
             *self.duties.tasks.checks(),
         ]
 

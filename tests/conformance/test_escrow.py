@@ -20,6 +20,7 @@ from chaincode.escrow.records import (
     Purse,
     Reclaim,
     ReportConflict,
+    RestoreOrder,
     Series,
     SeriesRef,
     Settle,
@@ -66,6 +67,10 @@ def test_a_home_pays_for_purses_that_its_bank_signs_without_seeing_them(town, sa
     assert saver.home.query("escrow:read_order", wanted, Ordered) == signed
     page = saver.bank.query("escrow:list_orders", PageOfOrders(organisation="north", term=1), Page[Ordered])
     assert signed in page.items
+    lost = replace(ordered, order=world.ordering(town.name("lost"), chain_id=saver.chain_id)[0])
+    again = RestoreOrder(order=lost.order, payer=lost.payer, signatures=world.signing(lost).signatures)
+    saver.bank.submit("escrow:restore_order", again)
+    assert town.account(saver.home).free_nano == 8 * UNIT
 
 
 def test_money_leaves_a_purse_by_a_commitment_to_oneself(town, saver):

@@ -148,6 +148,7 @@ class AgentPurses(PurseOwner):
                     await self.complete(purse.name)
                     return Payment(held=self.wallet.promises(purse.name)[at].held, deal=deal)
         await fill_purses(self)
+        self.compared.clear()  # after a restore, a purse that was just filled may have traded before
         try:
             purse = await self.choose(trade.terms.amount_nano, trade.terms.expires_at_s, deals)
         except NoPurse:
@@ -227,13 +228,20 @@ class AgentPurses(PurseOwner):
         """Add the purses that this wallet has ordered or was paid into after the backup that it is from."""
         newest = (await self.nodes()).term.number
         for term in range(max(newest - SEARCHED_TERMS, 0) + 1, newest + 1):
-            for amount_nano in self._home.amounts_nano:
-                if (series := await self._series_of(term, amount_nano)) is not None:
-                    await self._search_orders(series)
+            await self._search_orders(term)
             await self._search_earnings(term)
         await fill_purses(self)
         for purse in self.wallet.purses(from_term=newest - SEARCHED_TERMS + 1):
             await self.look(purse.name)
+
+    async def find_restored(self) -> None:
+        """Add the running terms' purses that the hold node has charged again, after a ledger's restore."""
+        first_term = max((newest := (await self.nodes()).term.number) - 1, 1)
+        for term in range(first_term, newest + 1):
+            await self._search_orders(term)
+        for purse in self.wallet.purses(from_term=first_term):
+            if purse.opening is not None and not purse.view.balance_nano:  # its withdrawal may be lost
+                await self.look(purse.name)
 
     async def _series_of(self, term: int, amount_nano: int) -> Series | None:
         try:
@@ -243,10 +251,12 @@ class AgentPurses(PurseOwner):
                 raise
         return None
 
-    async def _search_orders(self, series: Series) -> None:
-        while await find_order(self, series.term, order_id := purpose_of(self.wallet.order(series, 1))):
-            pass
-        self.wallet.forget(order_id)
+    async def _search_orders(self, term: int) -> None:
+        for amount_nano in self._home.amounts_nano:
+            if (series := await self._series_of(term, amount_nano)) is not None:
+                while await find_order(self, term, order_id := purpose_of(self.wallet.order(series, 1))):
+                    pass
+                self.wallet.forget(order_id)
 
     async def _search_earnings(self, term: int) -> None:
         nodes, is_found = await self.nodes(), True

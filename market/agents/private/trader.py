@@ -253,7 +253,9 @@ class PrivateTrader:
                 await purses.search()
             self._note_sums(wallets, made_ns)
         for purses in wallets:
+            await purses.find_restored()
             await fill_purses(purses)
+            purses.compared.clear()  # a purse that was found may have traded
             await purses.take_out(all_of_it=takes_out or purses is not wallets[0])  # its key may be stolen
         self._note_sums(wallets, made_ns)
         if takes_out:

@@ -356,6 +356,8 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         yield f"its ledger goes on after block {restored.facts.height}; the old one's later blocks are void"
         yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"
         yield "repeat each `deposit --pay-back` since the backup, without sending the money again"
+        if Town(folder).settings.trading.hold_node:
+            yield "restart the hold node: it charges again for the purses that were bought since the backup"
     else:
         yield "the ledger refuses the old machine's officers from now on"
         if missed.billed_days:

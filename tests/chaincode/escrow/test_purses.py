@@ -11,11 +11,11 @@ from chaincode.escrow import keys
 from chaincode.escrow.errors import NothingLeft, OrderClosed, TermOver
 from chaincode.escrow.hold_nodes import KEEP_S
 from chaincode.escrow.purses import PRUNED_AT_ONCE, SIGN_S, unopened, unsigned
-from chaincode.escrow.records import OpenSeries, Ordered, OrderRef, PageOfOrders, Purse
+from chaincode.escrow.records import OpenSeries, Ordered, OrderRef, PageOfOrders, Purse, RestoreOrder
 from chaincode.existence.errors import ProofRefused
 from chaincode.testing import caller
 from tests.chaincode.escrow.test_payments import reclaiming
-from tests.chaincode.escrow.world import AGENT, ANN, UNIT, World, ordering, signing
+from tests.chaincode.escrow.world import AGENT, ANN, UNIT, World, ordering, purse, signing
 from tests.identity.existence import samples
 
 
@@ -65,6 +65,36 @@ def test_an_order_that_is_not_signed_in_a_day_is_paid_back_once(world, ordered):
     assert world.balance("north.ann") == 10 * UNIT
     with pytest.raises(NotFound):
         world.submit(ANN, "escrow:cancel_order", named(ordered))
+
+
+def restoring(order, payer="north.ann"):
+    signatures = [samples.witness_key(0).blind_sign(each) for each in order.blinded]
+    return RestoreOrder(order=order, payer=payer, signatures=signatures)
+
+
+def test_a_lost_order_is_charged_again_once_and_only_to_the_organisations_own_homes(world):
+    lost = restoring(ordering("lost")[0])
+    world.buy("full")
+    for by, wrong, refusal in (
+        (caller("south.bank", "settlement-agent"), lost, Forbidden),
+        (AGENT, replace(lost, payer="south.bob"), Forbidden),
+        (AGENT, replace(lost, payer=purse("full")), Forbidden),  # other organisations' nodes count on it
+        (AGENT, replace(lost, signatures=[lost.signatures[0][::-1]]), ProofRefused),
+        (AGENT, restoring(replace(lost.order, blinded=lost.order.blinded * 10)), InsufficientFunds),
+    ):
+        with pytest.raises(refusal):
+            world.submit(by, "escrow:restore_order", wrong)
+    world.advance_to(world.term.ends_at_s + 1)
+    world.submit(AGENT, "escrow:restore_order", lost)
+    with pytest.raises(OrderClosed):
+        world.submit(AGENT, "escrow:restore_order", lost)
+    assert (world.balance("north.ann"), world.waiting(unopened("north"))) == (8 * UNIT, 2 * UNIT)
+
+
+def test_an_order_whose_signatures_were_lost_is_not_paid_twice(world, ordered):
+    world.advance_to(world.time_s + SIGN_S + 1)
+    world.submit(AGENT, "escrow:restore_order", restoring(ordered.order))
+    assert (world.balance("north.ann"), world.waiting(unopened("north"))) == (9 * UNIT, UNIT)
 
 
 def test_purses_that_nobody_paid_for_cannot_take_what_an_unsigned_order_has_cost(world, ordered):

@@ -12,7 +12,6 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
-from structlog.testing import capture_logs
 
 from chaincode.accounts.debts import DebtDays, DebtStatement
 from chaincode.accounts.records import Party
@@ -327,16 +326,6 @@ async def test_an_organisation_owes_for_no_sale_at_a_time_that_it_cannot_bill(tw
             utility.submit("metering:cancel_period", opened)
         assert await ann.is_announced(payment), "without periods, any time may still get one"
     assert (is_safe, confirmed) == (False, [])
-
-
-async def test_a_node_logs_who_has_paid_for_the_purses_that_it_signs(two):
-    async with two.home("hills", "ann") as ann:
-        with capture_logs() as logs:
-            await order_purses(ann, UNIT, 2)
-            while await fill_purses(ann):
-                pass
-    signed = [(each["payer"], each["amount_nano"]) for each in logs if each["event"] == "order signed"]
-    assert signed == [("hills.ann", 2 * UNIT)]
 
 
 async def test_a_home_announces_only_what_its_bill_can_count(two, monkeypatch):

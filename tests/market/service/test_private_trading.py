@@ -15,6 +15,7 @@ import pytest
 from typer.testing import CliRunner
 from werkzeug.serving import make_server
 
+from chaincode.escrow.records import Series, SeriesRef
 from market.agents.private.desk import TradeDesk
 from market.agents.private.purses import AgentPurses
 from market.agents.private.trade import PayeePurse
@@ -27,7 +28,7 @@ from market.at_home.settings import HomeSettings
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.commands.market.main import app as market_commands
 from market.holds.nodes import HoldNodes
-from market.holds.wallet import Wallet
+from market.holds.wallet import SECRET_FILE, Wallet
 from market.replay.holds import give_money, play_neighbour
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
@@ -259,6 +260,23 @@ async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_
         )
         assert await town.balance_nano("carl") == EURO - paid_nano
         assert await town.balance_nano("bea") == before_nano + paid_nano
+
+
+async def test_an_agent_finds_a_purse_that_is_charged_again_long_after_a_restore(tmp_path):
+    async with street(tmp_path) as town:
+        north, desk = town.north, desk_of(town.north.town, "carl")
+        town.family("carl").code()
+        await town.until(lambda: desk.purses().searched_ns)
+        secret = bytes.fromhex((desk.path / "wallet" / SECRET_FILE).read_text())
+        Wallet.create(tmp_path / "lost", secret=secret)
+        asked = SeriesRef(organisation="north", term=1, amount_nano=EURO)
+        series = await north.utility.evaluate("escrow:read_series", asked, Series)
+        await give_money(north, "carl", EURO)
+        with Wallet(tmp_path / "lost", chain_id=north.settings.chain_id, organisation="north") as lost:
+            await north.member("carl").submit("escrow:order_purses", lost.order(series, 1))
+        await anext(north.utility.events(1, contract="escrow", name="order_signed"))
+        await town.clock.wait_until(hour(10))
+        assert await town.until(lambda: desk.purses().total_nano) == EURO
 
 
 async def test_a_replaced_key_opens_no_later_purse_and_its_own_are_emptied(tmp_path):

@@ -1,0 +1,157 @@
+"""Signed orders of purses that a restored ledger lacks: the node puts them back.
+
+Such a ledger gives their payers the price back, while the purses stay good. The organisation would pay.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from sqlalchemy import delete, insert, select
+
+from chaincode.accounts.records import Account, Party
+from chaincode.api import NotFound
+from chaincode.api.records import decode, encode, is_bearer
+from chaincode.escrow.records import Exit, Ordered, OrderRef, PageOfOrders, RestoreOrder
+from chaincode.escrow.statements import purpose_of
+from market.holds.database import HoldDatabase, SqlBooks, orders
+from market.holds.ledger import LedgerViews
+from market.holds.rule import free_nano
+from network.client import Refused, list_all_async
+from wattloom.health import Check, Concern, Part
+from wattloom.logs import log
+
+KEPT_TERMS: Final = 6
+"""Terms whose orders the node keeps: those of three months."""
+
+AFTER_REFUSAL_S: Final = 3_600
+"""Pause before a refused order is sent again, s: each refusal stays in a block."""
+
+NAMED: Final = 3
+
+LOST_ORDERS: Final = Concern(
+    Part.HOLDS,
+    "lost_orders",
+    "The utility: it pays for purses whose orders a restore has lost, until their payers are charged again.",
+    "Book the payers' deposits since the backup again. The node then charges them by itself.",
+)
+
+
+class SignedOrders:
+    """A node's copy of the orders that its organisation has signed; each step is safe to repeat."""
+
+    def __init__(self, database: HoldDatabase, ledger: LedgerViews, organisation: str) -> None:
+        self._database, self._ledger, self._organisation = database, ledger, organisation
+        self._lost: list[RestoreOrder] = []
+        self._refused_s: dict[str, float] = {}  # by order
+
+    async def keep(self, signed: Sequence[Ordered]) -> None:
+        """Store those of some orders that are this organisation's, signed and new."""
+        own = [each for each in signed if each.signatures and each.order.organisation == self._organisation]
+        if own:
+            await asyncio.to_thread(self._add, [(each, self._request(each)) for each in own])
+
+    async def forget(self, newest_term: int) -> None:
+        """Delete the orders of old terms."""
+
+        def forget() -> None:
+            with self._database.writing() as connection:
+                connection.execute(delete(orders).where(orders.c.term <= newest_term - KEPT_TERMS))
+
+        await asyncio.to_thread(forget)
+
+    async def compare(self) -> None:
+        """Find the stored orders that the ledger lacks, or has unsigned."""
+        stored, signed = await asyncio.to_thread(self._read), set[str]()
+        for term in {each.order.term for each in stored}:
+            asked = PageOfOrders(organisation=self._organisation, term=term)
+            listed = list_all_async(self._ledger.client, "escrow:list_orders", asked, Ordered)
+            signed |= {each.order_id async for each in listed if each.signatures}
+        self._lost = [each for each in stored if purpose_of(each.order) not in signed]
+
+    async def restore(self) -> None:
+        """Put lost orders back, as far as their payers have the money."""
+        newest = await asyncio.to_thread(self._read, 1)
+        if newest and newest[0] not in self._lost and not await self._is_signed(newest[0]):
+            await self.compare()  # the ledger was restored while the node ran
+        self._lost = [each for each in self._lost if not await self._put_back(each)]
+
+    def check(self) -> Check:
+        """Name the payers who are not charged again yet."""
+        if not (lost := self._lost):
+            return LOST_ORDERS.ok("the ledger has all orders that the node has signed")
+        owed_nano: dict[str, int] = {}
+        for each in lost:
+            owed_nano[each.payer] = owed_nano.get(each.payer, 0) + each.order.total_nano
+        named = [f"{payer} ({nano / 1e9:.2f})" for payer, nano in owed_nano.items()]
+        more = f" and {len(named) - NAMED} more" if len(named) > NAMED else ""
+        return LOST_ORDERS.warning(f"purses are not paid for by {', '.join(named[:NAMED])}{more}")
+
+    async def _put_back(self, lost: RestoreOrder) -> bool:
+        if await self._is_signed(lost):  # another process was first, or the wallet has ordered again
+            return True
+        order_id, now_s = purpose_of(lost.order), self._ledger.clock.contracts_s()
+        if now_s < self._refused_s.get(order_id, 0) + AFTER_REFUSAL_S:
+            return False
+        try:
+            if await self._find(lost) is None and await self._free_nano(lost) < lost.order.total_nano:
+                return False
+            await self._ledger.client.submit("escrow:restore_order", lost)
+        except Refused as refusal:
+            self._refused_s[order_id] = now_s
+            log.warning("order not restored", payer=lost.payer, reason=str(refusal))
+            return False
+        log.info("order restored", payer=lost.payer, amount_nano=lost.order.total_nano)
+        if is_bearer(lost.payer):
+            await self._free_nano(lost)  # refreshes the cached balance
+        return True
+
+    async def _is_signed(self, stored: RestoreOrder) -> bool:
+        return (ordered := await self._find(stored)) is not None and bool(ordered.signatures)
+
+    async def _find(self, stored: RestoreOrder) -> Ordered | None:
+        order = stored.order
+        asked = OrderRef(term=order.term, organisation=order.organisation, order_id=purpose_of(order))
+        try:
+            return await self._ledger.client.evaluate("escrow:read_order", asked, Ordered)
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+        return None
+
+    async def _free_nano(self, lost: RestoreOrder) -> int:
+        """Return what an order's payer has of its own; a purse keeps what it has promised to sellers."""
+        if not is_bearer(lost.payer):
+            party = Party(party_id=lost.payer)
+            return (await self._ledger.client.evaluate("accounts:statement", party, Account)).own_nano
+        held = await asyncio.to_thread(SqlBooks(self._database).commitments, lost.payer)
+        term = held[0].commitment.term if held else lost.payer_term or lost.order.term
+        view = await self._ledger.ask(lost.payer, term)
+        unopened_nano = 0 if lost.opening is None or view.purse.filled else lost.opening.amount_nano
+        own = purpose_of(Exit(order=lost.order))
+        others = (each.commitment for each in held if each.commitment.purpose != own)
+        return free_nano(others, view) + unopened_nano
+
+    def _request(self, signed: Ordered) -> RestoreOrder:
+        term, opening = self._ledger.seen(signed.payer) if is_bearer(signed.payer) else (None, None)
+        return RestoreOrder(
+            order=signed.order,
+            payer=signed.payer,
+            signatures=signed.signatures,
+            payer_term=term,
+            opening=opening,
+        )
+
+    def _add(self, signed: Sequence[tuple[Ordered, RestoreOrder]]) -> None:
+        with self._database.writing() as connection:
+            for ordered, request in signed:
+                known = select(orders.c.term).where(orders.c.order_id == ordered.order_id)
+                if connection.execute(known).first() is None:
+                    row = ordered.order_id, ordered.order.term, ordered.made_at_s, encode(request)
+                    connection.execute(insert(orders).values(row))
+
+    def _read(self, newest: int | None = None) -> list[RestoreOrder]:
+        """Return the stored orders or only the newest ones; oldest first, as one's purse may pay the next."""
+        found = select(orders.c.request).order_by(orders.c.made_at_s.desc()).limit(newest)
+        with self._database.reading() as connection:
+            return [decode(each, RestoreOrder) for each in connection.execute(found).scalars()][::-1]

@@ -1,0 +1,108 @@
+"""A ledger comes back from a backup that lacks orders of purses, which are still good."""
+
+import asyncio
+import shutil
+from contextlib import ExitStack, closing
+
+import pytest
+
+from chaincode.accounts.records import Account, Amount, Party
+from chaincode.escrow.purses import unopened
+from chaincode.escrow.records import PurseRef, PurseView
+from chaincode.genesis import GenesisAccount
+from identity.tls import TlsIdentity
+from market.holds.database import orders
+from market.holds.ledger import LedgerViews
+from market.holds.lost_orders import SignedOrders
+from market.holds.ordering import fill_purses, renew_purse
+from network.gateway import GatewayThread
+from network.solo.start import create_ledger
+from tests.market.holds import town as holds_town
+from tests.market.holds.town import CHAIN, UNIT, Town, authority, fill, wait_for_series
+from tests.network.community import running
+from tests.network.waiting import wait_for
+from wattloom.ports import free_address
+
+pytestmark = pytest.mark.long
+
+
+class OwnLedger(ExitStack):
+    """One utility's ledger, which can be backed up and restored while its hold node runs."""
+
+    def __init__(self, path):
+        super().__init__()
+        ann = GenesisAccount(party_id="north.ann", free_nano=UNIT)
+        self.folder = create_ledger(
+            path / "ledger", chain_id=CHAIN, organisations=[authority("north")], accounts=[ann]
+        )
+        self.tls, self.address = TlsIdentity.load(self.folder.tls_path), free_address()
+        self.backup = path / "backup"
+        self.start()
+
+    def start(self):
+        engine = self.enter_context(running(self.folder))
+        self.enter_context(GatewayThread(engine, tls=self.tls, address=self.address))
+
+    def copy(self, source, target):
+        self.close()
+        shutil.rmtree(target, ignore_errors=True)
+        shutil.copytree(source, target)
+        self.start()
+
+
+@pytest.fixture
+def town(tmp_path, monkeypatch):
+    monkeypatch.setattr(holds_town, "ORGANISATIONS", ("north",))
+    with OwnLedger(tmp_path) as ledger:
+        made = Town(tmp_path, ledger.address, ledger.tls.ca_pem)
+        made.ledger = ledger
+        with made.client("north.clerk", "participant") as clerk:
+            clerk.submit("escrow:open_term")
+        with made.run_node("north"):
+            wait_for_series(made)
+            yield made
+
+
+def deposit(town):
+    with town.client("north.cashier", "settlement-agent") as bank:
+        bank.submit("accounts:mint", Amount(party_id="north.ann", amount_nano=2 * UNIT, reference="march"))
+
+
+def unopened_nano(town):
+    with town.client("north.eye", "auditor") as auditor:
+        return auditor.evaluate("accounts:statement", Party(party_id=unopened("north")), Account).locked_nano
+
+
+def purse_view(town, name):
+    with town.client("north.eye", "auditor") as auditor:
+        return auditor.evaluate("escrow:read_purse", PurseRef(purse=name, term=1), PurseView)
+
+
+def count_stored(database):
+    with database.reading() as connection:
+        return len(connection.execute(orders.select()).all())
+
+
+async def test_purses_bought_since_the_backup_are_paid_for_once_by_those_who_have_them(town):
+    ledger, node = town.ledger, town.nodes["north"]
+    async with town.home("ann") as ann:
+        await fill(ann)
+        [old] = ann.wallet.purses()
+    ledger.copy(ledger.folder.data_path, ledger.backup)
+    deposit(town)
+    async with town.home("ann") as ann:
+        await fill(ann, 2)
+        await renew_purse(ann, old.name, UNIT)
+        while await fill_purses(ann):
+            await asyncio.sleep(0.05)
+    with closing(node.database()) as database:
+        async with node.connect() as client:
+            signed = SignedOrders(database, LedgerViews(CHAIN, client), "north")
+            wait_for(lambda: count_stored(database) == 3, "the node has stored the orders")
+            ledger.copy(ledger.backup, ledger.folder.data_path)
+            await signed.compare()
+        assert "north.ann (2.00)" in signed.check().sentence
+    deposit(town)
+    wait_for(lambda: town.free_nano("north.ann") == 0, "Ann is charged again")
+    wait_for(lambda: purse_view(town, old.name).purse.filled, "and so is her old purse")
+    assert (purse_view(town, old.name).balance_nano, unopened_nano(town)) == (0, 3 * UNIT)
