@@ -95,6 +95,21 @@ def cold_evenings(count: int) -> Iterator[Evening]:
         yield mild._replace(metered_wh={**mild.metered_wh, **heated})
 
 
+def heat_pumps(count: int) -> Iterator[Evening]:
+    """Yield cold evenings on which only a third of the homes draw more: their heat pumps, 2 kW for 0.6."""
+
+    def day_wh(load_wh: int, pump_wh: int) -> list[int]:
+        return [int(load_wh * draw.uniform(0.8, 1.2) + pump_wh * draw.uniform(0.9, 1.1)) for _ in range(24)]
+
+    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    for _ in range(MORNINGS):
+        homes = {f"home{number}": (draw.randint(300, 800), number % 3 == 0) for number in range(count)}
+        past = {home: {day: day_wh(wh, 600 * heats) for day in days} for home, (wh, heats) in homes.items()}
+        [mild] = events(past, 18)
+        heated = {home: day_wh(wh, 2_000 * heats) for home, (wh, heats) in homes.items()}
+        yield mild._replace(metered_wh={**mild.metered_wh, **heated})
+
+
 def paid_share(evening: Evening, rules: int, power_w: int = POWER_W, *, partner: str = "") -> float:
     """Return the share of the giver's delivery that is paid; a `partner` takes all of it up."""
     event, baselines, metered_wh = evening
@@ -130,6 +145,8 @@ def main(file: Path, days: int = 360) -> None:
         show(f"{count} homes in uneven cold and clouds", list(cold(count, uneven=True)))
     for count in COLD_HOMES:
         show(f"{count} homes on a cold evening", list(cold_evenings(count)))
+    for count in COLD_HOMES:
+        show(f"{count} homes, a third with heat pumps", list(heat_pumps(count)))
     measured = read_homes(file, days=days)
     dates = [measured.day + timedelta(days=number) for number in range(days)]
     homes = {

@@ -10,7 +10,7 @@ from chaincode.services import delivery
 from chaincode.services.messages import Delivery, Prove
 from chaincode.services.records import GridEvent, Netting, Promise
 from market.grid.baselines import Baseline
-from market.grid.weather import rise_of, weather_wh
+from market.grid.weather import lasting_of, lasting_wh, rise_of, weather_wh
 
 
 def make_proof(
@@ -75,15 +75,21 @@ def _below_wh(
     Half of all evenings lie above the usual one, by more than the others lie below it. To count that as
     taking a neighbour's load would cut honest pay.
     """
-    below_wh = Counter[str]()
-    for number, slots in enumerate(delivery.slots_of(event)):
+    below_wh, calls = Counter[str](), delivery.slots_of(event)
+    usual = {
+        home: baseline.usual_wh(event, zone, len(metered_wh))
+        for home, (baseline, metered_wh) in measured.items()
+        if allows_weather
+    }
+    lasting = {home: lasting_of(usual_wh, measured[home][1], calls) for home, usual_wh in usual.items()}
+    for number, slots in enumerate(calls):
         rises = {}
         for home, (baseline, metered_wh) in measured.items():
             has_given = any(gave_wh.get(home, ())[number : number + 1])
             level_wh = (baseline.baseline_wh if has_given else baseline.high_wh)(event, zone, len(metered_wh))
             below_wh[home] += sum(level_wh[slots]) - sum(metered_wh[slots])
             if allows_weather and not has_given:
-                usual_wh = baseline.usual_wh(event, zone, len(metered_wh))
-                rises[home] = rise_of(usual_wh, level_wh, metered_wh, slots, event.slot_s)
-        below_wh.update(weather_wh(rises))
+                rises[home] = rise_of(usual[home], level_wh, metered_wh, slots, event.slot_s)
+        below_wh.update(raised_wh := weather_wh(rises))
+        below_wh.update(lasting_wh(rises, raised_wh, lasting, slots.stop - slots.start))
     return below_wh

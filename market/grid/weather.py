@@ -1,7 +1,8 @@
 """Weather in a call: how much of the homes' draw above their high draw it explains.
 
 Cold and heat act on the load of all homes, and clouds on the sun of those with feed-in. One home can neither
-make weather, nor hide more in it than the others' scatter allows.
+make weather, nor hide more in it than the others' scatter allows. Where only some homes heat with
+electricity, the rest of their day shows the cold.
 """
 
 import math
@@ -92,6 +93,46 @@ def weather_wh(rises: Mapping[str, Rise]) -> dict[str, int]:
             shared_wh, fence_wh = (cold * each.load_wh + share * each.size_wh for share in (shared, fence))
             raised_wh[home] = max(raised_wh[home], shared_wh, min(each.excess_wh, fence_wh))
     return {home: math.ceil(wh) for home, wh in raised_wh.items()}
+
+
+class Lasting(NamedTuple):
+    """How far a home's day differs from its usual one outside the calls, Wh in a slot.
+
+    Attributes
+    ----------
+    rise_wh : it draws at least so much more in half of these slots
+    fall_wh : and so much less in a quarter of them; load that it lends for half a day thus counts in full
+    """
+
+    rise_wh: int
+    fall_wh: int
+
+
+def lasting_of(usual_wh: Sequence[int], metered_wh: Sequence[int], calls: Collection[slice]) -> Lasting:
+    """Return what lasts of a home's day, from its rows of the whole day."""
+    changes_wh = sorted(
+        metered - usual
+        for slot, (usual, metered) in enumerate(zip(usual_wh, metered_wh, strict=True))
+        if not any(each.start <= slot < each.stop for each in calls)
+    ) or [0]
+    return Lasting(max(median_low(changes_wh), 0), max(-changes_wh[(len(changes_wh) - 1) // 4], 0))
+
+
+def lasting_wh(
+    rises: Mapping[str, Rise], raised_wh: Mapping[str, int], lasting: Mapping[str, Lasting], slots: int
+) -> dict[str, int]:
+    """Return by how much more than `raised_wh` a rise that lasts all day raises each home's level.
+
+    Such load has not moved into the call. What any home's day has fallen may have moved to them for the
+    whole day, so it is taken off.
+    """
+    more_wh = {
+        home: max(min(each.excess_wh, Fraction(lasting[home].rise_wh * slots)) - raised_wh[home], Fraction())
+        for home, each in rises.items()
+    }
+    total_wh = sum(more_wh.values())
+    left_wh = total_wh - slots * sum(each.fall_wh for each in lasting.values())
+    return {home: math.ceil(Fraction(wh * left_wh) / total_wh) for home, wh in more_wh.items() if left_wh > 0}
 
 
 def _is_weather(rises: Collection[Rise]) -> bool:

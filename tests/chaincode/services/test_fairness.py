@@ -162,6 +162,18 @@ def test_a_cold_day_that_all_homes_share_cuts_no_pay():
     assert morning(TESTED, *[[1_800] * 24] * 2, suns_wh=[]) == 26
 
 
+@pytest.mark.parametrize(("friend_wh", "cents"), [(0, 26), (500, 0)])
+def test_cold_that_only_a_heat_pump_shows_cuts_no_pay_and_hides_no_friend(friend_wh, cents):
+    heated = day_with({10: 2_400 + friend_wh}, [2_400] * 24)
+    assert morning(TESTED, heated, FLAT, suns_wh=[]) == cents
+
+
+@pytest.mark.parametrize("hours", [13, 24])
+def test_load_that_a_friend_takes_for_most_of_the_day_is_no_weather(hours):
+    lender, friend = (day_with(dict.fromkeys(range(hours), wh)) for wh in (500, 1_500))
+    assert morning(day_with({10: 0}, lender), day_with({10: 2_000}, friend), FLAT, suns_wh=[]) == 0
+
+
 def cold_morning_cents(homes, friend_wh=0, *, sun_share=1):
     """Return the pay for a test of 0.5 kW while homes (load, sun) use twice as much; the last, more."""
 
