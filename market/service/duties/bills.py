@@ -24,8 +24,8 @@ from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late
-from market.service.duties.opening import AHEAD, admit_late, was_registered
-from market.service.duties.private_trades import delivered_in, trades_of_day, with_lost_trades
+from market.service.duties.opening import AHEAD, admit_late
+from market.service.duties.private_trades import absent_sellers, delivered_in, trades_of_day, with_lost_trades
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
@@ -193,8 +193,7 @@ async def _absent_but_billed(
     ]
     trades = await read_trades_of(market.utility, period, recent) if recent else {}
     traded = {each for each in recent if any(trades[each].energy_wh) or any(trades[each].paid_nano)}
-    sellers = absent.keys() & {each.party_id for each in private if each.energy_wh < 0}
-    traded |= {each for each in sellers if await was_registered(market, absent[each].home, day)}
+    traded |= await absent_sellers(market, private, day)
     return [each.home for party_id, each in absent.items() if party_id in bills or party_id in traded]
 
 

@@ -106,7 +106,7 @@ async def _mark_private_trades_due(morning: Morning) -> None:
     with declared_trades(market.town) as declared:
         trades = declared.list_complete() if declared else []
     morning.private_trades = await still_paid(market, trades)
-    for day_start_s in days_to_bill_again(market, morning.private_trades, at_s=morning.event.at_s):
+    for day_start_s in await days_to_bill_again(market, morning.private_trades, at_s=morning.event.at_s):
         market.records.make_due(day_start_s)
 
 

@@ -1,6 +1,6 @@
 """Private trades that homes have declared to the utility's hold node: bills count their energy as paid."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from datetime import date, timedelta
 from typing import Final
@@ -16,6 +16,7 @@ from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
+from market.service.duties.opening import was_registered
 from market.service.market import Market
 from market.town.folder import Town
 from market.town.periods import LATE_DAYS
@@ -75,6 +76,17 @@ def trades_of_day(
     return with_billed_sellers(found, billed)
 
 
+async def absent_sellers(market: Market, declared: Sequence[PrivateTrade], day: date) -> set[str]:
+    """Return the party IDs that are billed for a day's private sales, although they do not take part in it.
+
+    A home can sell for days before its first, and after its last until the ledger closes it.
+    """
+    sellers = {each.party_id for each in declared if each.energy_wh < 0}
+    homes = market.records.households() if sellers else []
+    absent = {market.town.party(each.home): each.home for each in homes if not each.takes_part(day)}
+    return {each for each in sellers & absent.keys() if await was_registered(market, absent[each], day)}
+
+
 def with_lost_trades(
     statements: Sequence[Statement], stored: Sequence[Statement], declared: Sequence[PrivateTrade]
 ) -> list[Statement]:
@@ -96,27 +108,28 @@ def _of_lost_trades(stored: Sequence[Statement], declared: Sequence[PrivateTrade
     return {each.party_id: each for each in stored if any(each.private_wh) and each.party_id not in known}
 
 
-def days_to_bill_again(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> list[int]:
+async def days_to_bill_again(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> list[int]:
     """Return the starts of the few days that a morning corrects for private trades; the others wait.
 
     One trade can span all open days, and each is billed for all homes. The oldest days are always among the
     few, so none closes while it waits.
     """
-    days = list(billed_otherwise(market, trades, at_s=at_s))
+    days = [each async for each in billed_otherwise(market, trades, at_s=at_s)]
     return days[:NEWEST_DAYS] + days[NEWEST_DAYS:][-OLDEST_DAYS:]
 
 
-def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> Iterator[int]:
+async def billed_otherwise(
+    market: Market, trades: Sequence[PrivateTrade], *, at_s: int
+) -> AsyncIterator[int]:
     """Yield the start of each day whose statements do not match these private trades, the newest first."""
     for back in range(1, LATE_DAYS + 1):
         day = market.day(at_s) - timedelta(days=back)
         if not (declared := delivered_in(slots := market.slots_of(day), trades)):
             continue
         statements = market.records.statements(slots.start, slots.start + 1)
-        parties, eve = [each.party_id for each in statements], day - timedelta(days=1)
-        leaving = [market.town.party(each.home) for each in market.records.households() if each.until == eve]
-        # The ledger's period still has a home whose last day was the day before, so its sale can be billed.
-        own = trades_of_day(market, trades, day, also_billed=[*parties, *leaving])
+        parties = [each.party_id for each in statements]
+        absent = await absent_sellers(market, declared, day)
+        own = trades_of_day(market, trades, day, also_billed=[*parties, *absent])
         lost, nothing = _of_lost_trades(statements, declared), [0] * len(slots)
         billed = [
             nothing if each.party_id in lost else list(each.private_wh) or nothing for each in statements

@@ -11,7 +11,7 @@ from market.holds.folder import HoldFolder
 from market.replay.holds import prepare_private_trades
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import gather
-from market.service.duties.private_trades import billed_otherwise, declared_trades
+from market.service.duties.private_trades import days_to_bill_again, declared_trades
 from market.town.agenda import INCOMPLETE
 from market.town.folder import Town
 from market.town.readings.inbox import take_inbox
@@ -57,7 +57,24 @@ async def test_a_private_purchase_leaves_the_bill_only_while_its_seller_is_bille
         assert (
             "private purchases of town.ann do not count, because town.bob has left" in result.note
         ) == pays
-        assert not list(billed_otherwise(market, trades, at_s=int(market.clock.seconds())))
+        assert not await days_to_bill_again(market, trades, at_s=int(market.clock.seconds()))
+
+
+@pytest.mark.long
+async def test_a_sale_before_its_sellers_first_day_is_billed_although_it_is_declared_late(tmp_path):
+    town = make_town(tmp_path / "town")
+    prepare_private_trades([town])
+    town, second = Town(town.path), FIRST + timedelta(days=1)
+    async with opened(town) as market:
+        market.records.change_household("bob", since=second)
+        write_readings(town.inbox / "day.csv")
+        await morning_after(market, FIRST)
+        with declared_trades(town) as declared:
+            for each in BOB_SELLS_ALL_THAT_ANN_USES:
+                declared.add(each)
+        await morning_after(market, second)
+        billed = market.records.statements(start_s(FIRST), start_s(second))
+    assert [sum(each.private_wh) for each in billed] == [12_000, -12_000]
 
 
 async def test_a_seller_that_has_moved_out_pays_back_what_it_has_sold_for_the_next_day(tmp_path):
@@ -67,9 +84,9 @@ async def test_a_seller_that_has_moved_out_pays_back_what_it_has_sold_for_the_ne
         write_readings(market.town.inbox / "day.csv")
         await morning_after(market, FIRST)
         now_s = int(market.clock.seconds())
-        assert list(billed_otherwise(market, trades, at_s=now_s)) == [start_s(FIRST)]
+        assert await days_to_bill_again(market, trades, at_s=now_s) == [start_s(FIRST)]
         await bill_day(market, start_s(FIRST), trades)
-        assert not list(billed_otherwise(market, trades, at_s=now_s))
+        assert not await days_to_bill_again(market, trades, at_s=now_s)
         ann, bob = [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")]
     purses_nano, tariff_nano = 12_000 * 100_000, 500 * (19 * 200_000 + 5 * 350_000)
     assert ann + purses_nano == tariff_nano
@@ -173,7 +190,7 @@ async def test_a_correction_keeps_the_billed_trades_that_a_new_hold_node_lacks(t
         await bill_day(market, start_s(FIRST), [])
         assert market.records.statements(0, 2**40) == before
         assert [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")] == amounts
-        assert not list(billed_otherwise(market, trades[:1], at_s=int(market.clock.seconds())))
+        assert not await days_to_bill_again(market, trades[:1], at_s=int(market.clock.seconds()))
 
 
 def test_a_hold_node_does_not_start_on_an_empty_database_in_place_of_a_lost_one(tmp_path):
