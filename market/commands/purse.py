@@ -258,7 +258,7 @@ def check_seller(folder: Folder, payment: PaymentFile, passphrase_file: Passphra
     given = _read(payment, Payment)
     if not _run(folder, passphrase_file, lambda home: home.is_announced(given)):
         fail(
-            "not announced, or the seller's utility cannot bill that home or time: give no receipt; "
+            "not announced, or the seller's utility cannot bill it or owe for it: give no receipt; "
             "ask the seller to run `wattloom purse announce`",
             exit_code=1,
         )

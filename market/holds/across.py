@@ -148,7 +148,24 @@ class Agreements:
             sale is not None
             and await self._billable.has_seller(sale)
             and await self._billable.is_in_time(sale)
+            and (sale.partner == self._organisation or await self._can_owe_for(sale))
         )
+
+    async def _can_owe_for(self, sale: PrivateTrade) -> bool:
+        """Tell whether the organisation may owe the buyer's for a sale, beside those that are agreed."""
+        paid, total_wh = await asyncio.to_thread(
+            self._trades.trades_with, TradeSide.SOLD, sale.partner, sale.term, [sale.commitment_id]
+        )
+        return not await self._beyond_limit_wh(
+            sale.term, sale.partner, total_wh - (0 if paid else sale.energy_wh)
+        )
+
+    async def _beyond_limit_wh(self, term: int, buyer: str, total_wh: int) -> int:
+        """Return the part of a term's sales to an organisation for which the issuing limit allows no debt."""
+        owed_wh = await self._owed_wh(term, seller=self._organisation, buyer=buyer)
+        if total_wh <= owed_wh or (more_wh := await self._billable.may_owe_wh()) is None:
+            return 0
+        return max(total_wh - max((owed_wh + more_wh) // STEP_WH * STEP_WH, owed_wh), 0)
 
     async def _seller(self, trade: PrivateTrade) -> Home | None:
         """Return the home that sells, also if it has moved out since; None if the ledger never had it."""
@@ -252,14 +269,20 @@ class Agreements:
         )
         if not sold:
             return []
-        if total_wh > await self._owed_wh(term, seller=self._organisation, buyer=buyer):
-            steps_wh = -(-total_wh // STEP_WH) * STEP_WH
-            owing = OweEnergy(term=term, buyer=buyer, energy_wh=steps_wh)
-            try:
+        try:
+            most_wh = total_wh - await self._beyond_limit_wh(term, buyer, total_wh)
+            # The largest wait, so that they hold up no others. For the last one the ledger says why.
+            for each in sorted(new, key=lambda sale: sale.energy_wh):
+                if total_wh > most_wh and len(sold) > 1 and each.commitment_id in sold:
+                    log.warning("a private sale waits for a higher issuing limit", partner=buyer)
+                    sold.remove(each.commitment_id)
+                    total_wh += each.energy_wh
+            if total_wh > await self._owed_wh(term, seller=self._organisation, buyer=buyer):
+                owing = OweEnergy(term=term, buyer=buyer, energy_wh=-(-total_wh // STEP_WH) * STEP_WH)
                 await self._ledger.client.submit("escrow:owe_energy", owing)
-            except Refused as refusal:
-                log.warning("private sales cannot be confirmed", partner=buyer, reason=str(refusal))
-                raise
+        except Refused as refusal:
+            log.warning("private sales cannot be confirmed", partner=buyer, reason=str(refusal))
+            raise
         await asyncio.to_thread(self._trades.agree, sold)
         return sorted(sold)
 

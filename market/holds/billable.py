@@ -6,8 +6,10 @@ Any other sale takes energy off its buyer's bill that nobody pays for, or lets t
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from chaincode.accounts.records import Issuer, PageOfOrganisations
 from chaincode.api import NotFound
 from chaincode.api.errors import UnknownFunction
+from chaincode.governance.messages import Parameters
 from chaincode.metering import keys
 from chaincode.metering.records import MAX_SLOTS, PageOfPeriods, Period
 from chaincode.registry.records import FormerHome, Home, HomeId
@@ -61,6 +63,16 @@ class BillableSales:
             periods = [each async for each in listed]
             self._times, self._read_s = list(filter(None, unbillable_times(periods, now_s))), now_s
         return not any(sale.starts_at_s < each.stop and sale.ends_at_s > each.start for each in self._times)
+
+    async def may_owe_wh(self) -> int | None:
+        """Return for how much more energy the issuing limit lets the organisation owe; None: for any."""
+        client = self._ledger.client
+        rules = (await client.evaluate("governance:read_parameters", None, Parameters)).market
+        if not rules.exchange_nano_per_wh:
+            return None
+        listed = list_all_async(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
+        own = [each async for each in listed if each.organisation == self._organisation]
+        return max(sum(each.limit_nano - each.liable_nano for each in own), 0) // rules.exchange_nano_per_wh
 
     async def has_seller(self, sale: PrivateTrade) -> bool:
         """Tell whether a sale's home is registered, or was until delivery ended."""

@@ -14,11 +14,13 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.accounts.debts import DebtDays, DebtStatement
-from chaincode.accounts.records import Party
+from chaincode.accounts.records import Issuer, Party
+from chaincode.api import Page
 from chaincode.api.records import encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
 from chaincode.escrow.statements import commitment_id, purse_id
+from chaincode.governance.records import MarketRules
 from chaincode.metering.records import PeriodRef
 from chaincode.registry.records import Binding, ClientId, HomeId
 from chaincode.registry.records import Home as HomeOfLedger
@@ -31,6 +33,7 @@ from market.holds.declarations import IN_BROWSER, PrivateTrade, TradeSide, decla
 from market.holds.errors import DeclarationRefused, NodeRefused
 from market.holds.folder import HoldFolder, HoldSettings
 from market.holds.home import PurseOwner
+from market.holds.ledger import REAL_TIME
 from market.holds.nodes import NodeConnection
 from market.holds.ordering import fill_purses, order_purses
 from market.holds.statements import find_sale_statement, sales_statement
@@ -445,6 +448,56 @@ async def test_a_long_sale_counts_in_each_hour_that_shorter_ones_have_filled(tmp
         with pytest.raises(DeclarationRefused, match="sells 1300 Wh in that time"):
             await node.declare(sale(6_000, hours=10))
         await node.declare(sale(3_000, hours=10))
+
+
+async def test_a_node_vouches_and_confirms_only_as_far_as_its_organisation_may_owe(tmp_path):
+    """The limit leaves room for one step. A larger sale must not hold up the others."""
+    price_nano_per_wh, owed = MarketRules().exchange_nano_per_wh, []
+    answers = {
+        "registry:read_home": HomeOfLedger(party_id="vale.bob", limit_wh=LIMIT_WH),
+        "metering:list_periods": Page(items=[]),
+        "accounts:list_issuers": Page(
+            items=[Issuer(organisation="vale", limit_nano=15_000 * price_nano_per_wh)]
+        ),
+        "governance:read_parameters": SimpleNamespace(market=MarketRules()),
+        "escrow:read_energy_owed": EnergyOwed(term=1, seller="vale", buyer="hills"),
+    }
+    hills = key("hills' node")
+
+    async def evaluate(function, *_):
+        return answers[function]
+
+    async def submit(_, owing):
+        owed.append(owing.energy_wh)
+
+    async def term(_):
+        return SimpleNamespace(nodes=[SimpleNamespace(organisation="hills", public_key=hills.spki)])
+
+    ledger = SimpleNamespace(
+        client=SimpleNamespace(evaluate=evaluate, submit=submit), term=term, clock=REAL_TIME
+    )
+    names = {f"{wh:064x}": wh for wh in (900, 12_000)}
+    with closing(HoldDatabase(f"sqlite:///{tmp_path / 'hold.db'}")) as database:
+        database.migrate()
+        node = Agreements(CHAIN_ID, "vale", ledger, DeclaredTrades(database), bytes)
+        for name, energy_wh in names.items():
+            await node.declare(
+                PrivateTrade(
+                    party_id="vale.bob",
+                    commitment_id=name,
+                    purse="vale.purse",
+                    partner="hills",
+                    term=1,
+                    energy_wh=-energy_wh,
+                    starts_at_s=0,
+                    ends_at_s=HOUR_S,
+                )
+            )
+        assert [await node.has_sale(each, "hills.purse") for each in names] == [True, False]
+        asked = {"buyer": "hills", "term": 1, "commitment_ids": list(names)}
+        signature = hills.sign(sales_statement(CHAIN_ID, seller="vale", **asked))
+        confirmed = await node.confirm(SalesQuestion(signature=signature, **asked))
+    assert ([names[each] for each in confirmed], owed) == ([900], [STEP_WH])
 
 
 @pytest.mark.long
