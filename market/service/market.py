@@ -61,6 +61,7 @@ class Market:
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
     invoicing : writes a live service's invoices beside its agenda; without it, as in a replay, duties wait
     reader : runs the utility's queries that each slot repeats; a replay keeps their answers
+    reached_s : when a live service has last found that its ledger answers
     lacks_days : whether one of the coming days could not be opened
     spot_asked : when the source of spot prices was last asked without success, and the reason
     late_asked_s : when it was last asked for the days that have got a substitute
@@ -92,6 +93,7 @@ class Market:
         self.connections_kw: dict[str, float] = {}
         self.before_planning: Callable[[int], Awaitable[None]] | None = None
         self.invoicing: Invoicing | None = None
+        self.reached_s: int | None = None
         self.lacks_days = False
         self.spot_asked = 0.0, ""
         self.late_asked_s = 0.0

@@ -18,7 +18,7 @@ from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
 from market.town.agenda import TOO_LATE, UNDER_WAY, WAITS, Duty, DutyResult, Event, agenda, events_of
 from market.town.ledger import extend_certificate
-from market.town.outages import note_start
+from market.town.outages import note_outage
 from market.transactive.sessions import SessionCoordinator
 from network.client import Refused
 from wattloom.errors import WattloomError
@@ -67,7 +67,7 @@ async def run(
     """
     last = market.records.last_entry()
     if last:
-        note_start(market.town, last_duty_s=last.at_s, now_s=int(market.clock.seconds()))
+        note_outage(market.town, last.at_s, int(market.clock.seconds()))
     await prepare(market)
     await set_prices(market)
     await _count_payments(market)

@@ -19,6 +19,7 @@ from market.service.mailing import keep_logging, keep_mailing
 from market.service.market import Market
 from market.service.official_split import keep_house
 from market.service.on_demand import keep_billing
+from market.service.outages import keep_looking_for_outages
 from market.service.private_trading import keep_trading
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
@@ -101,5 +102,6 @@ async def serve_market(
             keep_mailing(market, tasks),
             keep_logging(market, tasks),
             keep_trading(market),
+            keep_looking_for_outages(market),
         ):
             await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))

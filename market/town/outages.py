@@ -1,7 +1,7 @@
-"""The times for which the service was away, by a stop or because a restore has lost them.
+"""The times for which the service was away, by a stop, without its ledger, or by a restore.
 
-Grid events are settled for good, so they must not count such a time against homes. `run/outages.json` keeps
-the outages across restarts.
+Grid events are settled for good, so they must not count such a time against homes. `outages.json` keeps
+the outages across restarts and restores.
 """
 
 from collections.abc import Sequence
@@ -9,18 +9,21 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from identity import files
+from identity.errors import KeyFileError
 from market.town.folder import Town
-from market.town.heartbeat import file_of, read_note, write_note
+from market.town.heartbeat import read_note
 from wattloom import DAY_S
+from wattloom.logs import log
 
-NOTE: Final = "outages"
+FILE: Final = "outages.json"
 
 KEPT_S: Final = 15 * DAY_S
 """An outage is kept until all events that it has touched are settled or void, s."""
 
 
 class Outage(NamedTuple):
-    """A time without the service, from its last duty to its next start."""
+    """A time without the service, from its last work to its next."""
 
     from_s: int
     until_s: int
@@ -33,17 +36,21 @@ class _Outages(msgspec.Struct, frozen=True):
 
 def read_outages(town: Town) -> list[Outage]:
     """Return the recent outages, the oldest first; they do not overlap."""
-    return (read_note(file_of(town, NOTE), _Outages) or _Outages()).outages
+    return (read_note(town.path / FILE, _Outages) or _Outages()).outages
 
 
-def note_start(town: Town, *, last_duty_s: int, now_s: int) -> None:
-    """Record an outage if a starting service has missed more than one slot."""
-    if now_s - last_duty_s <= 2 * town.settings.slot_s:
+def note_outage(town: Town, last_s: int, now_s: int) -> None:
+    """Record an outage if the service has last worked more than two slots ago."""
+    if now_s - last_s <= 2 * town.settings.slot_s:
         return
     kept = [each for each in read_outages(town) if each.until_s > now_s - KEPT_S]
-    from_s = min([last_duty_s, *(each.from_s for each in kept if each.until_s > last_duty_s)])  # catching up
-    earlier = [each for each in kept if each.until_s <= last_duty_s]
-    write_note(file_of(town, NOTE), _Outages([*earlier, Outage(from_s, now_s)]))
+    from_s = min([last_s, *(each.from_s for each in kept if each.until_s > last_s)])  # catching up
+    earlier = [each for each in kept if each.until_s <= last_s]
+    noted = msgspec.json.encode(_Outages([*earlier, Outage(from_s, now_s)]))
+    try:
+        files.replace(town.path / FILE, noted, mode=files.PRIVATE)
+    except (KeyFileError, OSError) as error:
+        log.warning("an outage is not noted", reason=str(error))
 
 
 def after_running(outages: Sequence[Outage], from_s: int, duration_s: int) -> int:

@@ -30,6 +30,7 @@ from market.grid.operator import GridError, list_events, list_promises, read_boa
 from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.market import Market
+from market.service.outages import note_absence
 from market.town.agenda import AHEAD, INCOMPLETE, DutyResult
 from market.town.outages import after_running, read_outages
 from market.town.readings.day_readings import readings_of
@@ -98,6 +99,7 @@ async def _skip(market: Market, home: str, event: GridEvent) -> None:
 
 async def serve_grid(market: Market) -> list[DutyResult]:
     """Prove delivery for the grid events of past days, and renew baselines; return each event's result."""
+    note_absence(market)
     board = await read_board(market.utility, market.settings.organisation)
     now_s = market.clock.seconds()
     results = []
