@@ -230,10 +230,13 @@ def _home(promise: Promise) -> str:
 def _without_losses(proof: Prove, event: GridEvent, promises: Sequence[Promise]) -> Prove:
     """Return a proof that neither pays nor charges measured homes whose penalty is more than they earn."""
     stated = {each.party_id: each.delivered_wh for each in proof.deliveries}
+    total_wh = sum(map(sum, stated.values()))
     for each in promises:
         if delivered_wh := stated.get(each.party_id):
-            amounts = due(event, each.power_w, delivered_wh)
-            if amounts.penalty_nano > amounts.earned_nano:
+            earned_nano, penalty_nano = due(event, each.power_w, delivered_wh)
+            if proof.relief_wh < total_wh:  # netting cuts the pay, and not the penalty
+                earned_nano = earned_nano * proof.relief_wh // total_wh
+            if penalty_nano > earned_nano:
                 stated[each.party_id] = []
     return replace(
         proof,

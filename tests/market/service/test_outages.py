@@ -1,14 +1,18 @@
 """The service notes the times at which its hosted agents could not serve the grid."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
+from chaincode.services.messages import Delivery, Prove
+from chaincode.services.records import EventRef, Promise
 from market.backup.taking import back_up
-from market.service.duties.grid_services import serve_grid
+from market.service.duties.grid_services import _without_losses, serve_grid
 from market.service.outages import look_for_outage
 from market.town.outages import Outage, note_outage, read_outages
 from network.client import NotAnswered
+from tests.chaincode.services.world import EVENING
 from tests.market.backup.towns import restored
 from tests.market.service.town import FIRST, make_town, opened, start_s
 
@@ -46,3 +50,17 @@ async def test_a_backup_keeps_the_outages(tmp_path):
         note_outage(town, *outage)
     again, _ = await asyncio.to_thread(lambda: restored(back_up(town, tmp_path).file, tmp_path / "new"))
     assert read_outages(again) == [outage]
+
+
+def test_an_outage_spares_a_home_whose_pay_is_cut_below_its_penalty():
+    """Ann earns 1.00 for half of her promise and owes 0.80; netting leaves her half of the pay."""
+    event = SimpleNamespace(terms=EVENING, start_s=0, end_s=2 * HOUR_S)
+    ref = EventRef(organisation="town", programme_id="evening", start_s=0)
+    promise = Promise(party_id="town.ann", event=ref, power_w=2_000, most_w=2_000)
+
+    def stated_wh(relief_wh):
+        delivered = Delivery(party_id="town.ann", delivered_wh=[2_000])
+        proof = Prove(event=ref, deliveries=[delivered], relief_wh=relief_wh)
+        return _without_losses(proof, event, [promise]).deliveries[0].delivered_wh
+
+    assert (stated_wh(2_000), stated_wh(1_000)) == ([2_000], [])
