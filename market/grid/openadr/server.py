@@ -66,6 +66,7 @@ class VtnClient:
         for each in (self._url, self._token_url):
             _require_safe(each)
         self.client_id, self._secret = client_id, secret
+        self._grants: dict[str, list[_Grant]] = {}
         try:
             context = ssl.create_default_context(cafile=ca)
         except OSError as error:
@@ -92,10 +93,12 @@ class VtnClient:
         self._call(f"{self._url}/{collection}", object, msgspec.json.encode(new))
 
     def _targets(self) -> list[str]:
-        grants: list[_Grant] = []
         for collection in ("vens", "resources"):
+            # The last answer stays: a proxy also says 404 while its server is down, and without their
+            # targets events would look deleted.
             with suppress(_Withheld):
-                grants += self.all_of(collection, _Grant)
+                self._grants[collection] = self.all_of(collection, _Grant)
+        grants = [each for listed in self._grants.values() for each in listed]
         # A client that may read all gets others' objects too; a server may also know it by another ID.
         own = [each for each in grants if each.client_id == self.client_id] or grants
         return sorted({target for each in own for target in each.targets or () if isinstance(target, str)})

@@ -298,6 +298,15 @@ def test_a_server_that_fails_to_name_the_targets_does_not_seem_to_have_no_events
         event_ids(vtn)
 
 
+@pytest.mark.parametrize("status", [401, 403, 404])
+def test_targeted_events_do_not_seem_deleted_while_the_targets_are_withheld(vtn, status):
+    vtn.is_strict, vtn.grants_status = True, 200
+    client = VtnClient(f"http://127.0.0.1:{vtn.server_port}", "ven", "secret")
+    before = client.all_of("events", dict)
+    vtn.grants_status = status  # as from a proxy whose server has just stopped
+    assert client.all_of("events", dict) == before
+
+
 @pytest.mark.long
 async def test_a_limit_that_the_ledger_has_lost_is_stated_again_and_two_programs_of_a_group_add_up(operator):
     messages = []
