@@ -8,7 +8,7 @@ from market.office.customers import homes_customers
 from market.office.second_person import waiting_for_approval
 from market.town.folder import Town
 from market.town.records import Records
-from market.town.records.change_log import ChangeNotice, LoggedChange
+from market.town.records.change_log import ChangeLog, ChangeNotice, ChangeSubject, LoggedChange
 
 LAST_NUMBER = 2**63 - 1
 """The largest number that a database compares."""
@@ -23,12 +23,14 @@ class ChangesList(msgspec.Struct, frozen=True, kw_only=True):
     unapproved : changes to an IBAN that gets no payout until a second person approves it, the oldest first
     notices : those that have not left, the oldest first
     problem : why changes of `customers.yaml` cannot be logged now; empty if they can
+    former_names : by home of `unapproved`, the other names that its customer has had, the oldest first
     """
 
     changes: list[LoggedChange]
     unapproved: list[LoggedChange]
     notices: list[ChangeNotice]
     problem: str
+    former_names: dict[str, list[str]] = {}
 
 
 def is_known(records: Records, home: str) -> bool:
@@ -48,12 +50,22 @@ def list_changes(
     except BillingError as error:
         customers, problem = records.customers(), str(error)
     before = None if before is None else max(0, min(before, LAST_NUMBER))
+    waiting = waiting_for_approval(town, records, customers)
+    unapproved = [each for each in waiting if home in (None, each.home)][:most]
     with records.change_log() as log:
         changes, notices = log.entries(home=home, before=before, most=most), log.notices()
-    unapproved = waiting_for_approval(town, records, customers)
+        former = {each.home: _former_names(log, each.home, customers[each.home].name) for each in unapproved}
     return ChangesList(
         changes=changes,
-        unapproved=[each for each in unapproved if home in (None, each.home)][:most],
+        unapproved=unapproved,
         notices=[each for each in notices if home in (None, each.home)][:most],
         problem=problem,
+        former_names={name: names for name, names in former.items() if names},
     )
+
+
+def _former_names(log: ChangeLog, home: str, name: str) -> list[str]:
+    """Return a customer's earlier names; whoever enters an IBAN can also rename a customer after another."""
+    entries = (each for each in reversed(log.entries(home=home)) if each.subject is ChangeSubject.CUSTOMER)
+    names = (field.before for each in entries for field in each.fields if field.column == "name")
+    return [each for each in dict.fromkeys(names) if each not in ("", name)]

@@ -53,6 +53,15 @@ def test_a_new_iban_waits_for_somebody_else_once_there_are_two_staff_accounts(st
     assert unapproved() == {}
 
 
+def test_a_renamed_customer_does_not_pass_for_another_before_the_second_person(staff):
+    carl, dora = staff("carl"), staff("dora")
+    change(carl, "ann", name="Bob Maier")
+    change(carl, "ann", iban=NEW)
+    card = dora.get(PAGE).text.partition('id="unapproved"')[2].partition("</form>")[0]
+    assert "Bob Maier</a> (ann)" in card
+    assert "Ann Huber" in card
+
+
 def test_an_iban_waits_if_the_staff_cannot_be_counted(town, tmp_path):
     (tmp_path / "damaged.db").write_text("no database, and long enough to be looked at" * 9)
     assert not second_person.is_needed(town)
