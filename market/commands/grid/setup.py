@@ -1,9 +1,9 @@
 """`wattloom grid enrol`, `fund` and `refund`: a utility gives a grid operator its key and its money."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import replace
+from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -11,6 +11,7 @@ import msgspec
 import typer
 
 from chaincode.accounts.records import Account, Amount, Party
+from chaincode.api.records import split_party
 from identity import digests, files
 from identity.credentials import ClientIdentity
 from market.commands.grid.desk import Desk
@@ -21,6 +22,7 @@ from market.town.membership import GATEWAY_CA
 from market.units import NANO
 from network.client import AsyncClient, ClientError
 from network.ledger_options import LedgerOptions
+from wattloom.errors import WattloomError
 from wattloom.terminal import fail, require_folder, warn
 
 MOST_MONEY: Final = 10**9
@@ -146,7 +148,7 @@ def fund(
         is_new = registrar.run(lambda client: operator.open_account(client, payment.party_id))
         if is_new and name != GRID_OPERATOR:
             warn(f"{name} had no account; if --name is misspelt, take the money back: wattloom grid refund")
-    _move(bank, operator.pay_in, payment)
+    _move(bank, payment, is_refund=False)
 
 
 def refund(
@@ -154,7 +156,7 @@ def refund(
 ) -> None:
     """Debit free money that the utility pays back to a grid operator (settlement agent)."""
     bank = Desk.of(ledger, "bank")
-    _move(bank, operator.pay_out, _payment(bank, name, amount, reference))
+    _move(bank, _payment(bank, name, amount, reference), is_refund=True)
 
 
 def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
@@ -168,12 +170,39 @@ def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
     )
 
 
-def _move(bank: Desk, move: Callable[[AsyncClient, Amount], Awaitable[bool]], payment: Amount) -> None:
+def _move(bank: Desk, payment: Amount, *, is_refund: bool) -> None:
     async def act(client: AsyncClient) -> tuple[bool, Account]:
-        is_new = await move(client, payment)
+        if is_new := await (operator.pay_out if is_refund else operator.pay_in)(client, payment):
+            _log_payment(bank.ledger.town, payment, is_refund=is_refund)
+        else:
+            warn("nothing is booked now; give each payment and each refund a --reference of its own")
         return is_new, await client.evaluate("accounts:statement", Party(party_id=payment.party_id), Account)
 
     is_new, account = bank.run(act)
     again = "" if is_new else f"{payment.reference} was counted before; "
     free, locked = account.free_nano / NANO, account.locked_nano / NANO
     typer.echo(f"{again}{account.party_id} has {free:.2f} free and {locked:.2f} locked")
+
+
+def _log_payment(folder: Path, payment: Amount, *, is_refund: bool) -> None:
+    """Log a booking as a deposit, under the home whose account it is, if any; warn if that fails."""
+    from market.office.change_log import command_user, log_action  # see `_log_key`
+    from market.town.records.change_log import ChangeSubject
+
+    if not (folder / SETTINGS).is_file() or not (folder / "keys" / "bank").is_dir():
+        return
+    name = split_party(payment.party_id)[1]
+    amount = Decimal(-payment.amount_nano if is_refund else payment.amount_nano) / NANO
+    texts = {"amount": f"{amount:.2f}" if amount == round(amount, 2) else f"{amount:f}"}
+    texts["transfer"] = payment.reference
+    try:
+        town = Town(folder)
+        with closing(town.records()) as records:
+            home = name if records.household(name) is not None or name in town.erased_homes() else ""
+            named = {} if home else {"name": name}
+            log_action(records, command_user(), ChangeSubject.DEPOSIT, home, {}, named | texts)
+    except WattloomError as error:
+        warn(f"the log of changes lacks this booking: {error}")
+        return
+    if home:
+        warn(f"{home} is a home, and this was its money; book a home's with: wattloom market deposit")

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import time
+from contextlib import closing
 from datetime import UTC, datetime
 
 import pytest
@@ -151,6 +152,30 @@ async def test_commands_find_the_port_and_the_clock_of_a_running_demo(tmp_path):
             0,
             "town.grid-operator has 5.00 free and 0.00 locked",
         )
+
+
+async def test_money_that_fund_and_refund_move_is_logged_also_if_it_is_a_homes(tmp_path):
+    named = {"organisation": "town", "chain_id": "town", "tariff": "tariff.yaml", "address": free_address()}
+    now_s = int(time.time())
+    town = Town.create(
+        tmp_path / "town", TEMPLATE.substitute(**named, time_zone="+01:00", slot_minutes=60), now_s=now_s
+    )
+    town.add_homes([Household(home="ann", meter="AT1")], now_s=now_s)
+    utility = ("--town", town.path)
+    async with running_ledger(town, LiveClock()):
+        await grid("fund 5 --reference a", *utility)
+        repeated = await grid("refund 5 --reference a", *utility)
+        await grid("fund 2.005 --reference b --name ann", *utility)
+        taken = await grid("refund 1 --reference c --name ann", *utility)
+        with closing(town.records()) as records, records.change_log() as log:
+            logged = [(it.home, *(each.after for each in it.fields)) for it in log.entries()]
+        assert logged == [("ann", "-1.00", "c"), ("ann", "2.005", "b"), ("", "grid-operator", "5.00", "a")]
+        assert "nothing is booked now" in repeated[1]
+        assert "ann is a home" in taken[1]
+
+        (town.path / "records.db").write_text("no database, and long enough to be looked at" * 9)
+        exit_code, output = await grid("refund 5 --reference d", *utility)
+        assert (exit_code, "lacks this booking" in output, "has 0.00 free" in output) == (0, True, True)
 
 
 @pytest.mark.long
