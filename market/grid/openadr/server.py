@@ -105,7 +105,7 @@ class VtnClient:
 
     def _listed(self, collection: str, **filters: str) -> list[object]:
         found = self._pages(collection, filters)
-        if len(found) > PAGE and found != self._pages(collection, filters):  # else one could look deleted
+        if len(found) >= PAGE and found != self._pages(collection, filters):  # else one could look deleted
             raise GridError(f"{self._url}: its {collection} changed while they were read")
         return found
 

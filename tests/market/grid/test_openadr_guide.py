@@ -307,6 +307,20 @@ def test_targeted_events_do_not_seem_deleted_while_the_targets_are_withheld(vtn,
     assert client.all_of("events", dict) == before
 
 
+def test_an_event_does_not_seem_deleted_because_older_ones_go_between_two_pages(monkeypatch):
+    client, events = VtnClient("https://vtn.example.org", "ven", "secret"), [{"id": n} for n in range(60)]
+
+    def answer(url, _kind):
+        [skip] = parse_qs(urlsplit(url).query)["skip"]
+        page = events[int(skip) :][:50] if "/events" in url else []
+        events[:] = events[-30:]
+        return page
+
+    monkeypatch.setattr(client, "_call", answer)
+    with pytest.raises(GridError, match="changed while they were read"):
+        client.all_of("events", dict)
+
+
 @pytest.mark.long
 async def test_a_limit_that_the_ledger_has_lost_is_stated_again_and_two_programs_of_a_group_add_up(operator):
     messages = []
