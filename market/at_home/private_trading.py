@@ -18,7 +18,7 @@ from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
 from market.agents.private.facts import AskCountersignature, TradingFacts
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
-from market.agents.private.trader import PrivateTrader
+from market.agents.private.trader import TIDY_S, PrivateTrader
 from market.at_home.link import MarketLink
 from market.at_home.utility import PortalAway
 from market.holds.declarations import Countersignature, TradeSide
@@ -42,6 +42,7 @@ class OwnTrading:
         self._made_for: tuple[TradingFacts, AsyncClient] | None = None
         self._balance_nano: int | None = None
         self._is_looked_at, self._balance_at = True, float("-inf")
+        self._wound_up_s = 0
 
     async def close(self) -> None:
         """Leave the backbone."""
@@ -101,7 +102,22 @@ class OwnTrading:
             )
             self._trader = PrivateTrader(self._desk, self._facts.backbone, home)
             self._made_for = self._facts, link.client
+        self._wind_up()
         await self._trader.step()
+
+    def _wind_up(self) -> None:
+        """Empty the purses each hour from the home's last day on; two days later the ledger refuses its key.
+
+        On the last day itself, a trade that is still open may need its purse.
+        """
+        link, now_s = self._link, self._link.clock.now_s()
+        last, today = link.store.known.until, link.facts.calendar.day(now_s)
+        if last is None or today < last or now_s < self._wound_up_s + TIDY_S:
+            return
+        self._wound_up_s = now_s
+        is_trading = today == last and not all(each.is_closed for each in self._desk.trades())
+        if self._desk.purses().total_nano and not is_trading:
+            self._desk.take_out()
 
     async def own_nano(self) -> int:
         """Return the money in the home's account that is no credit."""
