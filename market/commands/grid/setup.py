@@ -186,7 +186,9 @@ def _move(bank: Desk, payment: Amount, *, is_refund: bool) -> None:
 
 def _log_payment(folder: Path, payment: Amount, *, is_refund: bool) -> None:
     """Log a booking as a deposit, under the home whose account it is, if any; warn if that fails."""
-    from market.office.change_log import command_user, log_action  # see `_log_key`
+    from sqlalchemy.exc import DBAPIError  # see `_log_key`
+
+    from market.office.change_log import command_user, log_action
     from market.town.records.change_log import ChangeSubject
 
     if not (folder / SETTINGS).is_file() or not (folder / "keys" / "bank").is_dir():
@@ -201,8 +203,8 @@ def _log_payment(folder: Path, payment: Amount, *, is_refund: bool) -> None:
             home = name if records.household(name) is not None or name in town.erased_homes() else ""
             named = {} if home else {"name": name}
             log_action(records, command_user(), ChangeSubject.DEPOSIT, home, {}, named | texts)
-    except WattloomError as error:
-        warn(f"the log of changes lacks this booking: {error}")
+    except (WattloomError, DBAPIError) as error:
+        warn(f"the log of changes lacks this booking: {getattr(error, 'orig', error)}")
         return
     if home:
         warn(f"{home} is a home, and this was its money; book a home's with: wattloom market deposit")

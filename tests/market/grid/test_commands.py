@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import sqlite3
 import time
 from contextlib import closing
 from datetime import UTC, datetime
@@ -173,8 +174,13 @@ async def test_money_that_fund_and_refund_move_is_logged_also_if_it_is_a_homes(t
         assert "nothing is booked now" in repeated[1]
         assert "ann is a home" in taken[1]
 
+        with closing(sqlite3.connect(town.path / "records.db")) as database:
+            database.execute(
+                "CREATE TRIGGER full BEFORE INSERT ON change_log BEGIN SELECT RAISE(FAIL, 'no room'); END"
+            )
+        assert "lacks this booking: no room" in (await grid("refund 1 --reference e", *utility))[1]
         (town.path / "records.db").write_text("no database, and long enough to be looked at" * 9)
-        exit_code, output = await grid("refund 5 --reference d", *utility)
+        exit_code, output = await grid("refund 4 --reference d", *utility)
         assert (exit_code, "lacks this booking" in output, "has 0.00 free" in output) == (0, True, True)
 
 
