@@ -21,7 +21,7 @@ from chaincode.escrow.errors import (
     TermOver,
 )
 from chaincode.escrow.hold_nodes import load_term
-from chaincode.escrow.purses import SIGN_S, check_order, load_purse, place_order, unsigned
+from chaincode.escrow.purses import SIGN_S, check_order, load_purse, place_order, require_all_nodes, unsigned
 from chaincode.escrow.records import (
     Exit,
     Held,
@@ -32,6 +32,7 @@ from chaincode.escrow.records import (
     Reclaim,
     Reclaimed,
     ReportConflict,
+    RestoreWithdrawal,
     Settle,
     Withdraw,
 )
@@ -44,6 +45,7 @@ from chaincode.escrow.statements import (
     verify_votes,
 )
 from chaincode.existence import trees
+from chaincode.registry.clients import require_own
 from chaincode.registry.organisations import require_member
 
 
@@ -123,10 +125,40 @@ def withdraw(ctx: Context, request: Withdraw) -> Paid:
     NotFound : the party has no account, or there is no such term or series
     AlreadyExists : the order was made before
     """
+    return _withdraw(ctx, request)
+
+
+def restore_withdrawal(ctx: Context, request: RestoreWithdrawal) -> None:
+    """Repeat a `withdraw` or `reclaim` into an account that a restore has lost, even if it has expired.
+
+    The money may have been spent or paid back since, and would be in its purse as well.
+
+    Raises
+    ------
+    InvalidArgument : a request leads to no account
+    Forbidden : the purse is another organisation's, or its expired commitment has other hold nodes too
+    NumberUsed, NothingLeft : the ledger has it already
+    OtherPurpose, TermOver, TooFewVotes, ProofRefused : as for `withdraw` and `reclaim`
+    NotAPurse, NotFound, IssuingLimitReached : the same
+    """
+    if any(each is not None and each.exit.party_id is None for each in (request.withdraw, request.reclaim)):
+        raise InvalidArgument(reason="exit must lead to an account")
+    if request.withdraw is not None:
+        commitment = request.withdraw.held.commitment
+        require_own(ctx, organisation_of(commitment.purse))
+        if ctx.block_time_s > commitment.expires_at_s:
+            require_all_nodes(ctx)
+        _withdraw(ctx, request.withdraw, may_be_late=True)
+    if request.reclaim is not None:
+        require_own(ctx, organisation_of(request.reclaim.purse))
+        _reclaim(ctx, request.reclaim, may_be_late=True)
+
+
+def _withdraw(ctx: Context, request: Withdraw, *, may_be_late: bool = False) -> Paid:
     commitment = request.held.commitment
     if purpose_of(request.exit) != commitment.purpose:
         raise OtherPurpose(what="exit")
-    purse = _claim(ctx, request.held)
+    purse = _claim(ctx, request.held, may_be_late=may_be_late)
     ctx.state.put(keys.purse(purse.term, purse.purse), purse)
     payee = _leave(ctx, purse, request.exit, commitment.amount_nano)
     paid = Paid(
@@ -139,7 +171,7 @@ def withdraw(ctx: Context, request: Withdraw) -> Paid:
     return paid
 
 
-def _claim(ctx: Context, held: Held) -> Purse:
+def _claim(ctx: Context, held: Held, *, may_be_late: bool = False) -> Purse:
     """Return the purse with the commitment's number used.
 
     Raises
@@ -152,7 +184,7 @@ def _claim(ctx: Context, held: Held) -> Purse:
     """
     commitment = held.commitment
     term = load_term(ctx, commitment.term)
-    if ctx.block_time_s > commitment.expires_at_s:
+    if ctx.block_time_s > commitment.expires_at_s and not may_be_late:
         raise CommitmentExpired(expired_at_s=commitment.expires_at_s, block_time_s=ctx.block_time_s)
     if commitment.expires_at_s > term.ends_at_s:
         raise TermOver(term=term.number, ends_at_s=term.ends_at_s, block_time_s=ctx.block_time_s)
@@ -221,10 +253,14 @@ def reclaim(ctx: Context, request: Reclaim) -> None:
     NothingLeft : the purse is empty, or has less than the order costs
     NotAPurse, NotFound, IssuingLimitReached : see `purses.load_purse`
     """
+    _reclaim(ctx, request)
+
+
+def _reclaim(ctx: Context, request: Reclaim, *, may_be_late: bool = False) -> None:
     term = load_term(ctx, request.term)
     if ctx.block_time_s <= term.ends_at_s:
         raise TermOver(term=term.number, ends_at_s=term.ends_at_s, block_time_s=ctx.block_time_s)
-    if not 0 <= request.until_s - ctx.block_time_s <= SIGN_S:
+    if not (may_be_late or 0 <= request.until_s - ctx.block_time_s <= SIGN_S):
         last_s = ctx.block_time_s + SIGN_S
         raise InvalidArgument(reason=f"until_s must be between {ctx.block_time_s} and {last_s}")
     statement = reclaim_statement(

@@ -169,15 +169,19 @@ def _charge_again(ctx: Context, request: RestoreOrder) -> None:
     if not is_bearer(payer):
         transfers.lock_own(ctx, payer, total_nano)
         return
-    # A purse of either running term may pay. Older ones have no open commitments.
-    newest = ctx.state.get(keys.NEWEST, Newest).number
-    terms = [load_term(ctx, number) for number in range(max(newest - 1, 1), newest + 1)]
-    if any(node.organisation != ctx.caller.organisation for term in terms for node in term.nodes):
-        raise Forbidden(needed="an organisation that runs all hold nodes")
+    require_all_nodes(ctx)
     if request.payer_term is not None:
         load_purse(ctx, payer, request.payer_term, request.opening)
     if (left_nano := transfers.locked_nano(ctx, payer)) < total_nano:
         raise NothingLeft(purse=payer, left_nano=left_nano)
+
+
+def require_all_nodes(ctx: Context) -> None:
+    """Raise `Forbidden` if another organisation's hold node may count on a purse's balance."""
+    newest = ctx.state.get(keys.NEWEST, Newest).number  # terms before the last two have no open commitments
+    terms = [load_term(ctx, number) for number in range(max(newest - 1, 1), newest + 1)]
+    if any(node.organisation != ctx.caller.organisation for term in terms for node in term.nodes):
+        raise Forbidden(needed="an organisation that runs all hold nodes")
 
 
 def _series_of(ctx: Context, order: Order) -> Series:

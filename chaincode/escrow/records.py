@@ -286,6 +286,13 @@ class Reclaim(Record, frozen=True, kw_only=True):
     opening: Opening | None = None
 
 
+class RestoreWithdrawal(Record, frozen=True, kw_only=True):
+    """Requests that paid a purse's money into an account, in blocks that a restore has lost."""
+
+    withdraw: Withdraw | None = None
+    reclaim: Reclaim | None = None
+
+
 class SignedCommitment(Record, frozen=True, kw_only=True):
     """A commitment and its purse's signature."""
 

@@ -23,6 +23,7 @@ from sqlalchemy import (
     delete,
     func,
     insert,
+    inspect,
     not_,
     or_,
     select,
@@ -86,6 +87,25 @@ orders = Table(
     Column("request", LargeBinary, nullable=False),  # canonical JSON of escrow.RestoreOrder
 )
 """The orders of purses that the organisation has signed, see `lost_orders`."""
+
+withdrawals = Table(
+    "withdrawals",
+    metadata,
+    Column("purse", String(130), primary_key=True),
+    Column("number", Integer, primary_key=True, autoincrement=False),  # 0 for a reclaim
+    Column("made_at_s", BigInteger, nullable=False),
+    Column("request", LargeBinary, nullable=False),  # canonical JSON of escrow.RestoreWithdrawal
+)
+"""What the node has relayed from purses into accounts, see `lost_withdrawals`."""
+
+wallets = Table(
+    "wallets",
+    metadata,
+    Column("party_id", String(130), primary_key=True),
+    Column("agent_id", String(64), primary_key=True),
+    Column("sealed", LargeBinary, nullable=False),
+)
+"""The secrets of hosted wallets, which only their market can open, see `market.service.wallet_copies`."""
 
 # Statements are built once: building one takes as long as running it.
 _ENTRIES: Final = select(
@@ -268,6 +288,8 @@ class DeclaredTrades:
         """Remove a home's name from its trades. They stay, because its partners' bills need both sides."""
         with self._database.erasing() as connection:
             connection.execute(update(trades).where(trades.c.party_id == party_id).values(party_id=""))
+            if inspect(connection).has_table(wallets.name):
+                connection.execute(delete(wallets).where(wallets.c.party_id == party_id))
 
     def list_unagreed(self, organisation: str, since_s: int) -> list[PrivateTrade]:
         """Return the purchases from other organisations that their nodes have not confirmed, since a time.

@@ -2,7 +2,7 @@
 
 It opens terms, signs the purses that homes have paid for, records the root of what it holds, agrees with
 other organisations on private trades, and reports holders who have signed two commitments with one number.
-It also puts back the orders that a restored ledger has lost.
+It also puts back the orders and withdrawals that a restored ledger has lost.
 All of it can be repeated, so a node that was killed goes on where it was.
 """
 
@@ -33,6 +33,7 @@ from market.holds.database import DeclaredTrades
 from market.holds.folder import HoldFolder
 from market.holds.ledger import LedgerViews, read_root
 from market.holds.lost_orders import SignedOrders
+from market.holds.lost_withdrawals import Withdrawals
 from market.holds.roots import HoldTree
 from network.client import Event, Refused, list_all_async
 from wattloom.health import Part
@@ -65,9 +66,11 @@ class Duties:
         trades: DeclaredTrades,
         agreements: Agreements,
         signed: SignedOrders,
+        withdrawals: Withdrawals,
     ) -> None:
         self._folder, self._ledger, self._client, self._tree = folder, ledger, ledger.client, tree
         self._trades, self._agreements, self._signed = trades, agreements, signed
+        self._withdrawals = withdrawals
         self._sales: dict[str, dict[str, int]] = {}  # by purse and commitment: what was paid, nano
         self._organisation = folder.registration().organisation
         self._amounts = folder.settings.amounts_nano
@@ -235,7 +238,9 @@ class Duties:
 
     async def _restore_orders(self) -> None:
         await self._signed.compare()
+        await self._withdrawals.compare()
         while True:
+            await self._withdrawals.restore()  # first, as they may have paid for orders
             await self._signed.restore()
             await asyncio.sleep(min(EVERY_S, self._folder.settings.record_s))
 

@@ -14,6 +14,7 @@ from market.holds.duties import Duties
 from market.holds.folder import HoldFolder
 from market.holds.ledger import REAL_TIME, LedgerTime, LedgerViews
 from market.holds.lost_orders import SignedOrders
+from market.holds.lost_withdrawals import Withdrawals
 from market.holds.roots import HoldTree
 from market.holds.service import MAX_REQUEST_BYTES, HoldService, status_of
 from market.holds.tls import NodeTls
@@ -68,7 +69,8 @@ class HoldServer:
         organisation = folder.registration().organisation
         agreements = Agreements(settings.chain_id, organisation, self._ledger, trades, key.sign)
         self._signed = SignedOrders(self._database, self._ledger, organisation)
-        self.duties: Final = Duties(folder, self._ledger, tree, trades, agreements, self._signed)
+        withdrawals = Withdrawals(self._database, self._ledger, organisation)
+        self.duties: Final = Duties(folder, self._ledger, tree, trades, agreements, self._signed, withdrawals)
         limiter = RateLimiter(per_second=settings.calls_per_second, burst=settings.burst)
         books = SqlBooks(self._database)
         service = HoldService(
@@ -81,6 +83,7 @@ class HoldServer:
             key.sign,
             limiter,
             self.duties.report,
+            withdrawals,
         )
         self._rpc = RpcServer(
             SERVICE,

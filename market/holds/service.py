@@ -37,6 +37,7 @@ from market.holds.database import SqlBooks
 from market.holds.declarations import IN_BROWSER, Declaration, PrivateTrade, TradeSide, verify_declaration
 from market.holds.errors import DeclarationRefused, NotCovered, NotRelayed
 from market.holds.ledger import LedgerViews
+from market.holds.lost_withdrawals import Withdrawals
 from market.holds.relaying import require_open, require_stake
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
@@ -83,10 +84,11 @@ class HoldService:
         sign: Callable[[bytes], bytes],
         limiter: RateLimiter,
         report: Callable[[ReportConflict], None],
+        withdrawals: Withdrawals,
     ) -> None:
         self._chain_id, self._books, self._tree = chain_id, books, tree
         self._agreements, self._authority = agreements, authority
-        self._ledger, self._limiter = ledger, limiter
+        self._ledger, self._limiter, self._withdrawals = ledger, limiter, withdrawals
         self._holder = Holder(chain_id, books, sign, report)
         self.registry: Final = CollectorRegistry()
         self.calls: Final = Counter(
@@ -140,7 +142,9 @@ class HoldService:
         if request.function in SUBMITTED:
             argument = decode(request.arguments, SUBMITTED[request.function])
             await require_stake(self._chain_id, self._ledger, argument)
-            return wire.RelayResponse(result=(await client.submit(function, argument)).data)
+            done = await client.submit(function, argument)
+            await self._withdrawals.keep(argument)
+            return wire.RelayResponse(result=done.data)
         if request.function in ASKED:
             asked, answer = ASKED[request.function]
             found = await client.evaluate(function, decode(request.arguments, asked), whole(answer))

@@ -13,16 +13,19 @@ from market.agents.private.facts import TradingFacts
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
 from market.agents.private.trader import STEP_S, PrivateTrader
+from market.billing.invoicing.numbering import GAP
 from market.holds.declarations import Countersignature, TradeSide, countersign
 from market.holds.folder import HoldFolder
 from market.holds.home import Payment
 from market.negotiation.routing import Backbone
 from market.service.health.moment import some_of
 from market.service.market import Market
+from market.service.wallet_copies import copy_wallet, read_copies, restore_wallets
 from market.town.folder import Town
 from network.client import Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State, reason_of
+from wattloom.logs import log
 from wattloom.supervision import Task
 from wattloom.yaml_form import FieldError
 
@@ -85,6 +88,10 @@ class HostedHome:
     async def order(self, asked: AskedOrder) -> bool:
         """Pay for an order with the home's key; if a browser keeps that, ask the family."""
         try:
+            await asyncio.to_thread(copy_wallet, self.market.town, self.market.agent_key(self.home))
+        except WattloomError as error:  # a node of release 0.2.0 has no room for it, and charges nobody again
+            log.warning("wallet not copied", home=self.home, reason=reason_of(error))
+        try:
             await self.market.member(self.home).submit("escrow:order_purses", asked.order)
         except Refused as refusal:
             if refusal.code != PartyBound.code:
@@ -138,11 +145,13 @@ class HostedTraders:
         """Let each trader do what it can; no home holds up another's step. Then name all that failed."""
         market = self._market
         self._facts = facts = self._facts or trading_facts(market.town)
+        if looks := market.clock.seconds() > self._looked_s + LOOK_S:
+            self._looked_s = market.clock.seconds()
+            if (market.town.invoices / GAP).exists():  # every restore writes it
+                await asyncio.to_thread(self._restore_wallets)
         homes = sorted(each.parent.name for each in (market.town.path / PRIVATE).glob("*/keys"))
         for erased in self._traders.keys() - set(homes):
             await self._traders.pop(erased).close()
-        if looks := market.clock.seconds() > self._looked_s + LOOK_S:
-            self._looked_s = market.clock.seconds()
         steps = (self._step(home, facts, looks=looks) for home in homes)
         errors = await asyncio.gather(*steps, return_exceptions=True)
         if not (failed := {home: error for home, error in zip(homes, errors, strict=True) if error}):
@@ -152,6 +161,21 @@ class HostedTraders:
             raise error
         more = f"; trades of {some_of(others)} fail too" if others else ""
         raise TradingFailed(f"{first}: {reason_of(error)}{more}") from error
+
+    def _restore_wallets(self) -> None:
+        """Make the wallets again that the backup lacks; what fails is tried at the next look."""
+        town = self._market.town
+        try:
+            copies = read_copies(town)
+        except WattloomError as error:
+            log.warning("copies of wallets not read", reason=reason_of(error))
+            return
+        for home in (each.home for each in self._market.records.households()):
+            try:
+                if secrets := copies.get(town.party(home)):
+                    restore_wallets(desk_of(town, home), secrets)
+            except (OSError, WattloomError) as error:
+                log.warning("wallets not restored", home=home, reason=reason_of(error))
 
     async def _step(self, home: str, facts: TradingFacts, *, looks: bool) -> None:
         market = self._market

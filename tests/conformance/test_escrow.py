@@ -21,6 +21,7 @@ from chaincode.escrow.records import (
     Reclaim,
     ReportConflict,
     RestoreOrder,
+    RestoreWithdrawal,
     Series,
     SeriesRef,
     Settle,
@@ -83,6 +84,9 @@ def test_money_leaves_a_purse_by_a_commitment_to_oneself(town, saver):
     few = Withdraw(held=replace(held, votes=held.votes[:2]), exit=way)
     assert saver.home.refusal("escrow:withdraw", few).code == "TOO_FEW_VOTES"
     saver.home.submit("escrow:withdraw", Withdraw(held=held, exit=way))
+    assert town.account(saver.home).free_nano == 10 * UNIT
+    lost = Withdraw(held=saver.held("lost", way, UNIT, opening=saver.buy("lost")), exit=way)
+    saver.bank.submit("escrow:restore_withdrawal", RestoreWithdrawal(withdraw=lost))
     assert town.account(saver.home).free_nano == 10 * UNIT
 
 

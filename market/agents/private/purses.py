@@ -86,19 +86,38 @@ def open_wallets(desk: Path, home: TradingHome) -> Iterator[Wallet]:
     A secret follows from the key, so a backup from before the first trade finds the purses too. So does
     whoever has a former key: its wallet must get no more money.
     """
-    secret = hmac.digest(home.agent.key.to_pem(), b"wattloom/wallet/v1", "sha256")
-    first, own = desk / WALLET, desk / f"{WALLET}-{home.agent.client_id[:16]}"
+    secret, first, own = wallet_secret(home.agent), desk / WALLET, _folder_of(desk, home.agent.client_id)
     is_first = not first.exists() or files.read_private(first / SECRET_FILE).strip() == secret.hex().encode()
     if is_first and not own.exists():
         own = first
     if not own.exists():
-        draft = first.with_suffix(".new")
-        shutil.rmtree(draft, ignore_errors=True)
-        Wallet.create(draft, secret=secret)
-        draft.rename(own)
-        files.sync_folder(desk)
+        _create_wallet(own, secret)
     for folder in sorted(_wallet_folders(desk), key=lambda each: each != own):
         yield Wallet(folder, chain_id=home.chain_id, organisation=organisation_of(home.agent.party_id))
+
+
+def wallet_secret(agent: AgentIdentity) -> bytes:
+    """Return the secret of the wallet that belongs to an agent's key."""
+    return hmac.digest(agent.key.to_pem(), b"wattloom/wallet/v1", "sha256")
+
+
+def add_wallet(desk: Path, agent_id: str, secret: bytes) -> None:
+    """Make the wallet of an agent's key again, unless the desk has it."""
+    known = (files.read_private(each / SECRET_FILE).strip() for each in _wallet_folders(desk))
+    if secret.hex().encode() not in known and not (folder := _folder_of(desk, agent_id)).exists():
+        _create_wallet(folder, secret)
+
+
+def _create_wallet(folder: Path, secret: bytes) -> None:
+    draft = folder.with_name(f"{WALLET}.new")
+    shutil.rmtree(draft, ignore_errors=True)
+    Wallet.create(draft, secret=secret)
+    draft.rename(folder)
+    files.sync_folder(folder.parent)
+
+
+def _folder_of(desk: Path, agent_id: str) -> Path:
+    return desk / f"{WALLET}-{agent_id[:16]}"
 
 
 def _wallet_folders(desk: Path) -> list[Path]:
@@ -149,6 +168,9 @@ class AgentPurses(PurseOwner):
                     return Payment(held=self.wallet.promises(purse.name)[at].held, deal=deal)
         await fill_purses(self)
         self.compared.clear()  # after a restore, a purse that was just filled may have traded before
+        for purse in self.wallet.purses(from_term=min(deals)):
+            if purse.view.balance_nano:  # or the hold node may have repeated its withdrawal
+                await self.look(purse.name)
         try:
             purse = await self.choose(trade.terms.amount_nano, trade.terms.expires_at_s, deals)
         except NoPurse:
@@ -235,12 +257,13 @@ class AgentPurses(PurseOwner):
             await self.look(purse.name)
 
     async def find_restored(self) -> None:
-        """Add the running terms' purses that the hold node has charged again, after a ledger's restore."""
+        """Follow the orders and withdrawals of running terms that a hold node puts back after a restore."""
         first_term = max((newest := (await self.nodes()).term.number) - 1, 1)
         for term in range(first_term, newest + 1):
             await self._search_orders(term)
+        await fill_purses(self)
         for purse in self.wallet.purses(from_term=first_term):
-            if purse.opening is not None and not purse.view.balance_nano:  # its withdrawal may be lost
+            if purse.opening is not None or purse.view.balance_nano:
                 await self.look(purse.name)
 
     async def _series_of(self, term: int, amount_nano: int) -> Series | None:

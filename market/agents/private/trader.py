@@ -27,7 +27,6 @@ from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_a
 from market.agents.private.trade import DeskTrade, Obstacle
 from market.holds.errors import NodeRefused, PaymentRefused
 from market.holds.home import Payment
-from market.holds.ordering import fill_purses
 from market.holds.payee import SETTLE_S, check_payment
 from market.negotiation.routing import Backbone
 from market.negotiation.terms import Side
@@ -254,7 +253,6 @@ class PrivateTrader:
             self._note_sums(wallets, made_ns)
         for purses in wallets:
             await purses.find_restored()
-            await fill_purses(purses)
             purses.compared.clear()  # a purse that was found may have traded
             await purses.take_out(all_of_it=takes_out or purses is not wallets[0])  # its key may be stolen
         self._note_sums(wallets, made_ns)

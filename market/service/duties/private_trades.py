@@ -12,7 +12,7 @@ from chaincode.escrow.records import PageOfPayments, Paid
 from market.billing.bills.inputs import per_slot, with_billed_sellers
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.numbering import GAP
-from market.holds.database import DeclaredTrades
+from market.holds.database import DeclaredTrades, HoldDatabase
 from market.holds.declarations import PrivateTrade
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
@@ -34,10 +34,17 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
     if not town.settings.trading.hold_node:
         yield None
         return
+    with hold_database(town) as database:
+        yield DeclaredTrades(database)
+
+
+@contextmanager
+def hold_database(town: Town) -> Iterator[HoldDatabase]:
+    """Open the database of the hold node that the settings name; raise `HoldNodeUnusable`."""
     node = HoldFolder(town.path / town.settings.trading.hold_node)
     try:
         with closing(node.database(migrate=False)) as database:
-            yield DeclaredTrades(database)
+            yield database
     except SQLAlchemyError as error:
         remedy = "see that `wattloom hold serve` runs there, and is of this release"
         raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error

@@ -11,11 +11,20 @@ from chaincode.escrow import keys
 from chaincode.escrow.errors import NothingLeft, OrderClosed, TermOver
 from chaincode.escrow.hold_nodes import KEEP_S
 from chaincode.escrow.purses import PRUNED_AT_ONCE, SIGN_S, unopened, unsigned
-from chaincode.escrow.records import OpenSeries, Ordered, OrderRef, PageOfOrders, Purse, RestoreOrder
+from chaincode.escrow.records import (
+    OpenSeries,
+    Ordered,
+    OrderRef,
+    PageOfOrders,
+    Purse,
+    RestoreOrder,
+    RestoreWithdrawal,
+    Withdraw,
+)
 from chaincode.existence.errors import ProofRefused
 from chaincode.testing import caller
-from tests.chaincode.escrow.test_payments import reclaiming
-from tests.chaincode.escrow.world import AGENT, ANN, UNIT, World, ordering, purse, signing
+from tests.chaincode.escrow.test_payments import HOME, reclaiming
+from tests.chaincode.escrow.world import AGENT, ANN, UNIT, World, committed, held, ordering, purse, signing
 from tests.identity.existence import samples
 
 
@@ -89,6 +98,25 @@ def test_a_lost_order_is_charged_again_once_and_only_to_the_organisations_own_ho
     with pytest.raises(OrderClosed):
         world.submit(AGENT, "escrow:restore_order", lost)
     assert (world.balance("north.ann"), world.waiting(unopened("north"))) == (8 * UNIT, 2 * UNIT)
+
+
+def test_a_lost_withdrawal_is_repeated_once_and_only_as_its_purse_has_signed_it(world):
+    opening, until_s = world.buy("lost"), world.time_s + 60
+    having = held("lost", committed("lost", HOME, UNIT, until_s=until_s), opening=opening)
+    world.advance_to(world.term.ends_at_s + 1)
+    late = reclaiming("lost", until_s, opening=opening)
+    for by, wrong, refusal in (
+        (caller("south.bank", "settlement-agent"), {"reclaim": late}, Forbidden),
+        (AGENT, {"withdraw": Withdraw(held=having, exit=HOME)}, Forbidden),  # other nodes count it as free
+        (AGENT, {"reclaim": replace(late, exit=replace(HOME, party_id="north.bank"))}, ProofRefused),
+        (AGENT, {"reclaim": replace(late, exit=replace(HOME, party_id=None))}, InvalidArgument),
+    ):
+        with pytest.raises(refusal):
+            world.submit(by, "escrow:restore_withdrawal", RestoreWithdrawal(**wrong))
+    world.submit(AGENT, "escrow:restore_withdrawal", RestoreWithdrawal(reclaim=late))
+    with pytest.raises(NothingLeft):
+        world.submit(AGENT, "escrow:restore_withdrawal", RestoreWithdrawal(reclaim=late))
+    assert world.balance("north.ann") == 10 * UNIT
 
 
 def test_an_order_whose_signatures_were_lost_is_not_paid_twice(world, ordered):

@@ -1,4 +1,4 @@
-"""A ledger comes back from a backup that lacks orders of purses, which are still good."""
+"""A ledger comes back from a backup that lacks orders of purses, which are still good, and withdrawals."""
 
 import asyncio
 import shutil
@@ -7,8 +7,9 @@ from contextlib import ExitStack, closing
 import pytest
 
 from chaincode.accounts.records import Account, Amount, Party
+from chaincode.api import Page
 from chaincode.escrow.purses import unopened
-from chaincode.escrow.records import PurseRef, PurseView
+from chaincode.escrow.records import Ordered, PageOfOrders, PurseRef, PurseView
 from chaincode.genesis import GenesisAccount
 from identity.tls import TlsIdentity
 from market.holds.database import orders
@@ -78,6 +79,12 @@ def purse_view(town, name):
         return auditor.evaluate("escrow:read_purse", PurseRef(purse=name, term=1), PurseView)
 
 
+def count_signed(town):
+    with town.client("north.eye", "auditor") as auditor:
+        asked = PageOfOrders(organisation="north", term=1)
+        return len(auditor.evaluate("escrow:list_orders", asked, Page[Ordered]).items)
+
+
 def count_stored(database):
     with database.reading() as connection:
         return len(connection.execute(orders.select()).all())
@@ -92,17 +99,19 @@ async def test_purses_bought_since_the_backup_are_paid_for_once_by_those_who_hav
     deposit(town)
     async with town.home("ann") as ann:
         await fill(ann, 2)
+        await ann.withdraw(ann.wallet.purses()[-1].name, UNIT)
+        await fill(ann)  # only the withdrawal pays for this one
         await renew_purse(ann, old.name, UNIT)
         while await fill_purses(ann):
             await asyncio.sleep(0.05)
     with closing(node.database()) as database:
         async with node.connect() as client:
             signed = SignedOrders(database, LedgerViews(CHAIN, client), "north")
-            wait_for(lambda: count_stored(database) == 3, "the node has stored the orders")
+            wait_for(lambda: count_stored(database) == 4, "the node has stored the orders")
             ledger.copy(ledger.backup, ledger.folder.data_path)
             await signed.compare()
-        assert "north.ann (2.00)" in signed.check().sentence
+        assert "north.ann (3.00)" in signed.check().sentence
     deposit(town)
-    wait_for(lambda: town.free_nano("north.ann") == 0, "Ann is charged again")
-    wait_for(lambda: purse_view(town, old.name).purse.filled, "and so is her old purse")
-    assert (purse_view(town, old.name).balance_nano, unopened_nano(town)) == (0, 3 * UNIT)
+    wait_for(lambda: count_signed(town) == 4, "Ann and her old purse are charged again")
+    assert (purse_view(town, old.name).balance_nano, town.free_nano("north.ann")) == (0, 0)
+    assert unopened_nano(town) == 3 * UNIT

@@ -262,7 +262,7 @@ async def test_the_page_says_why_not_and_neither_expiry_nor_an_old_backup_loses_
         assert await town.balance_nano("bea") == before_nano + paid_nano
 
 
-async def test_an_agent_finds_a_purse_that_is_charged_again_long_after_a_restore(tmp_path):
+async def test_purses_that_are_charged_again_after_a_restore_are_found_also_if_their_key_is_lost(tmp_path):
     async with street(tmp_path) as town:
         north, desk = town.north, desk_of(town.north.town, "carl")
         town.family("carl").code()
@@ -277,6 +277,20 @@ async def test_an_agent_finds_a_purse_that_is_charged_again_long_after_a_restore
         await anext(north.utility.events(1, contract="escrow", name="order_signed"))
         await town.clock.wait_until(hour(10))
         assert await town.until(lambda: desk.purses().total_nano) == EURO
+
+        bea, code = town.family("bea"), desk.code()
+        await give_money(north, "bea", EURO)
+        async with running(play_neighbour(north, "carl", price_nano_per_wh=120_000)):
+            bea.offer(code, hour(12))
+            await town.until(lambda: bea.trade(hour(12), stage="held"))
+        await town.stop()  # the backup has neither Bea's folder nor the key of its wallet
+        shutil.rmtree((desk := desk_of(north.town, "bea")).path)
+        await replace_key(north.town, town.apps[0][0].ledger(), "bea")
+        write_gap(north.town.invoices, Gap())
+        await town.step()
+        assert desk.is_used
+        assert await town.until(lambda: desk.purses().total_nano) == 12 * CENT, "that much is still held"
+        assert await town.balance_nano("bea") == 88 * CENT
 
 
 async def test_a_replaced_key_opens_no_later_purse_and_its_own_are_emptied(tmp_path):

@@ -1,4 +1,4 @@
-"""The orders of purses that the node has signed."""
+"""What a restored market may lack: signed orders of purses, withdrawals, and hosted wallets."""
 
 import sqlalchemy as sa
 from alembic import op
@@ -8,11 +8,24 @@ down_revision = "0004"
 
 
 def upgrade() -> None:
-    """Add the table; the node fills it from the ledger."""
+    """Add the tables; the node fills that of orders from the ledger."""
     op.create_table(
         "orders",
         sa.Column("order_id", sa.String(64), primary_key=True),
         sa.Column("term", sa.BigInteger, nullable=False),
         sa.Column("made_at_s", sa.BigInteger, nullable=False),
         sa.Column("request", sa.LargeBinary, nullable=False),
+    )
+    op.create_table(
+        "withdrawals",
+        sa.Column("purse", sa.String(130), primary_key=True),
+        sa.Column("number", sa.Integer, primary_key=True, autoincrement=False),
+        sa.Column("made_at_s", sa.BigInteger, nullable=False),
+        sa.Column("request", sa.LargeBinary, nullable=False),
+    )
+    op.create_table(
+        "wallets",
+        sa.Column("party_id", sa.String(130), primary_key=True),
+        sa.Column("agent_id", sa.String(64), primary_key=True),
+        sa.Column("sealed", sa.LargeBinary, nullable=False),
     )
