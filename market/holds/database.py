@@ -271,6 +271,11 @@ class DeclaredTrades:
             found = select(trades.c.commitment_id).where(trades.c.purse == purse, trades.c.energy_wh <= 0)
             return set(connection.execute(found).scalars())
 
+    def holder_of(self, purse: str) -> str | None:
+        """Return the home that has announced or declared a trade of `purse`, unless it is erased."""
+        found = self._list(trades.c.purse == purse, trades.c.party_id != "")
+        return found[0].party_id if found else None
+
     def list_complete(self) -> list[PrivateTrade]:
         """Return the trades that both sides have declared, by home and time.
 

@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
 from sqlalchemy import delete, insert, select
 
 from chaincode.accounts.records import Account, Party
@@ -14,7 +15,7 @@ from chaincode.api import NotFound
 from chaincode.api.records import decode, encode, is_bearer
 from chaincode.escrow.records import Exit, Ordered, OrderRef, PageOfOrders, RestoreOrder
 from chaincode.escrow.statements import purpose_of
-from market.holds.database import HoldDatabase, SqlBooks, orders
+from market.holds.database import DeclaredTrades, HoldDatabase, SqlBooks, orders
 from market.holds.ledger import LedgerViews
 from market.holds.rule import free_nano
 from network.client import Refused, list_all_async
@@ -44,6 +45,7 @@ class SignedOrders:
         self._database, self._ledger, self._organisation = database, ledger, organisation
         self._lost: list[RestoreOrder] = []
         self._refused_s: dict[str, float] = {}  # by order
+        self._holders: dict[str, str | None] = {}  # by purse that cannot pay
 
     async def keep(self, signed: Sequence[Ordered]) -> None:
         """Store those of some orders that are this organisation's, signed and new."""
@@ -82,7 +84,8 @@ class SignedOrders:
             return LOST_ORDERS.ok("the ledger has all orders that the node has signed")
         owed_nano: dict[str, int] = {}
         for each in lost:
-            owed_nano[each.payer] = owed_nano.get(each.payer, 0) + each.order.total_nano
+            payer = self._holders.get(each.payer) or each.payer
+            owed_nano[payer] = owed_nano.get(payer, 0) + each.order.total_nano
         named = [f"{payer} ({nano / 1e9:.2f})" for payer, nano in owed_nano.items()]
         more = f" and {len(named) - NAMED} more" if len(named) > NAMED else ""
         return LOST_ORDERS.warning(f"purses are not paid for by {', '.join(named[:NAMED])}{more}")
@@ -94,8 +97,10 @@ class SignedOrders:
         if now_s < self._refused_s.get(order_id, 0) + AFTER_REFUSAL_S:
             return False
         try:
-            if await self._find(lost) is None and await self._free_nano(lost) < lost.order.total_nano:
-                return False
+            if await self._find(lost) is None:
+                if (payable := await self._payable(lost)) is None:
+                    return False
+                lost = payable
             await self._ledger.client.submit("escrow:restore_order", lost)
         except Refused as refusal:
             self._refused_s[order_id] = now_s
@@ -105,6 +110,18 @@ class SignedOrders:
         if is_bearer(lost.payer):
             await self._free_nano(lost)  # refreshes the cached balance
         return True
+
+    async def _payable(self, lost: RestoreOrder) -> RestoreOrder | None:
+        """Return an order with a payer that has the money: a purse whose earnings are lost has its home."""
+        if await self._free_nano(lost) >= lost.order.total_nano:
+            return lost
+        if not is_bearer(lost.payer):
+            return None
+        holder = await asyncio.to_thread(DeclaredTrades(self._database).holder_of, lost.payer)
+        self._holders[lost.payer] = holder
+        if holder is None:
+            return None
+        return await self._payable(replace(lost, payer=holder, payer_term=None, opening=None))
 
     async def _is_signed(self, stored: RestoreOrder) -> bool:
         return (ordered := await self._find(stored)) is not None and bool(ordered.signatures)

@@ -10,9 +10,11 @@ from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api import Page
 from chaincode.escrow.purses import unopened
 from chaincode.escrow.records import Ordered, PageOfOrders, PurseRef, PurseView
+from chaincode.escrow.statements import purpose_of
 from chaincode.genesis import GenesisAccount
 from identity.tls import TlsIdentity
-from market.holds.database import orders
+from market.holds.database import DeclaredTrades, orders
+from market.holds.declarations import PrivateTrade
 from market.holds.ledger import LedgerViews
 from market.holds.lost_orders import SignedOrders
 from market.holds.ordering import fill_purses, renew_purse
@@ -115,3 +117,19 @@ async def test_purses_bought_since_the_backup_are_paid_for_once_by_those_who_hav
     wait_for(lambda: count_signed(town) == 4, "Ann and her old purse are charged again")
     assert (purse_view(town, old.name).balance_nano, town.free_nano("north.ann")) == (0, 0)
     assert unopened_nano(town) == 3 * UNIT
+
+
+async def test_a_seller_pays_for_the_purses_that_it_has_renewed_out_of_a_lost_payment(town):
+    node = town.nodes["north"]
+    async with town.home("ann") as ann:
+        earned, order = ann.wallet.open_for_payments(1), ann.wallet.order(await ann.series(1, UNIT), 1)
+    signatures = [node.series_key(1, UNIT).blind_sign(each) for each in order.blinded]
+    lost = Ordered(order_id=purpose_of(order), order=order, payer=earned, made_at_s=1, signatures=signatures)
+    sale = {"commitment_id": "0" * 64, "partner": "north", "term": 1, "starts_at_s": 1, "ends_at_s": 2}
+    with closing(node.database()) as database:
+        DeclaredTrades(database).add(PrivateTrade(party_id="north.ann", purse=earned, energy_wh=-1, **sale))
+        async with node.connect() as client:
+            signed = SignedOrders(database, LedgerViews(CHAIN, client), "north")
+            await signed.keep([lost])
+            await signed.restore()
+    assert town.free_nano("north.ann") == 0
