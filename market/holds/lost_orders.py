@@ -13,7 +13,16 @@ from sqlalchemy import delete, insert, select
 from chaincode.accounts.records import Account, Party
 from chaincode.api import NotFound
 from chaincode.api.records import decode, encode, is_bearer
-from chaincode.escrow.records import Exit, Ordered, OrderRef, PageOfOrders, RestoreOrder
+from chaincode.escrow.records import (
+    Exit,
+    Order,
+    Ordered,
+    OrderRef,
+    PageOfOrders,
+    RestoreOrder,
+    Series,
+    SeriesRef,
+)
 from chaincode.escrow.statements import purpose_of
 from market.holds.database import DeclaredTrades, HoldDatabase, SqlBooks, orders
 from market.holds.ledger import LedgerViews
@@ -101,6 +110,10 @@ class SignedOrders:
                 if (payable := await self._payable(lost)) is None:
                     return False
                 lost = payable
+            await self._ledger.client.evaluate("escrow:read_series", _series_of(lost.order), Series)
+        except Refused:  # the ledger lacks the home or the series so far
+            return False
+        try:
             await self._ledger.client.submit("escrow:restore_order", lost)
         except Refused as refusal:
             self._refused_s[order_id] = now_s
@@ -172,3 +185,7 @@ class SignedOrders:
         found = select(orders.c.request).order_by(orders.c.made_at_s.desc()).limit(newest)
         with self._database.reading() as connection:
             return [decode(each, RestoreOrder) for each in connection.execute(found).scalars()][::-1]
+
+
+def _series_of(order: Order) -> SeriesRef:
+    return SeriesRef(organisation=order.organisation, term=order.term, amount_nano=order.amount_nano)

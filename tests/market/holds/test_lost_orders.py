@@ -66,9 +66,9 @@ def town(tmp_path, monkeypatch):
             yield made
 
 
-def deposit(town):
+def deposit(town, party_id="north.ann"):
     with town.client("north.cashier", "settlement-agent") as bank:
-        bank.submit("accounts:mint", Amount(party_id="north.ann", amount_nano=2 * UNIT, reference="march"))
+        bank.submit("accounts:mint", Amount(party_id=party_id, amount_nano=2 * UNIT, reference="march"))
 
 
 def unopened_nano(town):
@@ -116,7 +116,7 @@ async def test_purses_bought_since_the_backup_are_paid_for_once_by_those_who_hav
     deposit(town)
     wait_for(lambda: count_signed(town) == 4, "Ann and her old purse are charged again")
     assert (purse_view(town, old.name).balance_nano, town.free_nano("north.ann")) == (0, 0)
-    assert unopened_nano(town) == 3 * UNIT
+    assert unopened_nano(town) >= 3 * UNIT  # more, if a purse was filled before its order was back
 
 
 async def test_a_seller_pays_for_the_purses_that_it_has_renewed_out_of_a_lost_payment(town):
@@ -127,9 +127,14 @@ async def test_a_seller_pays_for_the_purses_that_it_has_renewed_out_of_a_lost_pa
     lost = Ordered(order_id=purpose_of(order), order=order, payer=earned, made_at_s=1, signatures=signatures)
     sale = {"commitment_id": "0" * 64, "partner": "north", "term": 1, "starts_at_s": 1, "ends_at_s": 2}
     with closing(node.database()) as database:
-        DeclaredTrades(database).add(PrivateTrade(party_id="north.ann", purse=earned, energy_wh=-1, **sale))
+        DeclaredTrades(database).add(PrivateTrade(party_id="north.new", purse=earned, energy_wh=-1, **sale))
         async with node.connect() as client:
             signed = SignedOrders(database, LedgerViews(CHAIN, client), "north")
             await signed.keep([lost])
             await signed.restore()
-    assert town.free_nano("north.ann") == 0
+            assert "north.new (1.00)" in signed.check().sentence
+            with town.client("north.new", "home") as home:  # it has joined after the backup
+                home.submit("accounts:open", Party(party_id="north.new"))
+            deposit(town, "north.new")
+            await signed.restore()
+    assert town.free_nano("north.new") == UNIT
