@@ -96,7 +96,9 @@ class Withdrawals:
 
     def _read(self, newest: int | None = None) -> list[Withdraw | Reclaim]:
         """Return the stored withdrawals or only the newest ones, oldest first."""
-        found = select(withdrawals.c.request).order_by(withdrawals.c.made_at_s.desc()).limit(newest)
+        recent = withdrawals.c.made_at_s >= int(self._ledger.clock.contracts_s()) - KEPT_S
+        found = select(withdrawals.c.request).where(recent)
+        found = found.order_by(withdrawals.c.made_at_s.desc()).limit(newest)
         with self._database.reading() as connection:
             stored = [decode(each, RestoreWithdrawal) for each in connection.execute(found).scalars()]
         return [request for each in stored[::-1] if (request := each.withdraw or each.reclaim)]

@@ -1,9 +1,11 @@
 """Copies of hosted wallets' secrets in the hold node's database, which outlives the market.
 
 After a restore the node charges homes for their purses again. But the backup lacks the wallet of a home that
-began to trade, joined, or got a new key after it. Only the market's salt key opens a copy.
+began to trade, joined, or got a new key after it. Only the market's salt key opens a copy (AES key wrap,
+RFC 3394).
 """
 
+from cryptography.hazmat.primitives.keywrap import InvalidUnwrap, aes_key_unwrap, aes_key_wrap
 from sqlalchemy import insert, select
 
 from identity import files
@@ -13,6 +15,7 @@ from market.agents.private.purses import add_wallet, wallet_secret
 from market.holds.database import wallets
 from market.service.duties.private_trades import hold_database
 from market.town.folder import Town
+from wattloom.logs import log
 
 
 def copy_wallet(town: Town, agent: AgentIdentity) -> None:
@@ -20,7 +23,7 @@ def copy_wallet(town: Town, agent: AgentIdentity) -> None:
     known = select(wallets.c.agent_id).where(wallets.c.agent_id == agent.client_id)
     with hold_database(town) as database, database.writing() as connection:
         if connection.execute(known).first() is None:
-            sealed = _with_pad(town, agent.client_id, wallet_secret(agent))
+            sealed = aes_key_wrap(_wrapping_key(town, agent.client_id), wallet_secret(agent))
             connection.execute(insert(wallets).values((agent.party_id, agent.client_id, sealed)))
 
 
@@ -29,7 +32,12 @@ def read_copies(town: Town) -> dict[str, dict[str, bytes]]:
     found: dict[str, dict[str, bytes]] = {}
     with hold_database(town) as database, database.reading() as connection:
         for party_id, agent_id, sealed in connection.execute(select(wallets)):
-            found.setdefault(party_id, {})[agent_id] = _with_pad(town, agent_id, sealed)
+            try:
+                secret = aes_key_unwrap(_wrapping_key(town, agent_id), sealed)
+            except InvalidUnwrap:
+                log.warning("a wallet's copy is damaged, or another market's", party_id=party_id)
+            else:
+                found.setdefault(party_id, {})[agent_id] = secret
     return found
 
 
@@ -41,7 +49,5 @@ def restore_wallets(desk: TradeDesk, secrets: dict[str, bytes]) -> None:
         files.make_folder(desk.path / "keys")
 
 
-def _with_pad(town: Town, agent_id: str, data: bytes) -> bytes:
-    """Seal or open a secret with a one-time pad: an agent's key has only one wallet."""
-    pad = bytes.fromhex("".join(town.secret_of(f"wallet {agent_id} {half}") for half in (1, 2)))
-    return bytes(one ^ other for one, other in zip(data, pad, strict=True))
+def _wrapping_key(town: Town, agent_id: str) -> bytes:
+    return bytes.fromhex(town.secret_of(f"wallet {agent_id}"))
