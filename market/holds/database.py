@@ -19,6 +19,7 @@ from sqlalchemy import (
     MetaData,
     String,
     Table,
+    Text,
     bindparam,
     delete,
     func,
@@ -106,6 +107,14 @@ wallets = Table(
     Column("sealed", LargeBinary, nullable=False),
 )
 """The secrets of hosted wallets, which only their market can open, see `market.service.wallet_copies`."""
+
+homes = Table(
+    "homes",
+    metadata,
+    Column("party_id", String(130), primary_key=True),
+    Column("meter", Text, nullable=False),
+)
+"""The homes of a market with its own ledger, see `market.office.home_copies`."""
 
 # Statements are built once: building one takes as long as running it.
 _ENTRIES: Final = select(
@@ -293,8 +302,9 @@ class DeclaredTrades:
         """Remove a home's name from its trades. They stay, because its partners' bills need both sides."""
         with self._database.erasing() as connection:
             connection.execute(update(trades).where(trades.c.party_id == party_id).values(party_id=""))
-            if inspect(connection).has_table(wallets.name):
-                connection.execute(delete(wallets).where(wallets.c.party_id == party_id))
+            for table in (wallets, homes):
+                if inspect(connection).has_table(table.name):
+                    connection.execute(delete(table).where(table.c.party_id == party_id))
 
     def list_unagreed(self, organisation: str, since_s: int) -> list[PrivateTrade]:
         """Return the purchases from other organisations that their nodes have not confirmed, since a time.

@@ -12,9 +12,11 @@ from market.agents.household import Household
 from market.billing.bank.checks import shared_mandates
 from market.billing.customers import Customer
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import GAP
 from market.data.meter_ids import ByMeter, ungrouped
 from market.office.cells import CellProblem, Cells, lost_zeros, read_day, read_id
 from market.office.customers import homes_customers
+from market.office.home_copies import read_copied_homes
 from market.office.lost_homes import is_same_home, read_lost_homes
 from market.town.folder import Town
 from market.town.periods import MeterTaken, require_own_meters
@@ -112,11 +114,13 @@ class ImportRoster:
 
     def new_name(self) -> str:
         """Return the next unused pseudonym, such as home0007."""
-        return next(each for each in self._free if each not in self._lost)
+        return next(each for each in self._free if each not in self._lost and each not in self._copied)
 
     def lost_name(self, home: Household, customer: Customer | None, points: Sequence[MeteringPoint]) -> str:
-        """Return the name under which a new home has invoices from before a restore; empty for none."""
-        free = (name for name in self._invoiced_as(home, customer, points) if name not in self._named)
+        """Return the name that a new home had before a restore, by invoices or hold node; empty for none."""
+        copied = (name for name, meter in self._copied.items() if meter == home.meter)
+        former = [*self._invoiced_as(home, customer, points), *(it for it in copied if it not in self._lost)]
+        free = (name for name in former if name not in self._named)
         return next((name for name in free if name not in self.homes), "")
 
     def doubts_of_name(
@@ -154,6 +158,10 @@ class ImportRoster:
     @cached_property
     def _lost(self) -> dict[str, list[IssuedInvoice]]:
         return read_lost_homes(self._town, self._known)
+
+    @cached_property
+    def _copied(self) -> dict[str, str]:
+        return read_copied_homes(self._town, self._known) if (self._town.invoices / GAP).exists() else {}
 
     def namesake(self, customer: Customer) -> str | None:
         """Return a home whose customer has the same name and address."""

@@ -348,6 +348,7 @@ def _while_stopped(town: Town) -> IO[str]:
 def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
     """Say what a restore could not bring back, and what the operator has to do about it."""
     from market.billing.invoicing.numbering import Gap
+    from market.office.home_copies import read_copied_homes
 
     yield from restored.notes
     if isinstance(restored.invoices, Gap):
@@ -356,7 +357,11 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         yield f"its ledger goes on after block {restored.facts.height}; the old one's later blocks are void"
         yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"
         yield "repeat each `deposit --pay-back` since the backup, without sending the money again"
-        if Town(folder).settings.trading.hold_node:
+        if (town := Town(folder)).settings.trading.hold_node:
+            with closing(town.records()) as records:
+                later = read_copied_homes(town, {each.home for each in records.households()})
+            if homes := ", ".join(f"{name} (meter {meter})" for name, meter in later.items()):
+                yield f"add these homes again, each under its name, to which its purses are charged: {homes}"
             yield "restart the hold node: it charges again for the purses that were bought since the backup"
     else:
         yield "the ledger refuses the old machine's officers from now on"

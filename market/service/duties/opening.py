@@ -25,6 +25,7 @@ from identity.errors import IdentityError, KeyFileError
 from market import inventory
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
+from market.office.home_copies import copy_homes
 from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
 from market.service.duties.credit_limits import grant_later
 from market.service.duties.grid_services import skip_for_absent
@@ -304,6 +305,7 @@ async def _match_homes(market: Market) -> None:
                 changed = Home(party_id=party_id, limit_wh=_limit_wh(household))
                 yield registrar.submit("registry:change_home", changed)
 
+    await asyncio.to_thread(copy_homes, market.town, [each for each in households if each.home in present])
     await in_turns(changes())
     returned = {note.parent.name for note in market.town.keys.glob(f"*/{RETURNING}")}
     returned &= present.keys() - shut_out

@@ -1,21 +1,19 @@
 """Private trades that homes have declared to the utility's hold node: bills count their energy as paid."""
 
 from collections.abc import AsyncIterator, Collection, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from datetime import date, timedelta
 from typing import Final
 
 from msgspec.structs import replace
-from sqlalchemy.exc import SQLAlchemyError
 
 from chaincode.escrow.records import PageOfPayments, Paid
 from market.billing.bills.inputs import per_slot, with_billed_sellers
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.numbering import GAP
-from market.holds.database import DeclaredTrades, HoldDatabase
+from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
-from market.holds.errors import HoldNodeUnusable
-from market.holds.folder import HoldFolder
+from market.office.home_copies import hold_database
 from market.service.duties.opening import was_registered
 from market.service.market import Market
 from market.town.folder import Town
@@ -36,18 +34,6 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
         return
     with hold_database(town) as database:
         yield DeclaredTrades(database)
-
-
-@contextmanager
-def hold_database(town: Town) -> Iterator[HoldDatabase]:
-    """Open the database of the hold node that the settings name; raise `HoldNodeUnusable`."""
-    node = HoldFolder(town.path / town.settings.trading.hold_node)
-    try:
-        with closing(node.database(migrate=False)) as database:
-            yield database
-    except SQLAlchemyError as error:
-        remedy = "see that `wattloom hold serve` runs there, and is of this release"
-        raise HoldNodeUnusable(f"{node.path}: its database cannot be used; {remedy}") from error
 
 
 async def still_paid(market: Market, trades: Sequence[PrivateTrade]) -> Sequence[PrivateTrade]:

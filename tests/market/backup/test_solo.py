@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
+from market.agents.household import Household
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
@@ -18,13 +19,16 @@ from market.billing.invoicing.numbering import InvoicesHeld
 from market.office.invoice_runs.report import last_run
 from market.office.moves import Move, move
 from market.portal.people.accounts import Accounts, Role
+from market.replay.holds import NODE, prepare_private_trades
+from market.service.duties.private_trades import declared_trades
 from market.town.agenda import INCOMPLETE, Duty, events_of
 from market.town.folder import Town
 from market.town.last_backup import check_backup, note_backup
 from market.town.settings import SettingsError
+from tests.market.backup.test_network import imported
 from tests.market.backup.towns import balance_nano, bank_files, deliver, restored
 from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
-from tests.market.service.town import FIRST, bill_of, morning_after, opened, start_s
+from tests.market.service.town import FIRST, OPENS, bill_of, make_town, morning_after, opened, start_s
 from tests.releases.shell import RELEASES, ask, attempt, run, unpack
 from wattloom import DAY_S
 
@@ -45,6 +49,26 @@ async def test_all_comes_back_private_and_nothing_is_invoiced_twice(lost, tmp_pa
         assert (await bill_of(market, "ann")).amount_nano > 0
         assert await invoices_of(market, JULY) == ("no invoices: nothing is new", lost.issued)
     assert bank_files(town) == ["debits-1-2.xml", "owed-1-2.json", "payouts-1-2.xml"]
+
+
+async def test_a_name_that_the_hold_node_would_charge_goes_to_no_other_home(tmp_path):
+    prepare_private_trades([old := make_town(tmp_path / "old")])
+    (old.path / NODE).rename(tmp_path / "node")
+    settings = old.path / "market.toml"
+    settings.write_text(settings.read_text().replace(f'\nhold_node = "{NODE}"', '\nhold_node = "../node"'))
+    async with opened(old := Town(old.path)):
+        pass
+    file = back_up(old, tmp_path).file
+    later = [Household(home=f"home000{number}", meter=f"AT1{number}") for number in (1, 2, 3)]
+    old.add_homes(later, now_s=start_s(OPENS))
+    async with opened(old) as market:
+        with declared_trades(old) as declared:
+            declared.forget_home("town.home0003")
+    said = run(f"market restore {file} --take-over --last-invoice 0", tmp_path / "new")
+    assert "home0001 (meter AT11), home0002 (meter AT12)\n" in said
+    imported(new := Town(tmp_path / "new"), "home,meter\n,AT9\n,AT12\n,AT11\n", market.clock)
+    with closing(new.records()) as records:
+        assert [records.household(each.home).meter for each in later] == ["AT11", "AT12", "AT9"]
 
 
 async def test_invoices_are_held_until_it_is_known_that_none_were_sent(lost, tmp_path):

@@ -1,4 +1,4 @@
-"""What a restored market may lack: signed orders of purses, withdrawals, and hosted wallets."""
+"""What a restored market may lack: signed orders of purses, withdrawals, hosted wallets, and homes."""
 
 import sqlalchemy as sa
 from alembic import op
@@ -28,4 +28,9 @@ def upgrade() -> None:
         sa.Column("party_id", sa.String(130), primary_key=True),
         sa.Column("agent_id", sa.String(64), primary_key=True),
         sa.Column("sealed", sa.LargeBinary, nullable=False),
+    )
+    op.create_table(
+        "homes",
+        sa.Column("party_id", sa.String(130), primary_key=True),
+        sa.Column("meter", sa.Text, nullable=False),
     )
