@@ -12,7 +12,7 @@ from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
 from market.agents.private.facts import TradingFacts
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
-from market.agents.private.trader import STEP_S, PrivateTrader
+from market.agents.private.trader import STEP_S, PrivateTrader, Turns
 from market.billing.invoicing.numbering import GAP
 from market.holds.declarations import Countersignature, TradeSide, countersign
 from market.holds.folder import HoldFolder
@@ -133,6 +133,7 @@ class HostedTraders:
         self._market = market
         self._facts: TradingFacts | None = None
         self._traders: dict[str, PrivateTrader] = {}
+        self._turns = Turns(market.clock.seconds)
         self._looked_s = 0.0
 
     async def aclose(self) -> None:
@@ -188,7 +189,9 @@ class HostedTraders:
                 now_s=market.clock.seconds,
                 services=HostedHome(market, home),
             )
-            self._traders[home] = PrivateTrader(desk_of(market.town, home), facts.backbone, acting)
+            self._traders[home] = PrivateTrader(
+                desk_of(market.town, home), facts.backbone, acting, self._turns
+            )
         if looks:
             self._wind_up(home)
         await self._traders[home].step()

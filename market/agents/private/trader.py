@@ -12,8 +12,8 @@ Each step is safe to repeat, and its result is stored before the next one begins
 """
 
 import time
-from collections.abc import Callable
-from contextlib import AsyncExitStack
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, contextmanager
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ from market.agents.private.desk import TradeDesk
 from market.agents.private.letters import Post, is_unconfirmed, word_of
 from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallets, sums_of
 from market.agents.private.trade import DeskTrade, Obstacle
-from market.holds.errors import NodeRefused, PaymentRefused
+from market.holds.errors import NodeRefused, NodeSilent, PaymentRefused
 from market.holds.home import Payment
 from market.holds.payee import SETTLE_S, check_payment
 from market.negotiation.routing import Backbone
@@ -41,6 +41,9 @@ LONGEST_PAUSE_S, TIDY_S = 60, 3_600
 
 KEPT_S: Final = 100 * DAY_S
 """How long a trade is kept, and its declaration tried: as long as its bill can be corrected."""
+
+TIDYING_AT_ONCE, REST_S = 3, 10
+"""Searches that fit a hold node's usual burst of 500 calls, and the time in which it allows 500 more, s."""
 
 
 class _Tried(NamedTuple):
@@ -69,12 +72,44 @@ class Retries:
         return True
 
 
+class Turns:
+    """Lets few of a machine's traders look after their purses at a time.
+
+    They share a hold node's rate limit, and a search that runs into it begins again. If all searched at once,
+    as after a restore, none would finish, and no call would be left for trades.
+    """
+
+    def __init__(self, now_s: Callable[[], float]) -> None:
+        self._now_s, self._taken = now_s, 0
+        self._rests_until_s = 0.0, 0.0  # by the machine's clock and the market's, as in `Retries`
+
+    def is_free(self) -> bool:
+        """Tell whether a trader may take a turn now."""
+        machine_s, market_s = self._rests_until_s
+        return self._taken < TIDYING_AT_ONCE and (time.monotonic() >= machine_s or self._now_s() >= market_s)
+
+    @contextmanager
+    def take(self) -> Iterator[None]:
+        """Take a turn; if a hold node does not serve it, all rest for a while."""
+        self._taken += 1
+        try:
+            yield
+        except NodeSilent:
+            self._rests_until_s = time.monotonic() + REST_S, self._now_s() + REST_S
+            raise
+        finally:
+            self._taken -= 1
+
+
 class PrivateTrader:
     """Does the work of one home's folder of private trades; call `step` again and again, then `close`."""
 
-    def __init__(self, desk: TradeDesk, backbone: Backbone, home: TradingHome) -> None:
+    def __init__(
+        self, desk: TradeDesk, backbone: Backbone, home: TradingHome, turns: Turns | None = None
+    ) -> None:
         self.desk: Final = desk
         self.home = home
+        self._turns = turns or Turns(home.now_s)
         self._post, self._retries = Post(desk, backbone, home.now_s), Retries(home.now_s)
         self._stack = AsyncExitStack()
         self._opened: list[AgentPurses] = []
@@ -97,8 +132,9 @@ class PrivateTrader:
                 if not each.is_closed:
                     state = replace(each, obstacle=None, confirmed=""), now_s > each.delivery.stop
                     await self._attempt(each.trade_id, state, self._advance, each)
-            if (takes_out := self.desk.takes_out()) or now_s > self._tidied_s + TIDY_S:
-                await self._attempt("tidy", (takes_out, self._tidied_s), self._tidy, takes_out)
+            takes_out = self.desk.takes_out()
+            if takes_out or (now_s > self._tidied_s + TIDY_S and self._turns.is_free()):
+                await self._attempt("tidy", (takes_out, self._tidied_s), self._tidy_in_turn, takes_out)
         finally:
             await self._close_wallets()
         for each in self._open_trades():
@@ -243,6 +279,10 @@ class PrivateTrader:
         elif not await purses.is_announced(payment):
             raise Waits(Obstacle.ANNOUNCEMENT)
         return True
+
+    async def _tidy_in_turn(self, takes_out: bool) -> None:
+        with self._turns.take():
+            await self._tidy(takes_out)
 
     async def _tidy(self, takes_out: bool) -> None:
         """Search for purses after a restore, fill late ones, take money out, and forget old trades."""

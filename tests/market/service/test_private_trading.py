@@ -4,7 +4,7 @@ import asyncio
 import csv
 import shutil
 import threading
-from contextlib import contextmanager
+from contextlib import aclosing, contextmanager, suppress
 from datetime import date
 from fractions import Fraction
 from functools import wraps
@@ -16,9 +16,11 @@ from typer.testing import CliRunner
 from werkzeug.serving import make_server
 
 from chaincode.escrow.records import Series, SeriesRef
+from market.agents.household import Household
 from market.agents.private.desk import TradeDesk
 from market.agents.private.purses import AgentPurses
 from market.agents.private.trade import PayeePurse
+from market.agents.private.trader import PrivateTrader
 from market.at_home import joining
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink
@@ -27,17 +29,19 @@ from market.at_home.run import HomeProcess
 from market.at_home.settings import HomeSettings
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.commands.market.main import app as market_commands
+from market.holds.errors import NodeSilent
 from market.holds.nodes import HoldNodes
 from market.holds.wallet import SECRET_FILE, Wallet
-from market.replay.holds import give_money, play_neighbour
+from market.replay.holds import give_money, play_neighbour, prepare_private_trades
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
-from market.service.private_trading import HostedHome, TradingFailed, desk_of
+from market.service.private_trading import HostedHome, HostedTraders, TradingFailed, desk_of
+from market.town.folder import Town
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.test_pairing import code_of
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
 from tests.market.service.private_street import Family, Killed, hour, street
-from tests.market.service.town import FIRST, bill_of, morning_after
+from tests.market.service.town import FIRST, bill_of, make_town, morning_after, opened
 from wattloom.supervision import running
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
@@ -443,3 +447,31 @@ async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirm
         assert "Your bill leaves this energy out" in portal.text()
         assert (folder.path / "private" / "wallet" / "wallet.key").exists()
         assert {each.name for each in desk_of(north.town, "carl").path.rglob("*.*")} == {"desk.lock"}
+
+
+async def test_many_wallets_that_search_at_once_all_finish_within_the_nodes_rate_limit(tmp_path, monkeypatch):
+    homes = [Household(home=f"home{number}", meter=f"AT{number}") for number in range(12)]
+    prepare_private_trades([town := make_town(tmp_path / "town", homes)])
+    calls_left, searched = 500, set()
+
+    async def search_six_terms(trader, _):
+        nonlocal calls_left
+        for _ in range(120):
+            await asyncio.sleep(0)
+            if not calls_left:
+                raise NodeSilent("rate limit exceeded")
+            calls_left -= 1
+        searched.add(trader)
+        trader._tidied_s = trader.home.now_s()
+
+    monkeypatch.setattr(PrivateTrader, "_tidy", search_six_terms)
+    for each in homes:
+        (desk := desk_of(town, each.home)).new_code()
+        desk.end_code()
+    async with opened(Town(town.path)) as market, aclosing(HostedTraders(market)) as traders:
+        for _ in range(8):
+            with suppress(TradingFailed):
+                await traders.step()
+            await market.clock.wait_until(int(market.clock.seconds()) + 60)
+            calls_left = 500
+    assert len(searched) == len(homes)
