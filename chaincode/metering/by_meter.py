@@ -183,7 +183,8 @@ def _unkept(agreed_wh: int, paid_nano: int, *, kept: int, flowed: int, short: Sh
     """Return what a home loses by the part of its trade that did not flow.
 
     Each part is reversed at the agreed price, or at the part's own if that is worse for the home. So no
-    price that homes agree on makes their utility pay for energy that never flowed.
+    price that homes agree on makes their utility pay for energy that never flowed. Where the surplus price
+    is above the highest, that needs `cap_gain` too.
     """
     best, worst = (price.highest, price.surplus) if agreed_wh > 0 else (price.surplus, price.highest)
     missed, covered = abs(agreed_wh - kept) * NANO_KWH_PER_WH, 0

@@ -288,7 +288,9 @@ class Street(RuleBasedStateMachine):
     def utilities_are_paid_for_all_that_they_have_supplied(self):
         buy, sell, fee = self.billed.buy, self.billed.sell, self.billed.fee
         due = 0
-        for metered_wh, _, _, slot in self.homes():
+        for metered_wh, agreed_wh, _, slot in self.homes():
+            # Where feed-in pays more than energy costs, only the cap stops gains from missed purchases.
+            due -= max(sell - (buy - fee), 0) * max(agreed_wh * MICRO - slot.flowed_nano_kwh, 0)
             neighbours = slot.flowed_nano_kwh + slot.shared_nano_kwh
             due += (metered_wh * MICRO - neighbours) * (buy if metered_wh > 0 else sell) + max(
                 neighbours, 0

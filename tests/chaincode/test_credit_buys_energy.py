@@ -179,6 +179,20 @@ TRICKS = {
 """How a friend gains by a home's credit; the Wh that flow; the gain under rules 2, and with a cap."""
 
 
+@pytest.mark.parametrize(
+    ("kind", "gain_nano"), [(ColludersUnderRules2, 20_000_000), (Colluders, -50_000_000)]
+)
+def test_with_a_cap_friends_gain_nothing_by_missed_trades_while_feed_in_pays_most(kind, gain_nano):
+    street, day = kind(), ((50_000, 70_000), 0, (Rule.USE,), False)
+    street.open_day(day)
+    street.trade_in_private((0, 2), 1_001, 0)
+    street.trade_in_private((1, 0), 1_000, 70_000)
+    street.world.advance_to(street.start_s + HOUR_S)
+    street.bill([1, 0, -1, 0, 0])
+    gained_nano = sum(each.tariff_nano - each.total_nano for each in street.billed.slots)
+    assert abs(gained_nano - gain_nano) <= 70_000  # the price of the one Wh that has flowed
+
+
 @pytest.mark.parametrize("trick", TRICKS)
 def test_a_friend_gains_at_most_the_spread_of_what_flows(trick):
     play, flowing_wh, uncapped_nano, capped_nano = TRICKS[trick]
