@@ -47,7 +47,8 @@ def lag_of(town: Town, records: Records, views: Views) -> str | None:
     a read model with the newest bills has everything before them.
     """
     if (standing := views.standing()) is None or not standing.height:
-        return None if records.last_entry() is None else "the read model is missing or empty"
+        has_worked = records.last_entry() is not None or records.has_statements()
+        return "the read model is missing or empty" if has_worked else None
     if (morning := records.last_of(Duty.BILL)) is None:
         return None
     is_billed = morning.outcome in (DONE, INCOMPLETE)  # else its statements may not have reached the ledger

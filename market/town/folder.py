@@ -206,9 +206,10 @@ class Town:
             records.require_writable()
 
     def has_served_homes(self) -> bool:
-        """Tell by the folder alone whether the market has homes and has opened a day."""
+        """Tell by the folder alone whether the market has homes, and has opened a day or run invoices."""
         has_opened = any(self.tariffs.path.glob("*.yaml")) or inventory.entered(self.tariffs.path, "*.yaml")
-        return bool(has_opened) and any(self.keys.glob("*/agent.key"))
+        has_invoiced = inventory.entered(self.invoices, "last-run.json")  # the official split opens no day
+        return bool(has_opened or has_invoiced) and any(self.keys.glob("*/agent.key"))
 
     @property
     def records_url(self) -> str:

@@ -110,14 +110,16 @@ async def _start(
 
 
 def _require_blocks(town: Town) -> None:
-    """Refuse to begin the own ledger again from its genesis if the journal has duties done on it."""
+    """Refuse to begin the own ledger again from its genesis if the records have duties or bills on it."""
     folder = town.ledger()
     if (folder.data_path / "data.mdb").exists():
         return
     with closing(town.records()) as records:
-        last = records.last_entry()
-    # A ledger that is carried over has no blocks either, but begins after the journal's end.
-    if last is not None and (not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds):
+        if (last := records.last_entry()) is None:
+            is_lost = records.has_statements()
+        else:  # a ledger that is carried over has no blocks either, but begins after the journal's end
+            is_lost = not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds
+    if is_lost:
         raise LedgerFolderError(f"{folder.path}: has lost its blocks; put them back, or restore a backup")
 
 

@@ -23,7 +23,7 @@ from market.town.records.journal import JournalRecords
 from market.town.records.meters import MeterRecords
 from market.town.records.plans import PlanRecords
 from market.town.records.points import PointRecords, erase_values
-from market.town.records.tables import customers, households, metadata, put_rows
+from market.town.records.tables import customers, households, metadata, put_rows, split_statements, statements
 from wattloom import databases
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
@@ -50,6 +50,11 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
     def close(self) -> None:
         """Close the database."""
         self._database.close()
+
+    def has_statements(self) -> bool:
+        """Tell whether anything is billed; a market without an agenda has no journal that would show it."""
+        tables = statements, split_statements
+        return any(self._database.rows(select(each.c.home).limit(1)) for each in tables)
 
     def households(self) -> list[Household]:
         """Return all homes, sorted by name."""

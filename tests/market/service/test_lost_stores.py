@@ -2,6 +2,8 @@
 
 import asyncio
 import shutil
+from contextlib import closing
+from datetime import date
 
 import pytest
 
@@ -12,12 +14,19 @@ from market.office.invoice_runs.run import write_run
 from market.office.second_person import is_needed
 from market.portal.people.accounts import Accounts
 from market.service.health.checks import town_checks
+from market.service.on_demand import answer_request
+from market.service.views import lag_of, open_views
+from market.store.views import Views
 from market.town.agenda import DONE, Duty, events_of
 from network.solo.folder import LedgerFolderError
+from tests.market.data.splits.samples import community
+from tests.market.office import official
 from tests.market.office.invoice_runs.test_run import office_of
 from tests.market.office.invoice_runs.test_single_documents import JULY_5, command, run_on
 from tests.market.service.duties.test_opening import bill, june, town_of
-from tests.market.service.town import FIRST, make_town, opened
+from tests.market.service.test_on_demand import ANN, APRIL, BOB, JANUARY, evening, hand_in
+from tests.market.service.test_on_demand import town as on_demand  # noqa: F401 - a fixture
+from tests.market.service.town import FIRST, make_town, opened, start_s
 from tests.releases.shell import attempt
 
 
@@ -84,6 +93,35 @@ async def test_a_ledger_without_its_blocks_does_not_begin_again(tmp_path):
         async with opened(town):
             pass
     assert not town.ledger().data_path.exists()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lost", ["read model", "blocks", "records"])
+@pytest.mark.parametrize("is_official", [False, True])
+async def test_a_market_without_a_journal_notices_its_losses_too(tmp_path, on_demand, is_official, lost):  # noqa: F811
+    if is_official:
+        town = official.make_community(tmp_path / "eeg")
+        official.import_members(town)
+        official.import_values(town, community(date(2025, 1, 1), 90, consumers=(100, 50, 50)))
+        async with official.started(town, official.INSTALLED_S) as (office, _):
+            assert (await write_run(office)).invoices
+    else:
+        (town := on_demand).add_homes([ANN, BOB], now_s=start_s(APRIL))
+        async with evening(town, APRIL) as market:
+            hand_in(market, JANUARY)
+            await answer_request(market)
+
+    if lost == "read model":
+        with closing(town.records()) as records, closing(open_views(town)) as empty:
+            assert lag_of(town, records, Views(empty)) == "the read model is missing or empty"
+    elif lost == "blocks":
+        shutil.rmtree(town.ledger().data_path)
+        with pytest.raises(LedgerFolderError, match="has lost its blocks"):
+            async with official.started(town, official.INSTALLED_S):
+                pass
+    else:
+        (town.path / "records.db").unlink()
+        assert "is missing or empty" in attempt("market homes", town.path).stderr
 
 
 @pytest.mark.parametrize("is_of_earlier_release", [False, True])

@@ -108,7 +108,8 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
         assert (await cents_of(market, APRIL), waiting_days(town, records, today)) == (6 * 25 + 6 * 40, [])
         assert (await cents_of(market, JANUARY), read_rounds(town.path).notes) == (6 * 20 + 42 * 30, [])
         assert [town.tariff(before=each).vat_percent > 0 for each in (APRIL, today)] == [False, True]
-    assert [each.name for each in town_checks(town) if each.state != "ok" and each.name != "disk"] == []
+    faults = {each.name for each in town_checks(town) if each.state != "ok"}
+    assert faults - {"disk"} == {"views"}  # this test keeps no read model
 
     today = date(2025, 7, 20)  # 456 days after January was billed, and 360 after April
     async with evening(town, today) as market:
