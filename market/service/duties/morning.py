@@ -9,10 +9,11 @@ from typing import Final
 from chaincode.metering.records import Missed, PeriodRef
 from market.agents.alone import relive_alone
 from market.agents.ledger import Alone
+from market.billing.invoicing.months import name_days
 from market.holds.declarations import PrivateTrade
 from market.office.invoice_runs.report import note_change
 from market.service.duties.archive import archive_days
-from market.service.duties.bills import bill_day, bills_on_ledger
+from market.service.duties.bills import TOO_LATE, bill_day, bills_on_ledger
 from market.service.duties.community_day import is_coordinated
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
@@ -153,7 +154,7 @@ async def _delete_unassigned_readings(morning: Morning) -> None:
 async def _bill_due_days(morning: Morning) -> list[DutyResult]:
     """Bill yesterday and each day that is marked for billing, the oldest first."""
     market, yesterday_s = morning.market, morning.event.subject_s
-    due, results = market.records.due_days(), []
+    due, results, closed = market.records.due_days(), list[DutyResult](), list[date]()
     for start_s in sorted({*due, yesterday_s}):
         day = market.day(start_s)
         if market.slots_of(day).stop > market.clock.seconds():
@@ -172,9 +173,14 @@ async def _bill_due_days(morning: Morning) -> list[DutyResult]:
             if start_s in due:
                 note_change(market.town, market.records, day)
                 market.records.settle_day(start_s, due[start_s])
-        results.append(
-            result if start_s == yesterday_s else DutyResult(f"{day}: {result.note}", result.status)
-        )
+        if start_s == yesterday_s:
+            results.append(result)
+        elif result.note == TOO_LATE:
+            closed.append(day)
+        else:
+            results.append(DutyResult(f"{day}: {result.note}", result.status))
+    if closed:  # beside the newest day, or the journal would cut them off
+        results.insert(-1, DutyResult(f"{', '.join(name_days(closed))}: {TOO_LATE}", INCOMPLETE))
     return results
 
 

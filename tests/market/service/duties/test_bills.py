@@ -109,6 +109,17 @@ async def test_a_correction_after_the_ledger_has_closed_a_day_changes_nothing_an
         assert (after.version, after.digest) == (before.version, before.digest)
 
 
+@pytest.mark.long
+async def test_the_journal_names_days_that_came_too_late_beside_many_others(town):
+    async with opened(town) as market:
+        write_readings(town.path / "readings" / "june.csv")
+        await morning_after(market, FIRST)
+        for number in (0, 1, *range(20, 60)):
+            market.records.make_due(start_s(FIRST + timedelta(days=number)))
+        note = await morning_after(market, FIRST + timedelta(days=62))
+    assert f"{FIRST} to {FIRST + timedelta(days=1)}: readings came too late" in note[:500]
+
+
 class Stopped(Exception):
     """Ends billing as a stop of the process does."""
 
