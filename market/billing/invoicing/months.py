@@ -88,13 +88,13 @@ def bill_home(
     days = [day for day in days_of(month.first) if day in invoiced or day not in month.left_out]
     days = [day for day in days if customer.is_there(day)]
     own, outside = list[BilledPeriod](), list[BilledPeriod]()
+    readings = month.by_tariff.get(home, {})
     for each in periods:
-        if (first := month.day(each.period.slot_start_s)) in days:
+        if (first := month.day(each.period.slot_start_s)) in days and first not in readings:
             own.append(each)
         elif first.replace(day=1) == month.first and first not in month.left_out:
             outside.append(each)
     on_ledger = _whole_days(month, own)
-    readings = month.by_tariff.get(home, {})
     by_tariff = [readings[day] for day in days if day in readings and day not in on_ledger]
     lacking = [day for day in days if day not in on_ledger and day not in readings]
     if obstacles := [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]:

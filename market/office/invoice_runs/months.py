@@ -1,6 +1,7 @@
 """Read a month's input for invoices: the ledger's bills, and the readings of days that it cannot bill."""
 
 import asyncio
+import dataclasses
 from collections import defaultdict
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -12,13 +13,14 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account
 from chaincode.metering.records import Period, PeriodRef
+from chaincode.metering.records import Quality as Vouching
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed, read_trades_of
 from market.billing.bills.key import CORRECT_S
 from market.billing.bills.services import read_served
 from market.billing.invoicing.months import Month, days_of, months_later
-from market.billing.invoicing.off_ledger_days import TariffDay
+from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn
 from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
 from market.local_time import Ints
@@ -135,6 +137,11 @@ async def read_month(
     never_opened = [day for day, period in periods.items() if period is None and day not in stated]
     closed = [day for day, period in periods.items() if period and period.closes_s < office.now_s]
     has_bill = {(each.statement.home, each.period.slot_start_s) for each in billed}
+    taken_back = {
+        (each.statement.home, each.period.slot_start_s)
+        for each in billed
+        if is_withdrawn(each) and each.bill.quality is Vouching.STATED
+    }
     tariff, homes = _tariff_of(town, first).with_spot(prices), records.households()
     from_day = first_closed_day(town)
     left_out = {day for day in never_opened if is_by_hand or day < from_day}
@@ -142,9 +149,9 @@ async def read_month(
     reasons, due = {}, {calendar.day(start_s) for start_s in records.due_days()}
     for day in sorted([*never_opened, *closed]):
         start_s, reasons[day] = town.settings.slots_of(day).start, NO_READINGS
-        unbilled = [
-            each.home for each in homes if each.takes_part(day) and (each.home, start_s) not in has_bill
-        ]
+        present = [each.home for each in homes if each.takes_part(day)]
+        regained = {home for home in present if (home, start_s) in taken_back}  # by a corrected move
+        unbilled = [home for home in present if home in regained or (home, start_s) not in has_bill]
         if not unbilled or (day in left_out and day not in invoiced):
             continue
         if town.settings.day.on_demand and day in due:  # by the tariff it would lose its sharing
@@ -156,7 +163,10 @@ async def read_month(
             reasons[day] = str(error)
             continue
         for home, found in (await _tariff_days(office, day, unbilled, periods[day])).items():
-            by_tariff[home][day] = found
+            if home not in regained:
+                by_tariff[home][day] = found
+            elif found.metered_wh.any():  # its bill for no energy has the day's trades and services
+                by_tariff[home][day] = dataclasses.replace(found, paid_nano=0 * found.paid_nano, served=())
     prices.late.update(late := await asyncio.to_thread(_late_prices, office, first))
     on_ledger = tariff.with_spot(town.spot_prices) if late else None
     organisation = town.settings.organisation

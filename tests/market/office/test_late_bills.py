@@ -159,6 +159,24 @@ async def test_a_move_that_is_reported_after_the_invoices_corrects_them(tmp_path
 
 
 @pytest.mark.long
+async def test_days_that_a_home_gets_back_before_a_stop_are_invoiced_although_the_ledger_closes_them(
+    tmp_path,
+):
+    town = make_town(tmp_path / "town", [replace(each, until=DAYS[1]) for each in HOMES])
+    (town.path / "customers.yaml").write_text(f"{CUSTOMERS}  sun: {{name: Sam Sun}}\n")
+    async with opened(town) as market:
+        await live(market, DAYS[:2])
+        report(market, "ann", last_day=DAYS[0])
+        await morning_after(market, DAYS[1] + timedelta(days=56))
+        report(market, "ann", last_day=DAYS[1])
+        assert "came too late" in await morning_after(market, DAYS[1] + timedelta(days=62))
+        _, issued = await invoices_of(market, date(2024, 9, 5))
+    [days] = [each.days for each in issued if each.home == "ann"]
+    assert [each.metered_wh for each in days] == [sum(counted_wh("AT1", day)) for day in DAYS[:2]]
+    assert [each.by_tariff_nano is not None for each in days] == [False, True]
+
+
+@pytest.mark.long
 async def test_under_rules_1_a_late_move_is_billed_and_a_closed_home_holds_up_no_other(tmp_path):
     clock = ReplayClock(start_s(OPENS) + 3_600)
     with town_on_a_network(tmp_path, clock, HOMES, rules_version=1) as (town, engine):
