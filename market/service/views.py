@@ -47,7 +47,7 @@ def lag_of(town: Town, records: Records, views: Views) -> str | None:
     a read model with the newest bills has everything before them.
     """
     if (standing := views.standing()) is None or not standing.height:
-        has_worked = records.last_entry() is not None or records.has_statements()
+        has_worked = records.last_entry() is not None or town.has_billed_without_journal(records)
         return "the read model is missing or empty" if has_worked else None
     if (morning := records.last_of(Duty.BILL)) is None:
         return None

@@ -211,6 +211,10 @@ class Town:
         has_invoiced = inventory.entered(self.invoices, "last-run.json")  # the official split opens no day
         return bool(has_opened or has_invoiced) and any(self.keys.glob("*/agent.key"))
 
+    def has_billed_without_journal(self, records: Records) -> bool:
+        """Tell whether a market without an agenda, and so without a journal, has billed anything."""
+        return not self.settings.has_agenda and records.has_statements()
+
     @property
     def records_url(self) -> str:
         """The database URL of the utility's records."""

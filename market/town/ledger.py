@@ -116,7 +116,7 @@ def _require_blocks(town: Town) -> None:
         return
     with closing(town.records()) as records:
         if (last := records.last_entry()) is None:
-            is_lost = records.has_statements()
+            is_lost = town.has_billed_without_journal(records)
         else:  # a ledger that is carried over has no blocks either, but begins after the journal's end
             is_lost = not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds
     if is_lost:

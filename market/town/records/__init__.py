@@ -52,7 +52,7 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
         self._database.close()
 
     def has_statements(self) -> bool:
-        """Tell whether anything is billed; a market without an agenda has no journal that would show it."""
+        """Tell whether anything is billed."""
         tables = statements, split_statements
         return any(self._database.rows(select(each.c.home).limit(1)) for each in tables)
 
