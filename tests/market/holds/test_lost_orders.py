@@ -3,6 +3,7 @@
 import asyncio
 import shutil
 from contextlib import ExitStack, closing
+from unittest.mock import patch
 
 import pytest
 
@@ -17,6 +18,7 @@ from market.holds.database import DeclaredTrades, orders
 from market.holds.declarations import PrivateTrade
 from market.holds.ledger import LedgerViews
 from market.holds.lost_orders import SignedOrders
+from market.holds.lost_withdrawals import Withdrawals
 from market.holds.ordering import fill_purses, renew_purse
 from network.gateway import GatewayThread
 from network.solo.start import create_ledger
@@ -110,8 +112,10 @@ async def test_purses_bought_since_the_backup_are_paid_for_once_by_those_who_hav
         async with node.connect() as client:
             signed = SignedOrders(database, LedgerViews(CHAIN, client), "north")
             wait_for(lambda: count_stored(database) == 4, "the node has stored the orders")
-            ledger.copy(ledger.backup, ledger.folder.data_path)
-            await signed.compare()
+            # Else the running node could put an order back before it is counted here.
+            with patch.object(SignedOrders, "restore"), patch.object(Withdrawals, "restore"):
+                ledger.copy(ledger.backup, ledger.folder.data_path)
+                await signed.compare()
         assert "north.ann (3.00)" in signed.check().sentence
     deposit(town)
     wait_for(lambda: count_signed(town) == 4, "Ann and her old purse are charged again")
