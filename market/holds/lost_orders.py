@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
-from sqlalchemy import delete, insert, select
+from sqlalchemy import delete, func, insert, select
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import NotFound
@@ -82,9 +82,9 @@ class SignedOrders:
 
     async def restore(self) -> None:
         """Put lost orders back, as far as their payers have the money."""
-        newest = await asyncio.to_thread(self._read, 1)
-        if newest and newest[0] not in self._lost and not await self._is_signed(newest[0]):
-            await self.compare()  # the ledger was restored while the node ran
+        for newest in await asyncio.to_thread(self._read, only_newest=True):
+            if newest not in self._lost and not await self._is_signed(newest):
+                await self.compare()  # the ledger was restored while the node ran
         self._lost = [each for each in self._lost if not await self._put_back(each)]
 
     def check(self) -> Check:
@@ -180,11 +180,13 @@ class SignedOrders:
                     row = ordered.order_id, ordered.order.term, ordered.made_at_s, encode(request)
                     connection.execute(insert(orders).values(row))
 
-    def _read(self, newest: int | None = None) -> list[RestoreOrder]:
-        """Return the stored orders or only the newest ones; oldest first, as one's purse may pay the next."""
-        found = select(orders.c.request).order_by(orders.c.made_at_s.desc()).limit(newest)
+    def _read(self, *, only_newest: bool = False) -> list[RestoreOrder]:
+        """Return the stored orders, or those of the last second; oldest first, as one may pay the next."""
+        found = select(orders.c.request).order_by(orders.c.made_at_s)
+        if only_newest:
+            found = found.where(orders.c.made_at_s == select(func.max(orders.c.made_at_s)).scalar_subquery())
         with self._database.reading() as connection:
-            return [decode(each, RestoreOrder) for each in connection.execute(found).scalars()][::-1]
+            return [decode(each, RestoreOrder) for each in connection.execute(found).scalars()]
 
 
 def _series_of(order: Order) -> SeriesRef:
