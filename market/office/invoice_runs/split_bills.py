@@ -14,8 +14,10 @@ from typing import Final, cast
 
 from msgspec.structs import replace
 
+from chaincode.accounts.errors import IssuingLimitReached
 from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import AlreadyExists, Int64Array
+from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.late_periods import OLDEST_S
 from chaincode.metering.records import MAX_HOMES, PageOfPeriod
 from chaincode.metering.split_records import BillSplit, SplitAmount, SplitBill, StateSplit
@@ -27,8 +29,10 @@ from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of, name_days
 from market.billing.invoicing.split_invoice import bill_split_month
 from market.billing.vat import charged_percent
+from market.data.curves.plausibility import OVER_CONNECTION, SPIKE_KW
 from market.data.curves.quality import Quality
-from market.data.splits.points import PointDirection
+from market.data.splits.points import STEP_S, PointDirection
+from market.local_time import Ints
 from market.office.invoice_runs.months import Office
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.town.folder import Town
@@ -50,6 +54,17 @@ SPLIT_RULES: Final = 3
 NO_VALUES: Final = "values are missing; import the grid operator's file"
 TOO_OLD: Final = "the month began more than five years ago; set a later first_invoiced_month in market.toml"
 NOT_FINAL: Final = "values are provisional; import final ones, or set bill_provisional in market.toml"
+TOO_MUCH: Final = (
+    "values are far above what all others have shared; import a correct file or the missing members, "
+    "or state a large connection with `wattloom market change-home --connection-kw`"
+)
+NO_CREDIT: Final = (
+    "the bill would pass the issuing limit; check its values and prices, or propose a higher limit"
+)
+TOO_DEAR: Final = "the bill is above the network's highest price; check its prices"
+
+OWN_REFUSALS: Final = {IssuingLimitReached.code: NO_CREDIT, AmountTooLarge.code: TOO_DEAR}
+"""Refusals that one member's bill can cause, each with the reason for holding that bill back."""
 
 
 @dataclass(slots=True)
@@ -137,7 +152,10 @@ async def make_split_bills(
 
 
 async def settle_split(office: Office, bills: SplitBills, has_account: Callable[[str], bool]) -> None:
-    """Put a month's sums and new bills on the ledger, which moves their money."""
+    """Put a month's sums and new bills on the ledger, which moves their money.
+
+    A bill that the ledger refuses is taken out of `bills`, and its member is held back.
+    """
     if not bills.new:
         return
     town, values = office.town, bills.values
@@ -152,8 +170,22 @@ async def settle_split(office: Office, bills: SplitBills, has_account: Callable[
     await asyncio.to_thread(office.records.put_split_statements, start_s, bills.tariff, statements)
     amounts = sorted((bill for bill, _ in bills.new), key=lambda each: bills.moved_nano[each.party_id] < 0)
     for at in range(0, len(amounts), BILLS_AT_ONCE):
-        some = BillSplit(slot_start_s=start_s, bills=amounts[at : at + BILLS_AT_ONCE])
-        await _client(office).submit("metering:bill_split", some)
+        for party_id, reason in (await _bill(office, start_s, amounts[at : at + BILLS_AT_ONCE])).items():
+            del bills.moved_nano[party_id]
+            bills.figures[next(home for home in bills.figures if town.party(home) == party_id)] = [reason]
+
+
+async def _bill(office: Office, start_s: int, amounts: list[SplitAmount]) -> dict[str, str]:
+    """Put all bills on the ledger that it takes; return why it refuses the others, by party."""
+    try:
+        await _client(office).submit("metering:bill_split", BillSplit(slot_start_s=start_s, bills=amounts))
+    except Refused as refusal:
+        if refusal.code not in OWN_REFUSALS:
+            raise
+        if not (half := len(amounts) // 2):
+            return {amounts[0].party_id: OWN_REFUSALS[refusal.code]}
+        return await _bill(office, start_s, amounts[:half]) | await _bill(office, start_s, amounts[half:])
+    return {}
 
 
 def _client(office: Office) -> AsyncClient:
@@ -183,19 +215,22 @@ def _make(
     held: Mapping[str, list[str]],
 ) -> SplitBills:
     town, records = office.town, office.records
-    stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
+    homes = {each.home: each for each in records.households()}
+    stays = {home: customers.homes.get(home, each) for home, each in homes.items()}
     values, start_s = read_split_month(town, records, first, stays), town.settings.slots_of(first).start
     stated = town.stated_tariff()
     tariff = kept_tariff(records.split_tariff(start_s) if billed else None, stated)
     found = SplitBills(values, tariff, town.settings.organisation)
     by_home = {home: list(own) for home, own in groupby(values.values, lambda each: each.home)}
     pricing = SplitPricing(town, customers, found.tariff, values)
+    others = dict(zip(PointDirection, map(values.sums, reversed(PointDirection)), strict=True))
     for home in stays:
         party_id, own = town.party(home), by_home.get(home, [])
         before = billed.get(party_id)
         if before is None and not (own and is_due(home)):
             continue
         reasons = list(_obstacles(values, own, takes_provisional=town.settings.readings.bill_provisional))
+        reasons += _too_much(values, own, others, homes[home].connection_kw)
         reasons += [TOO_OLD] if not billed and start_s < office.now_s - OLDEST_S else held.get(home, ())
         if reasons or home not in customers.homes:
             found.figures[home] = reasons or [NO_CUSTOMER]
@@ -230,6 +265,22 @@ def _obstacles(values: SplitMonth, own: Sequence[OwnValues], *, takes_provisiona
         for quality, reason in faults.items():
             if days := name_days(each.days_of(quality, values.calendar)):
                 yield f"{each.point.point}, {', '.join(days)}: {reason}"
+
+
+def _too_much(
+    values: SplitMonth, own: Sequence[OwnValues], others: Mapping[PointDirection, Ints], connection_kw: float
+) -> Iterator[str]:
+    """Yield the values that cannot be true; `others` has for each direction the sums of the opposite one.
+
+    Neither bound is enough alone: a member may be a large plant, and others' values may be missing.
+    """
+    most_milli_wh = max(SPIKE_KW, OVER_CONNECTION * connection_kw) * MILLI_WH_PER_KWH * STEP_S / 3_600
+    slots = month_slots(values.calendar, values.first)
+    for each in own:
+        opposite = others[each.point.direction][slots.index(each.slots.start) :][: len(each.slots)]
+        found = (each.shared_milli_wh > most_milli_wh) & (each.shared_milli_wh > 2 * opposite)
+        if days := name_days(each.days_with(found, values.calendar)):
+            yield f"{each.point.point}, {', '.join(days)}: {TOO_MUCH}"
 
 
 def _priced(own: OwnValues, tariff: SlotPrices) -> PointStatement:

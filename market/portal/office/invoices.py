@@ -18,7 +18,7 @@ from market.office.invoice_runs.months import NO_READINGS
 from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, forget_preview, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
-from market.office.invoice_runs.split_bills import NO_VALUES, NOT_FINAL
+from market.office.invoice_runs.split_bills import NO_CREDIT, NO_VALUES, NOT_FINAL, TOO_DEAR, TOO_MUCH
 from market.office.waiting_days import ask_for_bills, waiting_days
 from market.portal import answers
 from market.portal.answers import PageResponse, download
@@ -184,6 +184,11 @@ def _reason(reason: str) -> str:
         NO_READINGS: gettext("Readings are missing. Import them."),
         NO_VALUES: gettext("Values are missing. Import the grid operator's file."),
         NOT_FINAL: gettext("Values are provisional. Import the final ones."),
+        TOO_MUCH: gettext(
+            "Values are far above what all others have shared. Import a correct file, or the missing members."
+        ),
+        NO_CREDIT: gettext("The bill would pass the issuing limit. Check its values and prices."),
+        TOO_DEAR: gettext("The bill is above the network's highest price. Check its prices."),
         MOVE_WAITS: gettext("The next morning's bills follow the move."),
         NO_CUSTOMER: gettext("The home has no customer. Enter name and address."),
     }

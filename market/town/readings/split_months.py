@@ -14,6 +14,7 @@ from market.billing.customers import Customer
 from market.billing.invoicing.months import days_of, months_later, name_days
 from market.data.curves.quality import Quality
 from market.data.splits.points import STEP_S, PointDirection
+from market.data.tables.zones import Bools
 from market.local_time import Ints, SlotCalendar
 from market.town.folder import Town
 from market.town.records import Records
@@ -34,7 +35,11 @@ class OwnValues(NamedTuple):
 
     def days_of(self, quality: Quality, calendar: SlotCalendar) -> list[date]:
         """Return the days that have a value of some quality."""
-        if not (found := self.quality == quality).any():
+        return self.days_with(self.quality == quality, calendar)
+
+    def days_with(self, found: Bools, calendar: SlotCalendar) -> list[date]:
+        """Return the days of some slots, which `found` marks."""
+        if not found.any():
             return []
         firsts = [self.slots.index(calendar.slots_of(day).start) for day in self.days]
         return [day for day, has in zip(self.days, np.logical_or.reduceat(found, firsts), strict=True) if has]

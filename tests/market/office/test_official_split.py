@@ -22,6 +22,7 @@ from market.data.tables.table import DataError
 from market.office.importing import export_homes
 from market.office.invoice_runs.months import read_known_accounts
 from market.office.invoice_runs.run import preview_run, write_run
+from market.office.invoice_runs.split_bills import NO_CREDIT, TOO_MUCH
 from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.service.health.checks import town_checks
 from market.tariffs.tariff import TariffError
@@ -288,6 +289,8 @@ def test_an_invoice_stands_while_values_are_cancelled_and_their_replacement_corr
     points = community(date(2025, 3, 1), 31, **FACTORS)
     import_values(town, points)
     run(town)
+    with closing(town.records()) as records:
+        records.change_household("home0002", connection_kw=400)  # for 100 kWh in a quarter hour
 
     def run_after(status, hours):
         now_s = INSTALLED_S + hours * 3_600
@@ -396,3 +399,37 @@ def test_the_rest_of_a_quarter_that_a_restore_has_lost_stays_off_the_ledger(tmp_
         each.startswith("2025-03, home0005: invoices that were sent are lost") for each in report.notes
     )
     assert not any(each.balance_nano for each in accounts.values())
+
+
+@pytest.mark.long
+def test_values_that_no_connection_and_no_community_can_have_hold_up_only_their_member(town):
+    points = community(date(2025, 3, 1), 31, **FACTORS)
+    true = points[1].series["G.03"][:]
+    points[1].series["G.03"][96:] = [9_999 * 10**6] * (len(true) - 96)
+    import_values(town, points)
+    preview, report = run(town, preview_run), run(town)
+    assert preview.held == report.held
+    assert [(each.home, each.reasons) for each in report.held] == [
+        ("home0002", [f"{point_id(2)}, 2025-03-02 to 2025-03-31: {TOO_MUCH}"])
+    ]
+    assert len(report.invoices) == 3
+    points[1].series["G.03"] = true
+    import_values(town, points)
+    assert run(town).held == []
+    assert asked_cents(town) == cents_by_member(points)[0]
+
+
+@pytest.mark.long
+def test_large_members_need_no_stated_connection_and_a_bill_that_the_ledger_refuses_holds_up_no_other(town):
+    points = community(date(2025, 3, 1), 31, **FACTORS)
+    for name, point in (("G.03", points[1]), ("G.01T", points[4])):  # 20 MW, and both sides agree
+        point.series[name] = [each + 5_000 * 10**6 for each in point.series[name]]
+    import_values(town, points)
+    import_members(
+        town, f"home;meter;direction;since;cents_per_kwh\nhome0002;{point_id(2)};consumption;2025-01-01;90\n"
+    )
+    report = run(town)
+    assert [each.home for each in report.held] == ["home0002"]
+    assert report.held[0].reasons == [NO_CREDIT]
+    assert {each.home for each in report.invoices} == {"home0001", "home0004", "home0005"}
+    assert [each.due_cents for each in report.invoices] == [each.asked_cents for each in report.invoices]
