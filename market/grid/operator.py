@@ -131,16 +131,23 @@ async def close_programme(client: LedgerClient, programme_id: str) -> None:
 
 async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, wanted_w: int = 0) -> GridEvent:
     """Announce an event; raise `GridError` if the programme has one of another length with this start."""
+    return (await announce_once(client, ref, duration_s, wanted_w=wanted_w))[0]
+
+
+async def announce_once(
+    client: LedgerClient, ref: EventRef, duration_s: int, *, wanted_w: int
+) -> tuple[GridEvent, bool]:
+    """Like `announce`, and tell whether the event is new; an earlier one keeps its power."""
     request = Announce(
         programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s, wanted_w=wanted_w
     )
-    await _once(client, "services:announce", request, GridEvent)
+    is_new = await _once(client, "services:announce", request, GridEvent)
     event = await read_event(client, ref)
     if event.end_s - event.start_s != duration_s:
         raise GridError(
             f"{ref.programme_id}: has an event of another length with this start; cancel it first"
         )
-    return event
+    return event, is_new
 
 
 async def cancel(client: LedgerClient, ref: EventRef) -> None:

@@ -154,13 +154,17 @@ def announce(
     if kw is not None and not wanted_w:
         fail("--kw 0: wants nothing; leave it out to take all that homes offer")
     parsing.checked(Announce(programme_id=name, start_s=ref.start_s, duration_s=60 * minutes))
-    event = desk.run(lambda client: operator.announce(client, ref, 60 * minutes, wanted_w=wanted_w))
+    event, is_new = desk.run(
+        lambda client: operator.announce_once(client, ref, 60 * minutes, wanted_w=wanted_w)
+    )
     sentence = (
         f"{name} from {desk.time(event.start_s)}: up to {_power(event.offered_w, event.invited)}, "
         f"firm from {desk.time(event.gate_s)}; {event.locked_nano / NANO:.2f} is locked"
     )
     print_record(event, sentence, as_json=as_json)
-    if not event.invited:
+    if not is_new:
+        warn("it was announced before, and stays as it is; to change it, cancel it first")
+    elif not event.invited:
         warn("no home takes part: only opt-ins from before the announcement count; cancel it to start again")
     elif event.offered_w < wanted_w:
         warn(f"homes offer only {event.offered_w / WH_PER_KWH:g} of the {kw} kW that are wanted")

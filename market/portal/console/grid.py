@@ -109,11 +109,14 @@ def _run(member: ClientIdentity, act: Callable[[AsyncClient], Awaitable[T]]) -> 
 
 
 def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> ResponseReturnValue:
-    """Run a form's action as the grid operator; show the page again, with the form if it is refused."""
+    """Run a form's action as the grid operator; show the page again, with the form if it is refused.
+
+    An action that returns False had been done before, and has changed nothing.
+    """
     if not _can_announce():
         abort(403)
     try:
-        _run(the_portal().town.member(GRID_OPERATOR), act)
+        is_repeated = _run(the_portal().town.member(GRID_OPERATOR), act) is False
     except operator.GridError as error:
         problem, status = str(error), 422
     except Refused as refusal:
@@ -126,6 +129,8 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
             503,
         )
     else:
+        if is_repeated:
+            return redirect(url_for(".show", done="before"), code=303)
         texts = {"action": done} | {name: request.form.get(name, "").strip() for name in LOGGED}
         texts["test"] = "1" if "test" in request.form else ""  # it counts whatever its value
         log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
@@ -148,12 +153,12 @@ def _event() -> EventRef:
 def announce() -> ResponseReturnValue:
     """Announce an event."""
 
-    async def act(client: AsyncClient) -> None:
+    async def act(client: AsyncClient) -> bool:
         ref, form = _event(), request.form
         duration_s = 60 * parsing.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MOST_MINUTES)
         wanted_w = parsing.power_w("kW", form.get("kw") or "0")
         parsing.checked(Announce(programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s))
-        await operator.announce(client, ref, duration_s, wanted_w=wanted_w)
+        return (await operator.announce_once(client, ref, duration_s, wanted_w=wanted_w))[1]
 
     return send("announced", act)
 

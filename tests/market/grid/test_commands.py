@@ -97,11 +97,12 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         )
         assert "whole slots of 60 minutes" in (await grid(announcing, "--minutes", 20, *own))[1]
         await grid("fund 99 --reference second", *utility)
-        for _ in range(2):
+        again = " warning: it was announced before, and stays as it is; to change it, cancel it first"
+        for warning in ("", again):
             assert await grid(announcing, "--minutes", 120, *own) == (
                 0,
                 f"evening from {day}T18:00+01:00: up to 2.5 kW from 1 home, firm from {day}T17:00+01:00; "
-                "2.50 is locked",
+                f"2.50 is locked{warning}",
             )
         assert "another length" in (await grid(announcing, "--minutes", 60, *own))[1]
         assert "only reserve is called" in (await grid("call evening", *own))[1]
