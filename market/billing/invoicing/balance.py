@@ -1,7 +1,7 @@
 """The balance of a community's month: purchases from neighbours must equal sales, in energy and money."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
@@ -45,7 +45,10 @@ def sum_up(homes: Iterable[Sequence[DayFigures]]) -> MonthBalance:
 
 
 def find_imbalances(
-    tariff: Tariff, billed: Iterable[BilledPeriod], homes: Mapping[str, Customer]
+    tariff: Tariff,
+    billed: Iterable[BilledPeriod],
+    homes: Mapping[str, Customer],
+    by_tariff: Mapping[str, Container[date]] | None = None,
 ) -> dict[date, list[str]]:
     """Return the imbalances by the first day of each period, with the meters that cause them.
 
@@ -53,6 +56,7 @@ def find_imbalances(
     ----------
     billed : the periods of all homes
     homes : by their names in readings
+    by_tariff : each home's days that are invoiced without a bill, because the ledger has closed them
     """
     by_period: dict[int, list[BilledPeriod]] = defaultdict(list)
     for each in billed:
@@ -60,7 +64,9 @@ def find_imbalances(
     found = {}
     for start_s, periods in sorted(by_period.items()):
         day = local_time(start_s, tariff.zone).date()
-        if sentences := list(_check(periods, {name for name, home in homes.items() if home.is_there(day)})):
+        expected = {name for name, home in homes.items() if home.is_there(day)}
+        expected -= {name for name, days in (by_tariff or {}).items() if day in days}
+        if sentences := list(_check(periods, expected)):
             found[day] = sentences
     return found
 

@@ -167,7 +167,7 @@ class Issuer:
                     self._incomplete.add((home, span))
             if month.first == span[1]:
                 self._close(home, span)
-        imbalances = find_imbalances(month.tariff, month.billed, self._customers.homes)
+        imbalances = find_imbalances(month.tariff, month.billed, self._customers.homes, month.by_tariff)
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
 
     def is_due(self, home: str, month: date) -> bool:

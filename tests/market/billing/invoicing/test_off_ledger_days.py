@@ -38,6 +38,19 @@ async def anns_month(hamlet, *, until=LAST, iban=CUSTOMERS.homes["ann"].iban, ho
     return issuer.add(Month(FIRST, hamlet.tariff, await hamlet.billed(), **known))
 
 
+async def test_a_day_by_the_tariff_is_not_named_as_one_that_lacks_a_bill(hamlet):
+    await hamlet.settle({0, 1, 3})
+    await hamlet.settle({2}, [HOMES[0], HOMES[2]])
+    day, nothing = hamlet.days[2], np.zeros(24, dtype=np.int64)
+    closed = {
+        "bob": {
+            day: TariffDay(day, range(hamlet.start_s(day), hamlet.start_s(LAST), 3_600), nothing, nothing)
+        }
+    }
+    assert list((await anns_month(hamlet, home="bob")).imbalances) == [day]
+    assert (await anns_month(hamlet, home="bob", by_tariff=closed)).imbalances == {}
+
+
 async def test_a_day_by_the_tariff_counts_for_energy_peak_and_fixed_charges_and_returns_its_trade(
     hamlet, tmp_path
 ):
