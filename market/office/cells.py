@@ -120,10 +120,10 @@ def lost_zeros(text: str, known: str, column: str) -> CellProblem:
 
 
 def read_day(cell: str, column: str) -> date | None:
-    """Return a day, None for a blank cell or for 31.12.9999, which means "no end"; raise `CellProblem`."""
+    """Return a day, None for a blank cell or for 31.12.9999 and 1.1.0001; raise `CellProblem`."""
     text = re.sub(r"(?<=\d\.) +", "", cell.strip())
     if read_text(text, column, longest=64).lower() in GAPS or re.fullmatch(
-        r"31.12.[29]999|[29]999-12-31( .*)?", text
+        r"31.12.[29]999|0?1.0?1.0001( .*)?|([29]999-12-31|0001-01-01)([ T].*)?", text
     ):
         return None
     if (short := SHORT_YEAR.fullmatch(text)) and (

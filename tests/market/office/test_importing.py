@@ -11,7 +11,7 @@ from market.agents.household import FormerMeter, HomeBattery
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer, Language, Mandate
 from market.commands.market.main import app
-from market.office.cells import CellProblem
+from market.office.cells import CellProblem, read_day
 from market.office.customers import customers_of
 from market.office.home_table import read_home_table
 from market.office.homes import HomeState, find_homes
@@ -96,6 +96,11 @@ def test_changes_are_shown_by_field_and_leave_what_the_file_does_not_name(record
     home, customer = records.household("home0001"), records.customers()["home0001"]
     assert (home.connection_kw, home.battery) == (17.5, battery)
     assert (customer.iban, customer.mandate, customer.address) == (OTHER_IBAN, ZOE.mandate, ZOE.address)
+
+
+@pytest.mark.parametrize("cell", ["0001-01-01", "01.01.0001 00:00:00", "0001-01-01T00:00:00", "9999-12-31"])
+def test_the_first_and_last_day_of_a_database_mean_no_day(cell):
+    assert read_day(cell, "since") is None
 
 
 def test_a_german_spreadsheet_is_read_as_csv_and_as_workbook(records, take, tmp_path):
