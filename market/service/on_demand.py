@@ -32,7 +32,10 @@ BILLING: Final = Task(
     does="bills the days that wait, when it is asked to",
 )
 
-ERASED: Final = "its bills stay: a member who shared on that day is erased; write a charge or credit instead"
+ERASED: Final = (
+    "its bills stay: a member who shared on that day is erased; invoices still follow a move, "
+    "but corrected readings need a charge or credit"
+)
 
 
 async def keep_billing(market: Market) -> None:
