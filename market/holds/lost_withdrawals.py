@@ -6,7 +6,7 @@ Their money may have bought other purses since, or gone back to the family, whic
 import asyncio
 from typing import Final
 
-from sqlalchemy import delete, insert, select
+from sqlalchemy import delete, func, insert, select
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Record
@@ -47,9 +47,9 @@ class Withdrawals:
 
     async def restore(self) -> None:
         """Repeat lost withdrawals, as far as their purses have the money."""
-        newest = await asyncio.to_thread(self._read, 1)
-        if newest and newest[0] not in self._lost and not await self._is_done(newest[0]):
-            await self.compare()  # the ledger was restored while the node ran
+        for newest in await asyncio.to_thread(self._read, only_newest=True):
+            if newest not in self._lost and not await self._is_done(newest):
+                await self.compare()  # the ledger was restored while the node ran
         self._lost = [each for each in self._lost if not await self._repeat(each)]
 
     async def _repeat(self, lost: Withdraw | Reclaim) -> bool:
@@ -94,14 +94,16 @@ class Withdrawals:
             connection.execute(delete(withdrawals).where(same | (withdrawals.c.made_at_s < now_s - KEPT_S)))
             connection.execute(insert(withdrawals).values((purse, number, now_s, encode(_request(done)))))
 
-    def _read(self, newest: int | None = None) -> list[Withdraw | Reclaim]:
-        """Return the stored withdrawals or only the newest ones, oldest first."""
+    def _read(self, *, only_newest: bool = False) -> list[Withdraw | Reclaim]:
+        """Return the stored withdrawals, or those of the last second; oldest first."""
         recent = withdrawals.c.made_at_s >= int(self._ledger.clock.contracts_s()) - KEPT_S
-        found = select(withdrawals.c.request).where(recent)
-        found = found.order_by(withdrawals.c.made_at_s.desc()).limit(newest)
+        found = select(withdrawals.c.request).where(recent).order_by(withdrawals.c.made_at_s)
+        if only_newest:
+            last_s = select(func.max(withdrawals.c.made_at_s)).scalar_subquery()
+            found = found.where(withdrawals.c.made_at_s == last_s)
         with self._database.reading() as connection:
             stored = [decode(each, RestoreWithdrawal) for each in connection.execute(found).scalars()]
-        return [request for each in stored[::-1] if (request := each.withdraw or each.reclaim)]
+        return [request for each in stored if (request := each.withdraw or each.reclaim)]
 
 
 def _place(request: Withdraw | Reclaim) -> tuple[str, int, int]:

@@ -14,7 +14,7 @@ from chaincode.escrow.records import Ordered, PageOfOrders, PurseRef, PurseView
 from chaincode.escrow.statements import purpose_of
 from chaincode.genesis import GenesisAccount
 from identity.tls import TlsIdentity
-from market.holds.database import DeclaredTrades, orders
+from market.holds.database import DeclaredTrades, orders, withdrawals
 from market.holds.declarations import PrivateTrade
 from market.holds.ledger import LedgerViews
 from market.holds.lost_orders import SignedOrders
@@ -142,3 +142,19 @@ async def test_a_seller_pays_for_the_purses_that_it_has_renewed_out_of_a_lost_pa
             deposit(town, "north.new")
             await signed.restore()
     assert town.free_nano("north.new") == UNIT
+
+
+async def test_a_lost_withdrawal_is_noticed_although_the_backup_has_another_of_that_second(town):
+    ledger, node = town.ledger, town.nodes["north"]
+    async with town.home("ann") as ann:
+        await fill(ann)
+        [purse] = ann.wallet.purses()
+        await ann.withdraw(purse.name, UNIT // 4)
+    ledger.copy(ledger.folder.data_path, ledger.backup)
+    async with town.home("ann") as ann:
+        await ann.withdraw(purse.name, UNIT // 2)
+    with closing(node.database()) as database, database.writing() as connection:
+        second_s = connection.execute(withdrawals.select()).first().made_at_s
+        assert connection.execute(withdrawals.update().values(made_at_s=second_s)).rowcount == 2
+    ledger.copy(ledger.backup, ledger.folder.data_path)
+    wait_for(lambda: town.free_nano("north.ann") == 3 * UNIT // 4, "the node has repeated the withdrawal")
