@@ -1,10 +1,13 @@
 """Generations of the read model's rows: one is served, while its replacement may be being built."""
 
+from contextlib import suppress
 from typing import Final
 
 from sqlalchemy import Connection, delete, func, insert, select, update
+from sqlalchemy.exc import SQLAlchemyError
 
 from market.store.database import VIEWS, ViewDatabase, generations
+from wattloom.databases import DatabaseUnusable
 from wattloom.errors import WattloomError
 
 FORM: Final = 2
@@ -63,6 +66,16 @@ def served(connection: Connection) -> tuple[int, int]:
     found = select(generations.c.number, generations.c.height).where(generations.c.is_served)
     number, height = connection.execute(found).one()
     return number, height
+
+
+def highest_height(database: ViewDatabase, ledger: str) -> int:
+    """Return the last block of a ledger that the read model has applied; 0 if it is new or cannot be read."""
+    found = select(func.max(generations.c.height)).where(generations.c.ledger == ledger)
+    with suppress(DatabaseUnusable, SQLAlchemyError):
+        if not database.is_empty():
+            with database.reading() as connection:
+                return connection.execute(found).scalar_one() or 0
+    return 0
 
 
 def advance(connection: Connection, number: int, *, height: int, time_s: int) -> None:

@@ -13,6 +13,8 @@ from identity.credentials import ClientIdentity, load_roots
 from identity.errors import IdentityError
 from identity.tls import TlsFolder, extend_tls
 from market.endpoint import Endpoint
+from market.store.database import ViewDatabase
+from market.store.generations import highest_height
 from market.town.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.town.folder import Town
 from market.town.heartbeat import read_heartbeat
@@ -97,6 +99,7 @@ async def _start(
         folder, heartbeat_s=HEARTBEAT_S, clock=present_ns if replayed is None else replayed.ns
     )
     stack.callback(engine.stop)  # also if it cannot start: the next attempt needs the store
+    await asyncio.to_thread(_require_newest_blocks, town, engine)
     try:
         if notice := engine.take_up_rules():
             log.warning(notice)
@@ -121,6 +124,17 @@ def _require_blocks(town: Town) -> None:
             is_lost = not folder.path.exists() or last.at_s > folder.genesis().genesis_time.seconds
     if is_lost:
         raise LedgerFolderError(f"{folder.path}: has lost its blocks; put them back, or restore a backup")
+
+
+def _require_newest_blocks(town: Town, engine: SoloEngine) -> None:
+    """Refuse a ledger that ends before the read model does, as one that was copied out of a backup."""
+    with closing(ViewDatabase(town.views_url)) as views:
+        seen = highest_height(views, engine.genesis_hash.hex())
+    if (height := engine.latest()[0]) < seen:
+        raise LedgerFolderError(
+            f"{town.ledger().path}: has lost its blocks after {height}, but the read model has block {seen}; "
+            "put the newest ones back, or restore the whole market from a backup"
+        )
 
 
 def extend_certificate(town: Town) -> None:

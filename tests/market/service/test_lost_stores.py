@@ -7,6 +7,7 @@ from datetime import date
 
 import pytest
 
+from chaincode.accounts.records import Party
 from market.backup.taking import back_up
 from market.billing.bills.key import BillingError
 from market.office.bank_files import write_ready
@@ -15,7 +16,7 @@ from market.office.second_person import is_needed
 from market.portal.people.accounts import Accounts
 from market.service.health.checks import town_checks
 from market.service.on_demand import answer_request
-from market.service.views import lag_of, open_views
+from market.service.views import keeping_views, lag_of, open_views
 from market.store.views import Views
 from market.town.agenda import DONE, Duty, events_of
 from network.solo.folder import LedgerFolderError
@@ -93,6 +94,27 @@ async def test_a_ledger_without_its_blocks_does_not_begin_again(tmp_path):
         async with opened(town):
             pass
     assert not town.ledger().data_path.exists()
+
+
+@pytest.mark.long
+async def test_older_blocks_that_are_put_back_do_not_pass_for_the_whole_ledger(tmp_path):
+    async with opened(town := make_town(tmp_path / "town")):
+        pass
+    shutil.copytree(data := town.ledger().data_path, tmp_path / "older")
+    async with opened(town) as market, keeping_views(market) as keeper:
+        await market.member("bank").submit("accounts:open", Party(party_id=town.party("bank")))
+        await keeper.caught_up()
+    data.rename(tmp_path / "newest")
+    (tmp_path / "older").rename(data)
+
+    with pytest.raises(LedgerFolderError, match="has lost its blocks after"):
+        async with opened(town):
+            pass
+
+    shutil.rmtree(data)
+    (tmp_path / "newest").rename(data)
+    async with opened(town):
+        pass
 
 
 @pytest.mark.long
