@@ -133,7 +133,8 @@ def _require_newest_blocks(town: Town, engine: SoloEngine) -> None:
     if (height := engine.latest()[0]) < seen:
         raise LedgerFolderError(
             f"{town.ledger().path}: has lost its blocks after {height}, but the read model has block {seen}; "
-            "put the newest ones back, or restore the whole market from a backup"
+            "put the newest ones back, or restore the whole market from a backup; "
+            "to go on without them and their money, delete the read model"
         )
 
 
