@@ -63,7 +63,9 @@ class Repeats:
         self._paired = set(journal.repeats.values())
         self._detailed: set[tuple[object, ...]] = set()
         self._by_amount: dict[int, list[Movement]] = defaultdict(list)
-        self._by_entry: dict[int, list[Movement]] = defaultdict(list)
+        self._by_source: dict[tuple[MovementSource, int], list[Movement]] = defaultdict(list)
+        self._details_by_entry: dict[int, list[Movement]] = defaultdict(list)
+        self._lumps_by_amount: dict[int, list[Movement]] = defaultdict(list)
         for each in journal.movements.values():
             self.add(each)
 
@@ -76,13 +78,18 @@ class Repeats:
         self._known.add(movement.movement_id)
         if movement.source is not MovementSource.CLERK:
             self._by_amount[movement.cents].append(movement)
-            self._by_entry[movement.entry_cents].append(movement)
+            self._by_source[movement.source, movement.cents].append(movement)
+            if movement.is_lump:
+                self._lumps_by_amount[movement.cents].append(movement)
+            else:
+                self._details_by_entry[movement.entry_cents].append(movement)
 
     def pair(self, movement: Movement) -> Movement | None:
         """Return the known movement that this one duplicates, and mark it as paired."""
         twin = next((each for each in self._alike(movement) if _are_same(movement, each)), None)
         if twin is None and movement.is_lump:
-            twin = next((each for each in self._of_entry(movement) if not each.is_lump), None)
+            details = self._details_by_entry[movement.entry_cents]
+            twin = next((each for each in details if self._is_entry_of(movement, each)), None)
         if twin is not None:
             self._known.add(movement.movement_id)
             self._paired.add(twin.movement_id)
@@ -107,8 +114,8 @@ class Repeats:
         entry = (movement.source, movement.day, movement.entry_ref, movement.entry_cents)
         if movement.is_lump or entry in self._detailed:
             return None
-        amounts = self._by_amount[movement.entry_cents]
-        lump = next((each for each in amounts if each.is_lump and self._is_entry_of(movement, each)), None)
+        lumps = self._lumps_by_amount[movement.entry_cents]
+        lump = next((each for each in lumps if self._is_entry_of(movement, each)), None)
         if lump is not None:
             self._paired.add(lump.movement_id)
             if movement.cents != movement.entry_cents:
@@ -127,17 +134,14 @@ class Repeats:
         """Return the other kind's movements of this amount that have no twin yet, the likeliest first."""
         found = [
             each
-            for each in self._by_amount[movement.cents]
-            if each.source is not movement.source
-            and each.movement_id not in self._paired
-            and abs(each.day - movement.day).days <= NEAR_DAYS
+            for source in MovementSource
+            if source is not movement.source
+            for each in self._by_source[source, movement.cents]
+            if each.movement_id not in self._paired and abs(each.day - movement.day).days <= NEAR_DAYS
         ]
         return sorted(
             found, key=lambda each: (each.entry_ref != movement.entry_ref, each.day != movement.day)
         )
-
-    def _of_entry(self, movement: Movement) -> Iterator[Movement]:
-        return (each for each in self._by_entry[movement.entry_cents] if self._is_entry_of(movement, each))
 
     def _is_entry_of(self, movement: Movement, known: Movement) -> bool:
         is_other_view = known.source is not movement.source or known.entry_ref == movement.entry_ref != ""

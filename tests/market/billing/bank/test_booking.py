@@ -2,6 +2,7 @@
 
 import pytest
 
+from market.billing.bank.duplicates import Repeats
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_cents
 from market.billing.bank.journal import read_journal
@@ -26,6 +27,13 @@ async def test_a_preview_tells_what_booking_does_and_changes_nothing(office):
     assert (sorted(office.folder.rglob("*")), office.market.ledger.height) == before
     booked = await office.desk().statement(files, book=True)
     assert (preview.lines, preview.items, len(booked.lines)) == (booked.lines, booked.items, 4)
+
+
+async def test_a_file_of_equal_amounts_is_not_compared_with_itself(office, monkeypatch):
+    compared = []
+    monkeypatch.setattr(Repeats, "_is_entry_of", lambda *pair: compared.append(pair))
+    await office.book(*[entry(100)] * 10, *[transfer(200, "Rent", **TOM)] * 10)
+    assert compared == []
 
 
 async def test_a_batch_without_details_is_known_by_its_id_if_the_sum_is_ours(office):
