@@ -37,6 +37,7 @@ class Month:
     organisation : that of the homes; needed with `by_tariff`, and for instalments
     on_ledger : `tariff` with the substitutes by which the ledger has billed, if spot prices have come late
     by_split : in a market that bills by the official split, each home's figures or obstacles
+    moved_too_late : homes with a closed bill of energy for a day that a move has taken from them
     """
 
     first: date
@@ -49,6 +50,7 @@ class Month:
     organisation: str = ""
     on_ledger: Tariff | None = None
     by_split: Mapping[str, HomeMonth | list[str]] | None = None
+    moved_too_late: Container[str] = ()
 
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""
@@ -111,7 +113,8 @@ def bill_home(
     else:
         return []
     found = with_other_days(month.tariff, found, by_tariff, outside)
-    return list(found.wrong) or (found if days or before or found.invoice.total_cents else [])
+    is_due = days or before or found.invoice.total_cents or home in month.moved_too_late
+    return list(found.wrong) or (found if is_due else [])
 
 
 def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:

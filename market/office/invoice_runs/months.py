@@ -171,7 +171,10 @@ async def read_month(
     on_ledger = tariff.with_spot(town.spot_prices) if late else None
     organisation = town.settings.organisation
     month = Month(first, tariff, billed, by_tariff, reasons, left_out, due, organisation, on_ledger)
-    return TownMonth(month, never_opened)
+    absent = {(each.home, day) for day in closed for each in homes if not each.takes_part(day)}
+    standing = (each for each in billed if each.bill.amount_nano and not is_withdrawn(each))
+    lost = {(each.statement.home, calendar.day(each.period.slot_start_s)) for each in standing} & absent
+    return TownMonth(dataclasses.replace(month, moved_too_late={home for home, _ in lost}), never_opened)
 
 
 def _late_prices(office: Office, first: date) -> dict[date, DayPrices]:

@@ -85,6 +85,8 @@ async def make_plan(
     months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
     if town.settings.is_official:
         months = split_months(town, office.records, through) or [through]
+    elif town.settings.has_agenda and last is not None:  # a stop may have left out the run after it
+        months = sorted({*months, *(months_later(last.through, -back) for back in range(MONTHS - 1))})
     elif town.settings.day.on_demand and last is not None:
         months = sorted({*months, *read_rounds(town.path).corrected_since(last.today)})
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])

@@ -9,6 +9,7 @@ import shutil
 from collections.abc import Iterator
 from datetime import date, timedelta
 from pathlib import Path
+from typing import Final
 
 import yaml
 
@@ -18,9 +19,10 @@ from market.agents.household import Household
 from market.billing.bank.items import open_items
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
-from market.office.customers import CUSTOMERS
+from market.billing.invoicing.months import months_later
+from market.office.customers import CUSTOMERS, customer_of
 from market.office.invoice_runs.plan import MONTHS
-from market.office.invoice_runs.report import last_run
+from market.office.invoice_runs.report import last_change, last_run
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of
 from market.town.folder import Town
@@ -30,6 +32,8 @@ from wattloom.errors import WattloomError
 from wattloom.form import FieldError, read_text
 from wattloom.processes import check_stop
 from wattloom.yaml_form import parse_texts
+
+NOT_WRITTEN: Final = "its last invoices are not written; run `wattloom market invoices`"
 
 
 def last_day(household: Household, today: date) -> date:
@@ -58,7 +62,7 @@ def erase_due(town: Town, records: Records, today: date) -> list[str]:
         if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
             check_stop()
             try:
-                unsettled = "; ".join(_unsettled(town, each.home, each.until))
+                unsettled = "; ".join(_unsettled(town, records, each.home, each.until))
                 if unsettled := unsettled or _never_invoiced(town, records, each, each.until):
                     notes.append(f"{each.home} is not erased yet: {unsettled}")
                     continue
@@ -70,17 +74,19 @@ def erase_due(town: Town, records: Records, today: date) -> list[str]:
     return notes
 
 
-def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
+def _unsettled(town: Town, records: Records, home: str, until: date) -> Iterator[str]:
     """Yield each reason why a home's readings, address or bank account are still needed, with the remedy."""
     if (run := last_run(town)) is not None:
         if not run.is_finished or run.through < until.replace(day=1):
-            yield "its last invoices are not written; run `wattloom market invoices`"
+            yield NOT_WRITTEN
+        elif _lacks_corrections(town, records, until, run.through):
+            yield "its invoices may need a correction; run `wattloom market invoices`"
         for held in (each for each in run.held if each.home == home):
             yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
         if any(each.home == home for each in run.unpaid):
             yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
-    elif not town.settings.has_agenda:  # nothing is billed without a run
-        yield "its last invoices are not written; run `wattloom market invoices`"
+    elif not town.settings.has_agenda or _awaits_first_run(town, records, home):
+        yield NOT_WRITTEN
     if not desk_of(town, home).is_settled():
         yield "money of its private trades is still in purses; the service moves it once it is free"
     waiting = waiting_numbers(town.invoices)
@@ -89,6 +95,20 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield f"the payment of invoice {item.number} waits; see `wattloom market bank-files`"
         elif item.open_cents < 0:
             yield f"it is owed money of invoice {item.number}; pay it with `wattloom market refund`"
+
+
+def _awaits_first_run(town: Town, records: Records, home: str) -> bool:
+    """Tell whether the market's first run will invoice a home; a stop can delay it beyond the erasure."""
+    is_billed = (town.path / CUSTOMERS).is_file() and home in records.first_billed_days()
+    return is_billed and customer_of(town, records, home) is not None
+
+
+def _lacks_corrections(town: Town, records: Records, until: date, through: date) -> bool:
+    """Tell whether days have changed, and a stop has left out the last run that corrects a home's months."""
+    if through >= months_later(until, MONTHS - 1):
+        return False
+    after_s = town.settings.slots_of(until + timedelta(days=1)).start
+    return last_change(town) is not None or any(start_s <= after_s for start_s in records.due_days())
 
 
 def _never_invoiced(town: Town, records: Records, household: Household, until: date) -> str:

@@ -12,9 +12,13 @@ from chaincode.auction.records import OrderTerms, Side
 from chaincode.metering.records import HomePeriod, Quality, Trades
 from chaincode.registry.records import Home, HomeId
 from market.agents.household import Household
+from market.billing.bank.collection import read_accounts
+from market.billing.bank.items import Receivables
+from market.billing.bank.posting import count
 from market.billing.bills.statement import audit
 from market.office.moves import MeterChange, Move, change_meter, move
 from market.service.duties.opening import gather
+from market.tariffs.invoice_lines import to_cents
 from market.town.clock import ReplayClock
 from network.client import Refused
 from tests.market.backup.towns import connected, town_on_a_network
@@ -174,6 +178,32 @@ async def test_days_that_a_home_gets_back_before_a_stop_are_invoiced_although_th
     [days] = [each.days for each in issued if each.home == "ann"]
     assert [each.metered_wh for each in days] == [sum(counted_wh("AT1", day)) for day in DAYS[:2]]
     assert [each.by_tariff_nano is not None for each in days] == [False, True]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_invoiced", [False, True])
+async def test_a_move_before_a_long_stop_reaches_invoices_and_accounts_before_an_erasure(
+    tmp_path, is_invoiced
+):
+    town = make_town(tmp_path / "town", [replace(each, until=DAYS[1]) for each in HOMES])
+    (town.path / "customers.yaml").write_text(f"{CUSTOMERS}  sun: {{name: Sam Sun}}\n")
+    async with opened(town) as market:
+        await live(market, DAYS[:2])
+        if is_invoiced:
+            await invoices_of(market, date(2024, 7, 5))
+        for home in ("ann", "sun"):  # they have never lived there
+            report(market, home, last_day=DAYS[0] - timedelta(days=1))
+        report(market, "bob", last_day=DAYS[0])
+        market.records.change_household("bob", wants_erasure=True)
+        for day in (1, 2):
+            await morning_after(market, date(2024, 10, day))
+            assert market.records.household("bob") is not None
+        _, issued = await invoices_of(market, date(2024, 10, 5))
+        assert {each.home: len(each.days) for each in issued} == {"ann": 0, "bob": 1, "sun": 0}
+        if not is_invoiced:  # else Ann's debit is still with the bank
+            await count(Receivables(town.invoices), market.member("bank"))
+            accounts = await read_accounts(market.member("bank"), ["town.ann", "town.sun"])
+            assert [to_cents(each.balance_nano) for each in accounts.values()] == [0, 0]
 
 
 @pytest.mark.long

@@ -14,6 +14,7 @@ from market.agents.household import Household
 from market.agents.store import Source
 from market.billing.customers import Customer
 from market.grid.baselines import Baseline, DayProfile
+from market.office.invoice_runs.report import RunReport, keep_run
 from market.office.moves import Move, move
 from market.portal.people.accounts import Role
 from market.replay.run import replay
@@ -37,6 +38,8 @@ homes:
 def town(town, tmp_path):
     town = copy_of(town, tmp_path)
     (town.path / "customers.yaml").write_text(CUSTOMERS)
+    town.invoices.mkdir(exist_ok=True)
+    keep_run(town, RunReport(today=date(2024, 9, 5), through=date(2024, 8, 1)))  # erasure waits for a run
     return town
 
 
