@@ -169,3 +169,21 @@ async def test_a_quarters_first_day_pays_in_full_and_a_replacement_a_quarter_lat
         hand_in(market, days[1], kwh="0.125")  # Ann takes half of Bob's 6 kWh, and the rest earns 8 cents
         assert await invoices(market) == [("ann", 3, -240, -240), ("bob", 2, 36, 36)]
         assert await invoices(market) == []
+
+
+@pytest.mark.long
+async def test_feed_in_that_only_a_members_own_file_claims_is_not_paid_out(town):
+    town.add_homes([replace(each, since=APRIL, until=APRIL) for each in (ANN, BOB)], now_s=start_s(APRIL))
+    (town.path / "customers.yaml").write_text(
+        f"{UTILITY}homes:\n  ann: {{name: Ann}}\n  bob: {{name: Bob, iban: DE89370400440532013000}}\n"
+    )
+    async with evening(town, date(2024, 7, 20)) as market:
+        save_prices(town, market.records, PRICES | {"first": "2024-01-01"}, command_user())
+        write_readings(town.inbox / "ann.csv", APRIL, meters=["AT1"], kwh="1")
+        (folder := town.inbox / "homes" / "bob").mkdir(parents=True)
+        own = write_readings(folder / "own.csv", APRIL, meters=["AT2"], kwh="0,10")
+        own.write_text(own.read_text().replace("load_kwh", "load_kwh,pv_kwh"))
+        take_inbox(town, market.records)
+        await answer_request(market)
+        [bob] = [each for each in (await write_run(office_of(market))).invoices if each.home == "bob"]
+    assert (bob.asked_cents, bob.due_cents) == (-(24 * 20 + 216 * 8), 0)
