@@ -129,9 +129,9 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
             503,
         )
     else:
-        if is_repeated:
-            return redirect(url_for(".show", done="before"), code=303)
+        done = "repeated" if is_repeated else done  # still logged: the first answer may have been lost
         texts = {"action": done} | {name: request.form.get(name, "").strip() for name in LOGGED}
+        texts["kw"] = "" if is_repeated else texts["kw"]
         texts["test"] = "1" if "test" in request.form else ""  # it counts whatever its value
         log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
         return redirect(url_for(".show", done=done), code=303)

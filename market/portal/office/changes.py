@@ -160,6 +160,7 @@ def _actions() -> dict[str, str]:
         "renew": gettext("Bank file written again"),
         "release": gettext("Held payment released"),
         "announced": gettext("Event announced"),
+        "repeated": gettext("Event announced again, unchanged"),
         "called": gettext("Reserve called"),
         "cancelled": gettext("Event cancelled"),
         "limited": gettext("Limit stated"),

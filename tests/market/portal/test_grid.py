@@ -78,7 +78,8 @@ def test_staff_announce_once_and_cancel(console):
         assert console.staff.post("/console/grid/announce", data=form).status_code == 303
     again = console.staff.post("/console/grid/announce", data=form | {"kw": "4"}, follow_redirects=True)
     assert "stays as it is" in again.text
-    assert console.staff.get("/office/changes.json").json["changes"][0]["fields"][-1]["after"] == "3"
+    logged = console.staff.get("/office/changes.json").json["changes"][0]["fields"]
+    assert [each["after"] for each in logged] == ["repeated", "evening", form["start"], "120"]
     new, *others = events_of(console)
     assert (new["start_s"], new["offered_w"], others) == (at(TODAY, 24 + 18), 3_000, before)
     assert console.staff.post("/console/grid/cancel", data=form).status_code == 303
