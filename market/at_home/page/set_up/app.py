@@ -2,7 +2,7 @@
 
 from typing import Final, cast
 
-from flask import Flask, redirect, request, url_for
+from flask import Flask, g, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 from werkzeug.local import LocalProxy
 
@@ -17,7 +17,12 @@ LONGEST_FORM: Final = 32 * 1024
 
 def create_addon_page(home: AddonHome, supervisor: str) -> Flask:
     """Build the application, which answers only the IP address `supervisor`."""
-    app = unguarded_page(cast("PageBackend", LocalProxy(lambda: home.source)))
+
+    def source_of_request() -> PageBackend | None:
+        """Return the same source throughout a request, since the agent may end meanwhile."""
+        return cast("PageBackend | None", g.setdefault("source", home.source))
+
+    app = unguarded_page(cast("PageBackend", LocalProxy(source_of_request)))
     app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
     app.extensions[views.EXTENSION] = home
     app.jinja_env.globals.update(wording.WORDS)
@@ -26,7 +31,7 @@ def create_addon_page(home: AddonHome, supervisor: str) -> Flask:
 
     @app.before_request
     def require_agent() -> ResponseReturnValue | None:
-        if request.blueprint in {"today", "private_trades", "desk"} and home.source is None:
+        if request.blueprint in {"today", "private_trades", "desk"} and source_of_request() is None:
             return redirect(url_for("set_up.show"), code=303)
         return None
 

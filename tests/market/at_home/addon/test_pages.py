@@ -114,6 +114,17 @@ def test_linked_devices_bring_the_offer_of_the_live_balance_until_the_family_agr
     assert "live balance" not in client.get("/set-up", headers=INGRESS).text
 
 
+def test_a_page_is_finished_when_the_agent_ends_while_it_is_drawn(client, home):
+    family = Family()
+
+    def end_and_give_status():
+        home._agent = None
+        return family.source.status()
+
+    home._agent = SimpleNamespace(source=replace(family.source, status=end_and_give_status))
+    assert [client.get("/today", headers=INGRESS).status_code for _ in range(2)] == [200, 303]
+
+
 def test_a_damaged_folder_is_named_on_the_page_that_pairs_anew(home, url):
     home.folder.put_settings(HomeSettings(portal=url))
     restarted = AddonHome(home.folder, home.url, "hunter3")
