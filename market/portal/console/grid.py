@@ -121,21 +121,23 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
         problem, status = str(error), 422
     except Refused as refusal:
         problem, status = operator.explain(refusal), 409
-    except ClientError as error:
-        is_open = isinstance(error, CommitUnknown)
-        unknown = gettext("The ledger has not answered in time. Look below before you send this again.")
-        problem, status = (
-            unknown if is_open else gettext("The ledger does not answer. Nothing was sent."),
-            503,
-        )
+    except CommitUnknown:
+        _log_form(f"{done}, unanswered")  # the ledger may have taken it
+        problem = gettext("The ledger has not answered in time. Look below before you send this again.")
+        status = 503
+    except ClientError:
+        problem, status = gettext("The ledger does not answer. Nothing was sent."), 503
     else:
-        done = "repeated" if is_repeated else done  # still logged: the first answer may have been lost
-        texts = {"action": done} | {name: request.form.get(name, "").strip() for name in LOGGED}
-        texts["kw"] = "" if is_repeated else texts["kw"]
-        texts["test"] = "1" if "test" in request.form else ""  # it counts whatever its value
-        log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
+        _log_form(done := "repeated" if is_repeated else done)
         return redirect(url_for(".show", done=done), code=303)
     return render_template("grid.html", figures=_figures(), refusal=problem), status
+
+
+def _log_form(action: str) -> None:
+    texts = {"action": action} | {name: request.form.get(name, "").strip() for name in LOGGED}
+    texts["kw"] = "" if action == "repeated" else texts["kw"]  # the event keeps its first power
+    texts["test"] = "1" if "test" in request.form else ""  # it counts whatever its value
+    log_action(the_portal().records, the_author(), ChangeSubject.GRID, "", {}, texts)
 
 
 def _event() -> EventRef:

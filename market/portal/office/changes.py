@@ -164,6 +164,7 @@ def _actions() -> dict[str, str]:
         "called": gettext("Reserve called"),
         "cancelled": gettext("Event cancelled"),
         "limited": gettext("Limit stated"),
+        "unanswered": gettext("the ledger has not answered"),
     }
 
 

@@ -16,6 +16,7 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
 from market.store.views import Views
+from network.client import CommitUnknown
 from tests.market.portal.conftest import PASSWORD, with_ledger
 from tests.market.service.duties.test_grid_services import HOUR_S, at, serve, small_town
 from tests.market.service.town import opened
@@ -89,6 +90,22 @@ def test_staff_announce_once_and_cancel(console):
         "staff",
         ["cancelled", *form.values()],
     )
+
+
+def test_a_form_whose_answer_is_lost_is_in_the_log(console, monkeypatch):
+    form = {"programme": "evening", "start": "2024-06-10T18:00", "minutes": "60", "kw": "3"}
+    announce_once = operator.announce_once
+
+    async def answer_late(*arguments, **keywords):
+        await announce_once(*arguments, **keywords)
+        raise CommitUnknown("no answer in time", tx_id="00", raw=b"", valid_until_s=0)
+
+    monkeypatch.setattr(operator, "announce_once", answer_late)
+    assert console.staff.post("/console/grid/announce", data=form).status_code == 503
+    last = console.staff.get("/office/changes.json").json["changes"][0]
+    assert [each["after"] for each in last["fields"]] == ["announced, unanswered", *form.values()]
+    assert "Event announced, the ledger has not answered" in console.staff.get("/office/changes").text
+    assert console.staff.post("/console/grid/cancel", data=form).status_code == 303
 
 
 def test_padding_hides_no_value_of_a_form_from_the_log(console):
