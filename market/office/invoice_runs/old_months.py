@@ -44,8 +44,7 @@ def find_old_months(
         if month not in (own := invoiced.get(home, set())):
             (found.due if month > max(own, default=date.min) else passed_over)[month].add(home)
     for month, homes in sorted(passed_over.items()):
-        starts_s = (settings.slots_of(day).start for day in days_of(month))
-        if not (billed := homes & set().union(*map(office.records.billed_homes, starts_s))):
+        if not (billed := homes & _billed_homes(office, month)):
             continue
         if settings.day.first_invoiced_month is not None:
             found.due[month] |= billed
@@ -55,7 +54,24 @@ def find_old_months(
                 f"Under [day] in {SETTINGS}, write first_invoiced_month = {month} to invoice them, or "
                 f"{months_later(month, 1)} if you have billed them by hand"
             )
+    for month, homes in found.due.items():  # a late move leaves bills that only an invoice evens out
+        moved = _billed_homes(office, month) & _absent_homes(office, customers, month)
+        homes.update(home for home in moved if month > max(invoiced.get(home, ()), default=date.min))
     return found
+
+
+def _billed_homes(office: Office, month: date) -> set[str]:
+    starts_s = (office.town.settings.slots_of(day).start for day in days_of(month))
+    return set().union(*map(office.records.billed_homes, starts_s))
+
+
+def _absent_homes(office: Office, customers: Customers, month: date) -> set[str]:
+    """Return the homes that have left before a month, or come after it."""
+    stays = {each.home: customers.homes.get(each.home, each) for each in office.records.households()}
+    end = months_later(month, 1)
+    return {
+        home for home, stay in stays.items() if (stay.until or month) < month or (stay.since or month) >= end
+    }
 
 
 def _due_months(

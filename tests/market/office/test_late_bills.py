@@ -16,6 +16,8 @@ from market.billing.bank.collection import read_accounts
 from market.billing.bank.items import Receivables
 from market.billing.bank.posting import count
 from market.billing.bills.statement import audit
+from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.run import write_run
 from market.office.moves import MeterChange, Move, change_meter, move
 from market.service.duties.opening import gather
 from market.tariffs.invoice_lines import to_cents
@@ -204,6 +206,25 @@ async def test_a_move_before_a_long_stop_reaches_invoices_and_accounts_before_an
             await count(Receivables(town.invoices), market.member("bank"))
             accounts = await read_accounts(market.member("bank"), ["town.ann", "town.sun"])
             assert [to_cents(each.balance_nano) for each in accounts.values()] == [0, 0]
+
+
+@pytest.mark.long
+async def test_a_first_run_half_a_year_late_evens_out_the_account_of_a_tenant_who_was_never_there(tmp_path):
+    homes = [replace(each, until=DAYS[1]) for each in HOMES]
+    town = make_town(tmp_path / "town", [replace(homes[0], since=date(2024, 6, 1)), *homes[1:]])
+    (town.path / "customers.yaml").write_text(f"{CUSTOMERS}  sun: {{name: Sam Sun}}\n")
+    async with opened(town) as market:
+        await live(market, DAYS[:2])
+        report(market, "ann", last_day=date(2024, 5, 31))
+        await market.clock.wait_until(now_s := start_s(date(2024, 12, 2)))
+        run = await write_run(Office(town, market.records, market.utility, market.member("bank"), now_s))
+        assert ([each.home for each in run.held], run.uneven_accounts) == (["ann"], [])
+        await morning_after(market, date(2024, 12, 2))
+        _, issued = await invoices_of(market, date(2024, 12, 5))
+        assert {each.home: len(each.days) for each in issued} == {"ann": 0, "bob": 2, "sun": 2}
+        await count(Receivables(town.invoices), market.member("bank"))
+        [account] = (await read_accounts(market.member("bank"), ["town.ann"])).values()
+        assert to_cents(account.balance_nano) == 0
 
 
 @pytest.mark.long
