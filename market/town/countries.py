@@ -72,7 +72,6 @@ second_person = true          # with two staff accounts, payouts to a new IBAN w
 
 [trading]
 coordination = "none"         # neighbours only share
-cap_gains = true              # feed-in that only a member's own file states waits for the meter's readings
 
 [readings]
 estimate = false              # a member's invoice waits for its readings

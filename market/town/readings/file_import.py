@@ -107,8 +107,10 @@ def take_file(
     DataError : the file cannot be read, is dated in the future, or has none of the market's meters
     ReaderAway : the process that reads files is not to be had
     """
+    if uploaded_by and not town.settings.has_agenda:  # such a market estimates nothing
+        raise DataError(file=file, problem="is a member's own", remedy="only the grid operator's files count")
     if town.settings.is_official:
-        return _take_split(town, records, file, uploaded_by)
+        return _take_split(town, records, file)
     by_meter = homes_by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
@@ -197,9 +199,7 @@ def take_file(
     return imported
 
 
-def _take_split(town: Town, records: Records, file: Path, uploaded_by: str) -> ImportedFile:
-    if uploaded_by:
-        raise DataError(file=file, problem="is a member's own", remedy="only the grid operator's files count")
+def _take_split(town: Town, records: Records, file: Path) -> ImportedFile:
     found = take_split_file(town, records, file, now_s=int(time.time()))
     understood = f"{found.layout}, {found.points} metering points"
     return ImportedFile(understood, found.homes, found.days, warnings=found.warnings, is_split=True)

@@ -172,7 +172,7 @@ async def test_a_quarters_first_day_pays_in_full_and_a_replacement_a_quarter_lat
 
 
 @pytest.mark.long
-async def test_feed_in_that_only_a_members_own_file_claims_is_not_paid_out(town):
+async def test_a_members_own_file_is_refused_and_changes_no_invoice(town):
     town.add_homes([replace(each, since=APRIL, until=APRIL) for each in (ANN, BOB)], now_s=start_s(APRIL))
     (town.path / "customers.yaml").write_text(
         f"{UTILITY}homes:\n  ann: {{name: Ann}}\n  bob: {{name: Bob, iban: DE89370400440532013000}}\n"
@@ -185,5 +185,8 @@ async def test_feed_in_that_only_a_members_own_file_claims_is_not_paid_out(town)
         own.write_text(own.read_text().replace("load_kwh", "load_kwh,pv_kwh"))
         take_inbox(town, market.records)
         await answer_request(market)
-        [bob] = [each for each in (await write_run(office_of(market))).invoices if each.home == "bob"]
-    assert (bob.asked_cents, bob.due_cents) == (-(24 * 20 + 216 * 8), 0)
+        run = await write_run(office_of(market))
+    assert [(each.home, each.asked_cents) for each in run.invoices] == [("ann", 24 * 30)]
+    assert [each.home for each in run.held] == ["bob"]
+    [note] = (town.inbox / "refused").rglob("*.txt")
+    assert "only the grid operator's files count" in note.read_text()
