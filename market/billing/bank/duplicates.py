@@ -54,6 +54,39 @@ def _content(movement: Movement) -> tuple[str, ...]:
     return ("lump",) if movement.is_lump else (movement.iban, "".join(movement.text.casefold().split()))
 
 
+class _EqualAmounts:
+    """Movements of one amount, indexed so that thousands of equal instalments are not compared pairwise."""
+
+    def __init__(self) -> None:
+        self._places: dict[Movement, int] = {}
+        self._by_content: dict[tuple[str, ...], list[Movement]] = defaultdict(list)
+        self._by_entry: dict[str, list[Movement]] = defaultdict(list)
+        self._by_iban: dict[str, list[Movement]] = defaultdict(list)
+
+    def add(self, movement: Movement) -> None:
+        self._places[movement] = len(self._places)
+        self._by_content[_content(movement)].append(movement)
+        self._by_entry[movement.entry_ref].append(movement)
+        self._by_iban[movement.iban].append(movement)
+
+    def of_content(self, movement: Movement) -> list[Movement]:
+        """Return those with a movement's content, or of its entry if it fills that; the oldest first."""
+        is_entry = movement.entry_ref and movement.cents == movement.entry_cents
+        return self._with_content(movement, self._by_entry[movement.entry_ref] if is_entry else ())
+
+    def of_payer(self, movement: Movement) -> list[Movement]:
+        """Return those with a movement's content, or with no other IBAN; the oldest first."""
+        if not movement.iban:
+            return list(self._places)
+        return self._with_content(movement, (*self._by_iban[movement.iban], *self._by_iban[""]))
+
+    def _with_content(self, movement: Movement, others: Iterable[Movement]) -> list[Movement]:
+        return sorted({*self._by_content[_content(movement)], *others}, key=self._places.__getitem__)
+
+
+_Find = Callable[[_EqualAmounts, Movement], list[Movement]]
+
+
 class Repeats:
     """An index of known movements, for finding the duplicates of new ones."""
 
@@ -63,7 +96,7 @@ class Repeats:
         self._paired = set(journal.repeats.values())
         self._detailed: set[tuple[object, ...]] = set()
         self._by_amount: dict[int, list[Movement]] = defaultdict(list)
-        self._by_source: dict[tuple[MovementSource, int], list[Movement]] = defaultdict(list)
+        self._by_source: dict[tuple[MovementSource, int], _EqualAmounts] = defaultdict(_EqualAmounts)
         self._details_by_entry: dict[int, list[Movement]] = defaultdict(list)
         self._lumps_by_amount: dict[int, list[Movement]] = defaultdict(list)
         for each in journal.movements.values():
@@ -78,7 +111,7 @@ class Repeats:
         self._known.add(movement.movement_id)
         if movement.source is not MovementSource.CLERK:
             self._by_amount[movement.cents].append(movement)
-            self._by_source[movement.source, movement.cents].append(movement)
+            self._by_source[movement.source, movement.cents].add(movement)
             if movement.is_lump:
                 self._lumps_by_amount[movement.cents].append(movement)
             else:
@@ -86,7 +119,8 @@ class Repeats:
 
     def pair(self, movement: Movement) -> Movement | None:
         """Return the known movement that this one duplicates, and mark it as paired."""
-        twin = next((each for each in self._alike(movement) if _are_same(movement, each)), None)
+        alike = self._alike(movement, _EqualAmounts.of_content)
+        twin = next((each for each in alike if _are_same(movement, each)), None)
         if twin is None and movement.is_lump:
             details = self._details_by_entry[movement.entry_cents]
             twin = next((each for each in details if self._is_entry_of(movement, each)), None)
@@ -124,19 +158,21 @@ class Repeats:
 
     def lookalikes(self, movement: Movement) -> list[Movement]:
         """Return movements from the other kind of document that may be duplicates, without proof."""
-        return [each for each in self._alike(movement) if _may_be_same(movement, each)]
+        return [
+            each for each in self._alike(movement, _EqualAmounts.of_payer) if _may_be_same(movement, each)
+        ]
 
     def has_twin(self, movement: Movement) -> bool:
         """Tell whether both kinds of document have shown a known movement."""
         return movement.movement_id in self._paired
 
-    def _alike(self, movement: Movement) -> list[Movement]:
+    def _alike(self, movement: Movement, find: _Find) -> list[Movement]:
         """Return the other kind's movements of this amount that have no twin yet, the likeliest first."""
         found = [
             each
             for source in MovementSource
             if source is not movement.source
-            for each in self._by_source[source, movement.cents]
+            for each in find(self._by_source[source, movement.cents], movement)
             if each.movement_id not in self._paired and abs(each.day - movement.day).days <= NEAR_DAYS
         ]
         return sorted(
@@ -152,9 +188,10 @@ class Overlap:
     """Earlier movements that a document may show again under new ids; each explains one repeat at most."""
 
     def __init__(self, earlier: Iterable[Movement]) -> None:
-        self._left: dict[tuple[date, int], list[Movement]] = defaultdict(list)
+        self._earlier: dict[tuple[date, int], _EqualAmounts] = defaultdict(_EqualAmounts)
+        self._taken: set[str] = set()
         for each in earlier:
-            self._left[each.day, each.cents].append(each)
+            self._earlier[each.day, each.cents].add(each)
 
     def take_order(self, movement: Movement, orders: Container[str]) -> bool:
         """Tell whether a movement is surely a repeat: a bank carries out or returns an order once."""
@@ -162,6 +199,7 @@ class Overlap:
             return False
         return self._take(
             movement,
+            _EqualAmounts.of_content,
             lambda each: (
                 (each.end_to_end_id, each.is_reversal) == (movement.end_to_end_id, movement.is_reversal)
                 and not _differ(each.entry_ref, movement.entry_ref)
@@ -176,13 +214,14 @@ class Overlap:
                 return movement.source is MovementSource.STATEMENT and _content(each) == _content(movement)
             return _may_be_same(each, movement)
 
-        return self._take(movement, is_alike)
+        return self._take(movement, _EqualAmounts.of_payer, is_alike)
 
-    def _take(self, movement: Movement, fits: Callable[[Movement], bool]) -> bool:
-        left = self._left[movement.day, movement.cents]
+    def _take(self, movement: Movement, find: _Find, fits: Callable[[Movement], bool]) -> bool:
+        alike = find(self._earlier[movement.day, movement.cents], movement)
+        left = (each for each in alike if each.movement_id not in self._taken)
         found = min(filter(fits, left), key=lambda each: _content(each) != _content(movement), default=None)
         if found is not None:
-            left.remove(found)
+            self._taken.add(found.movement_id)
         return found is not None
 
 

@@ -1,11 +1,15 @@
 """Statements on invoices and ledger; `office.py` has the table of amounts."""
 
-import pytest
+from datetime import date
 
+import pytest
+from msgspec.structs import replace
+
+from market.billing.bank import duplicates
 from market.billing.bank.duplicates import Repeats
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_cents
-from market.billing.bank.journal import read_journal
+from market.billing.bank.journal import Journal, Movement, MovementSource, read_journal
 from market.billing.bills.key import BillingError
 from tests.market.billing.bank.office import ACCOUNTS, collected, issue, returned
 from tests.market.billing.bank.statements import detail, document, entry, transfer
@@ -34,6 +38,23 @@ async def test_a_file_of_equal_amounts_is_not_compared_with_itself(office, monke
     monkeypatch.setattr(Repeats, "_is_entry_of", lambda *pair: compared.append(pair))
     await office.book(*[entry(100)] * 10, *[transfer(200, "Rent", **TOM)] * 10)
     assert compared == []
+
+
+@pytest.mark.parametrize("source", [MovementSource.STATEMENT, MovementSource.NOTIFICATION])
+def test_equal_instalments_are_compared_only_with_those_of_their_payer(source, monkeypatch):
+    def instalments(kind, prefix):
+        paid = Movement(source=kind, day=date(2024, 7, 5), cents=5_000, entry_cents=5_000, text=prefix)
+        return [replace(paid, movement_id=f"{prefix}{payer}", iban=f"AT{payer}") for payer in range(20)]
+
+    compared, repeats = [], Repeats(Journal([]))
+    for each in instalments(source, "old"):
+        repeats.add(each)
+    for name in ("_are_same", "_may_be_same"):
+        monkeypatch.setattr(duplicates, name, lambda one, other: compared.append(one.iban == other.iban))
+    overlap = repeats.overlap(new := instalments(MovementSource.STATEMENT, "new"))
+    for each in new:
+        assert not any((repeats.pair(each), repeats.lookalikes(each), overlap.take_lookalike(each)))
+    assert compared == [True] * 20
 
 
 async def test_a_batch_without_details_is_known_by_its_id_if_the_sum_is_ours(office):
