@@ -26,7 +26,7 @@ def household_from(cells: Cells, name: str, before: Household | None, *, today: 
     readers: dict[str, Callable[[str, str], object]] = {
         "meter": read_id,
         "feed_in_meter": read_id,
-        "connection_kw": _connection_kw,
+        "connection_kw": read_connection_kw,
         "since": read_day,
         "until": read_day,
     }
@@ -75,7 +75,8 @@ def _require_sound(home: Household, *, is_new: bool, today: date) -> None:
         )
 
 
-def _connection_kw(cell: str, column: str) -> float | None:
+def read_connection_kw(cell: str, column: str) -> float | None:
+    """Return the power of a grid connection, or None for a blank cell; raise `CellProblem`."""
     if (text := read_text(cell, column, longest=64)).lower() in GAPS - {"nan"}:  # a failed calculation
         return None
     with suppress(NotANumber):

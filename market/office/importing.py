@@ -30,7 +30,7 @@ from market.office.doubts import (
     rounded_ids,
     short_numbers,
 )
-from market.office.home_cells import home_cells, household_from
+from market.office.home_cells import home_cells, household_from, read_connection_kw
 from market.office.home_table import HomeTable, Row, write_table
 from market.office.member_cells import (
     CHOICES,
@@ -274,6 +274,8 @@ class _ImportPlan:
         with noting(problems):
             if points is not None:
                 home = self._member(name, before, points if changes or before is None else None)
+                if connection_kw := read_connection_kw(row.cells.get("connection_kw", ""), "connection_kw"):
+                    home = replace(home, connection_kw=connection_kw)
             elif before is None and self._is_official:
                 raise CellProblem(
                     "a new member needs a row for each metering point, with the column direction"

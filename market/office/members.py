@@ -25,7 +25,7 @@ from market.town.records.change_log import FieldChange
 from market.town.records.points import MeteringPoint
 
 POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh", "tariff")
-NOT_OF_MEMBER: Final = (*POINT_COLUMNS, "member", "feed_in_meter", "connection_kw")
+NOT_OF_MEMBER: Final = (*POINT_COLUMNS, "member", "feed_in_meter")
 PERSON: Final = ("name", "first_name", "last_name", "address", "street", "house_number", "postcode", "town")
 
 DIRECTIONS: Final = {

@@ -419,6 +419,15 @@ def test_values_that_no_connection_and_no_community_can_have_hold_up_only_their_
     assert asked_cents(town) == cents_by_member(points)[0]
 
 
+def test_a_list_by_metering_points_states_a_members_connection(town):
+    rows = f"home;meter;direction;since;connection_kw\nhome0002;{point_id(2)};consumption;2025-01-01;"
+    [changed] = import_members(town, f"{rows}400").changed
+    assert [(each.column, each.after) for each in changed.fields] == [("connection_kw", "400")]
+    assert import_members(town, rows).changed == []
+    with closing(town.records()) as records:
+        assert records.household("home0002").connection_kw == 400
+
+
 @pytest.mark.long
 def test_large_members_need_no_stated_connection_and_a_bill_that_the_ledger_refuses_holds_up_no_other(town):
     points = community(date(2025, 3, 1), 31, **FACTORS)
