@@ -62,7 +62,7 @@ PROGRAM = ROOT / "tests/releases/client_program.py"
 NANO_PER_CENT = 10**7
 
 MOVED_SINCE = {"4b3a78b": "market/service/bills.py", "66c7cf1": "market/store/keeper.py"}
-"""A file that each release's market loads, and that today's code has in another place."""
+"""A file that a release's market loads, and that today's code has in another place, if there is one."""
 
 
 def at_s(day, hour=0):
@@ -280,7 +280,8 @@ def by_hand_nano(seen, market):
 def test_the_old_programs_have_run_the_code_of_the_release(seen):
     """`loaded` has refused each file from elsewhere."""
     assert {"market/service/serving.py", "market/at_home/run.py", "network/client/_sync.py"} <= seen.old_files
-    assert MOVED_SINCE[seen.release] in seen.old_files - seen.new_files
+    if seen.release in MOVED_SINCE:
+        assert MOVED_SINCE[seen.release] in seen.old_files - seen.new_files
 
 
 def test_the_old_client_reads_its_orders_from_before_and_after_the_vote(seen):
