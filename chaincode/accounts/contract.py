@@ -20,6 +20,7 @@ from chaincode.accounts.records import (
 )
 from chaincode.api import AlreadyExists, Context, Contract, Forbidden, InvalidArgument, Page
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import DUES_RESERVED
 
 accounts = Contract("accounts", summary="Balances of the members in whole nano-units of the currency.")
 
@@ -270,5 +271,5 @@ def _count_once(ctx: Context, payment: Amount) -> None:
             raise AlreadyExists(key=f"accounts:{key}")
         ctx.state.put(key, payment)
         reserved = keys.reserved(payment.party_id, payment.reference)
-        if ctx.rules_version >= 3 and ctx.state.exists(reserved):
+        if ctx.rules_version >= DUES_RESERVED and ctx.state.exists(reserved):
             ctx.state.delete(reserved)

@@ -24,6 +24,7 @@ from chaincode.accounts.records import (
 )
 from chaincode.api import Context, State
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import DEBTS_ITEMISED
 from wattloom import DAY_S
 
 
@@ -107,7 +108,7 @@ def owe(
     line = line.times(1 if debtor == first else -1)
     before = state.find(key, Debt) or Debt(debtor=first, creditor=second)
     state.put(key, before.grown(line.amount_nano))
-    if ctx.rules_version >= 3:
+    if ctx.rules_version >= DEBTS_ITEMISED:
         key = keys.of_pair("debt_day", first, second, ctx.block_time_s // DAY_S)
         day = state.find(key, DebtDay) or DebtDay(lines=[])
         state.put(key, DebtDay(lines=sum_lines([*day.lines, line])))

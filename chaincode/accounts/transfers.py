@@ -16,6 +16,7 @@ from chaincode.accounts.issuing import owe
 from chaincode.accounts.records import Account
 from chaincode.api import Context, Record
 from chaincode.api.records import is_bearer, organisation_of
+from chaincode.api.versions import DUES_RESERVED
 
 
 def load_account(ctx: Context, party_id: str) -> Account:
@@ -57,7 +58,7 @@ def set_due(ctx: Context, party_id: str, slot_start_s: int, amount_nano: int, *,
 
 def spare_nano(ctx: Context, account: Account) -> int:
     """Return how much a party may give away: its own money, minus unpaid bills and reserved payments."""
-    if ctx.rules_version < 3 or not account.own_nano:
+    if ctx.rules_version < DUES_RESERVED or not account.own_nano:
         return account.own_nano
     dues = ctx.within("accounts").state.range(Due, "due", account.party_id)
     kept = (each for _, each in dues if each.until_s is UNSET or ctx.block_time_s < each.until_s)

@@ -16,6 +16,7 @@ from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError, ResultTooLarge, UnknownFunction
 from chaincode.api.records import Record, decode, encode
 from chaincode.api.state import Overlay
+from chaincode.api.versions import EACH_CONTRACT_RUNS_A_TIMER
 from wattloom.errors import MachineFault
 
 LEDGER = "ledger"
@@ -203,7 +204,7 @@ def run_timers(
     work, served = TimerWork(), set[str]()
     for number, (key, due) in enumerate(due_timers(overlay, time_s=block.time_s)):
         contract = due.function.partition(":")[0]
-        work.must_fit = block.rules_version >= 3 and contract not in served
+        work.must_fit = block.rules_version >= EACH_CONTRACT_RUNS_A_TIMER and contract not in served
         served.add(contract)
         ctx = Context(
             contract=LEDGER,

@@ -5,12 +5,8 @@ from dataclasses import dataclass
 from heapq import merge
 from itertools import groupby
 from operator import itemgetter
-from typing import Final
 
 from chaincode.api.state import Reader
-
-FIRST_DROPPING_RULES: Final = 2
-"""The first rules version in which old records are dropped from the state."""
 
 
 @dataclass(slots=True)

@@ -1,7 +1,9 @@
-"""Versions of the rules of Wattloom's own contracts, and fields that a later version adds to a record.
+"""What each version of the rules changed in Wattloom's own contracts.
 
 Released rules never change, because their blocks must verify for ever. A contract is written once for all
-versions: it asks `ctx.rules_version`, and marks the functions and fields that came later.
+versions. Each change of behaviour has a constant here, whose value is the version that introduced it, and
+code compares with that constant: `if ctx.rules_version >= GAINS_CAPPED`. A function or field that came later
+is marked with `since` where it is defined.
 """
 
 from collections.abc import Iterator
@@ -10,8 +12,113 @@ from typing import Final
 
 from msgspec import UNSET, Meta, Struct, inspect
 
-NEWEST_RULES: Final = 3
-"""The rules version of a new ledger. Rules 1 are those of release 861bf0a, and rules 2 those of 0.2.0."""
+NEWEST_RULES: Final = 4
+"""The rules version of a new ledger. Rules 1 are those of release 861bf0a."""
+
+# Rules 2 (release 0.2.0)
+
+BOOK_RESULTS_ANNOUNCED: Final = 2
+"""The homes' results of a settled order book or a closed request are emitted as events."""
+
+BOOK_FEES_RECORDED: Final = 2
+"""What a home owes for an order book states the grid fee that it includes."""
+
+SLOT_RATES_FIXED: Final = 2
+"""A slot keeps a copy of its rates from its first use on, so that it does not need the day's tariff."""
+
+NEGATIVE_PRICES_ALLOWED: Final = 2
+"""Tariffs may follow spot prices: a price may be negative, and feed-in may earn more than a draw costs."""
+
+OLD_RECORDS_DROPPED: Final = 2
+"""Old trading days, tariffs, sessions and archived periods are dropped from the state."""
+
+TRADES_BILLED_BY_METER: Final = 2
+"""A bill covers all metered energy, and deducts what the home's trades have already paid to its utility."""
+
+BILLS_PAID_IN_BATCHES: Final = 2
+"""One timer pays the bills of several homes, in place of one timer for each home."""
+
+BILLS_NAME_THEIR_SOURCES: Final = 2
+"""A bill names the transaction that stated it, and the days on which the home traded."""
+
+MEASURED_READINGS_WITHDRAWABLE: Final = 2
+"""A meter agent can withdraw the hash of a reading, so that an estimate may replace its bill."""
+
+TARIFFS_SEALED: Final = 2
+"""A period can state the hash of the tariff by which it is billed."""
+
+COMMUNITY_PRICE_BILLED: Final = 2
+"""A period can bill shared energy at the price that its trading session has found."""
+
+MOVES_REVERSIBLE: Final = 2
+"""The record of a home that has moved out keeps its certificate's ID, so that the move can be undone."""
+
+GRID_SERVICES_OFFERED: Final = 2
+"""The contract `services` exists, in which grid operators pay homes for a lower load."""
+
+# Rules 3 (releases 0.3.0 and 0.4.0)
+
+EACH_CONTRACT_RUNS_A_TIMER: Final = 3
+"""Each contract's first due timer runs in a block, even if other timers have used up the block's budget."""
+
+DUES_RESERVED: Final = 3
+"""A home cannot give away money that is reserved for its unpaid bills or for a payment by the bank."""
+
+DEBTS_ITEMISED: Final = 3
+"""Debts between utilities are recorded by day and cause, so that they have monthly statements."""
+
+GUESTS_BILLED_BY_OWN_UTILITY: Final = 3
+"""A home that trades in another utility's market pays the grid fee only with its own utility's bill."""
+
+MARKET_NAMES_RESERVED: Final = 3
+"""Only a utility of a member organisation may create the market that has this organisation's name."""
+
+REQUESTS_CLOSE_IN_TURN: Final = 3
+"""A home has a limited number of timers that close its requests. Further requests wait in a queue."""
+
+AGREEMENTS_EXPIRE_IN_BATCHES: Final = 3
+"""A party's escrow agreements that expire together share one timer, so they cannot delay other parties."""
+
+MISSED_DELIVERIES_SETTLED: Final = 3
+"""Utilities settle between them the traded energy that one utility's homes did not deliver or draw."""
+
+GAINS_CAPPED: Final = 3
+"""A period can cap what a home gains from its trades, so that two homes cannot turn credit into cash."""
+
+EARNINGS_AWAIT_MEASURED_BILL: Final = 3
+"""Where gains are capped, earnings and refunds are held while a bill by a measured reading can still come."""
+
+UNPAID_BILLS_RETRIED: Final = 3
+"""A timer tries each day to pay the rest of a bill that the home's account did not cover."""
+
+PERIODS_OPENED_LATE: Final = 3
+"""A utility can open a period after its slots have passed, with a later deadline for readings and bills."""
+
+SIGNED_READINGS_WITHDRAWABLE: Final = 3
+"""A registrar can withdraw a reading that a meter has signed, and a meter agent can restore it."""
+
+OFFICIAL_SPLITS_BILLED: Final = 3
+"""A utility can bill a period by the grid operator's official split of the shared energy."""
+
+SERVICES_COUNT_ALL_HOMES: Final = 3
+"""In a programme opened under these rules, a home may promise up to the whole power that an event wants, and
+a proof counts all homes that have a baseline and allows for the weather.
+"""
+
+MASKING_KEYS_CHECKED: Final = 3
+"""A masked session refuses a public key of low order, because its masks would hide nothing."""
+
+MASKING_IN_CIRCLES: Final = 3
+"""The agents of a masked session can be divided into circles, each of which masks its own sum."""
+
+WITHDRAWALS_PAID_FROM_OWN_MONEY: Final = 3
+"""Where gains are capped, a home that withdraws from a session compensates others only from its own money.
+It forfeits the rest to its utility.
+"""
+
+# Rules 4 (not released yet)
+
+# Marks for the fields of records
 
 _SINCE: Final = "since_rules"
 _NEGATIVE_SINCE: Final = "negative_since_rules"

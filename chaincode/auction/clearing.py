@@ -12,6 +12,7 @@ from chaincode.accounts import transfers
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
+from chaincode.api.versions import BOOK_FEES_RECORDED, BOOK_RESULTS_ANNOUNCED
 from chaincode.auction import guests, keys, markets, prices, results, slots
 from chaincode.auction.matching import Trade, match_orders
 from chaincode.auction.merit import Quote
@@ -181,7 +182,7 @@ def clear(ctx: Context, due: ClearSlot) -> None:
     slot = slots.load_slot(ctx, due.market_id, due.slot_start_s)
     following = replace(due, batch=due.batch + 1)
     following_key = keys.batch(due.market_id, due.slot_start_s, following.batch)
-    announces = ctx.rules_version >= 2 and not ctx.state.exists(following_key)
+    announces = ctx.rules_version >= BOOK_RESULTS_ANNOUNCED and not ctx.state.exists(following_key)
     ctx.take_work(slot.orders if due.batch == 0 else BATCH_WORK + announces * slot.orders // 4)
     if due.batch == 0:
         slot, dues = _matched(ctx, market, slot)
@@ -210,7 +211,7 @@ def _matched(ctx: Context, market: Market, slot: Slot) -> tuple[Slot, list[HomeS
         replace(bid, fee_nano_per_wh=0) if guests.is_guest(ctx, market, bid.party_id) else bid for bid in bids
     ]
     dues = bill_trades(bids, asks, trades)
-    if ctx.rules_version >= 2:
+    if ctx.rules_version >= BOOK_FEES_RECORDED:
         dues = _with_fees(dues, bids)
     dues = [*dues, *_forfeited(ctx, market, where, void=void)]
     slot = _closed(slot, bids, asks, trades, void=void)

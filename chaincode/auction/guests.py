@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from chaincode.api import Context, Forbidden
 from chaincode.api.records import decode, organisation_of
+from chaincode.api.versions import GUESTS_BILLED_BY_OWN_UTILITY
 from chaincode.auction.errors import NoTariff
 from chaincode.auction.records import LONGEST_DAY_S, Market
 from chaincode.metering import gain_caps, keys
@@ -19,7 +20,7 @@ from chaincode.metering.records import Latest, Period
 def is_guest(ctx: Context, market: Market, party_id: str) -> bool:
     """Tell whether a home belongs to another organisation than the market, and is billed by that one."""
     organisation = organisation_of(party_id)
-    if ctx.rules_version < 3 or organisation == organisation_of(market.utility):
+    if ctx.rules_version < GUESTS_BILLED_BY_OWN_UTILITY or organisation == organisation_of(market.utility):
         return False
     return (ctx.within("metering").state.find(keys.latest(organisation), Latest) or Latest()).end_s > 0
 

@@ -2,6 +2,7 @@
 
 from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument
+from chaincode.api.versions import MARKET_NAMES_RESERVED
 from chaincode.auction import keys
 from chaincode.auction.errors import NotConnected
 from chaincode.auction.messages import Connect, Connected, OpenMarket
@@ -52,7 +53,7 @@ def open_market(ctx: Context, request: OpenMarket) -> Market:
     if ctx.state.exists(key):
         raise AlreadyExists(key=f"auction:{key}")
     is_own = request.market_id == ctx.caller.organisation
-    if ctx.rules_version >= 3 and not is_own and request.market_id in list_members(ctx):
+    if ctx.rules_version >= MARKET_NAMES_RESERVED and not is_own and request.market_id in list_members(ctx):
         raise Forbidden(needed=f"a utility of {request.market_id}")
     if request.gate_closure_s < rules.gate_closure_s:
         raise InvalidArgument(reason=f"gate_closure_s must be at least {rules.gate_closure_s}")

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from chaincode.api import Context, InvalidArgument
 from chaincode.api import keys as api_keys
+from chaincode.api.versions import SLOT_RATES_FIXED
 from chaincode.auction import guests, keys
 from chaincode.auction.errors import NoTariff, PriceOutOfBounds
 from chaincode.auction.markets import load_market
@@ -87,7 +88,8 @@ def zone_fee(ctx: Context, market: Market, zone: str) -> int:
 
 def slot_rates(ctx: Context, market: Market, at_s: int) -> Rates:
     """Return the rates of the slot that a time is in; raise `NoTariff`."""
-    if ctx.rules_version >= 2 and at_s >= market.offset_s:  # keys cannot hold times before 1970
+    # Keys cannot hold times before 1970.
+    if ctx.rules_version >= SLOT_RATES_FIXED and at_s >= market.offset_s:
         fixed = ctx.state.find(keys.rates(market.market_id, market.slot_start_s(at_s)), SlotRates)
         if fixed is not None:
             return Rates(fixed.grid_nano_per_wh, fixed.feed_in_nano_per_wh, fixed.fee_nano_per_wh)
@@ -101,7 +103,7 @@ def slot_rates(ctx: Context, market: Market, at_s: int) -> Rates:
 
 def fix_rates(ctx: Context, market: Market, slot_start_s: int) -> None:
     """Store a copy of a slot's rates when the slot is first used. The day's tariff is then final."""
-    if ctx.rules_version >= 2:
+    if ctx.rules_version >= SLOT_RATES_FIXED:
         grid, feed_in, fee = slot_rates(ctx, market, slot_start_s)
         fixed = SlotRates(grid_nano_per_wh=grid, feed_in_nano_per_wh=feed_in, fee_nano_per_wh=fee)
         ctx.state.put(keys.rates(market.market_id, slot_start_s), fixed)

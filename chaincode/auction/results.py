@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
+from chaincode.api.versions import BOOK_RESULTS_ANNOUNCED
 from chaincode.auction.messages import BookResults, HomeResult, RequestResults
 from chaincode.auction.records import Exposure, Offer, Request, Side
 
@@ -29,7 +30,7 @@ def results_of(exposures: Iterable[Exposure]) -> Iterator[HomeResult]:
 
 def announce_book(ctx: Context, market_id: str, slot_start_s: int) -> None:
     """Emit the homes' results of a settled order book as events. Emit nothing if there are no results."""
-    if ctx.rules_version < 2:
+    if ctx.rules_version < BOOK_RESULTS_ANNOUNCED:
         return
     exposures = ctx.state.range(Exposure, "exposure", market_id, api_keys.number(slot_start_s))
     homes = list(results_of(each for _, each in exposures))
@@ -40,6 +41,6 @@ def announce_book(ctx: Context, market_id: str, slot_start_s: int) -> None:
 
 def announce_request(ctx: Context, market_id: str, closed: Request, offers: Iterable[Offer]) -> None:
     """Emit a closed request with the offers that it has accepted."""
-    if ctx.rules_version >= 2:
+    if ctx.rules_version >= BOOK_RESULTS_ANNOUNCED:
         accepted = [offer for offer in offers if offer.accepted_wh]
         ctx.emit("request_results", RequestResults(market_id=market_id, request=closed, accepted=accepted))

@@ -11,6 +11,7 @@ from itertools import islice
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.records import decode
+from chaincode.api.versions import OLD_RECORDS_DROPPED
 from chaincode.auction import keys
 from chaincode.auction.errors import SlotDropped
 from chaincode.auction.messages import MarketDay
@@ -31,7 +32,7 @@ def note_day(ctx: Context, market_id: str, slot_start_s: int) -> None:
     A day that was begun under rules 1 stays, because no events tell its results.
     """
     day = slot_start_s // DAY_S
-    if ctx.rules_version < 2 or ctx.state.exists(keys.day(market_id, day)):
+    if ctx.rules_version < OLD_RECORDS_DROPPED or ctx.state.exists(keys.day(market_id, day)):
         return
     if not _has_any(ctx, "exposure", market_id, day):
         ctx.state.put(keys.day(market_id, day), TradingDay(status=DayStatus.KEPT))

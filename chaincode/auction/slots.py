@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, InvalidArgument
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import TRADES_BILLED_BY_METER
 from chaincode.auction import keys, markets, prices, retention
 from chaincode.auction.errors import BookClosed, OtherSide, TooManyOrders
 from chaincode.auction.messages import ClearSlot, SlotRef
@@ -182,7 +183,7 @@ def record_trade(ctx: Context, party_id: str, slot: range, bought_wh: int, *, pa
 def record_prepaid(ctx: Context, market: Market, party_id: str, slot: range, prepaid: Prepaid) -> None:
     """Tell `metering` what a trade has paid to the home's own utility, which bills by the meter."""
     if (
-        ctx.rules_version >= 2
+        ctx.rules_version >= TRADES_BILLED_BY_METER
         and any(prepaid)
         and organisation_of(party_id) == organisation_of(market.utility)
     ):

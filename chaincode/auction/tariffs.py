@@ -5,6 +5,7 @@ from itertools import islice
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound
 from chaincode.api import keys as api_keys
 from chaincode.api.records import require_per_slot
+from chaincode.api.versions import NEGATIVE_PRICES_ALLOWED, OLD_RECORDS_DROPPED
 from chaincode.auction import keys
 from chaincode.auction.errors import SlotDropped, TariffTooHigh
 from chaincode.auction.markets import load_market, require_utility
@@ -33,7 +34,7 @@ def read_tariff(ctx: Context, request: SlotRef) -> Tariff:
     SlotDropped : the day lies more than 90 days back, and this is not an archive node
     """
     found = find_tariff(ctx, request.market_id, request.slot_start_s)
-    is_old = ctx.rules_version >= 2 and request.slot_start_s < _kept_from_s(ctx)
+    is_old = ctx.rules_version >= OLD_RECORDS_DROPPED and request.slot_start_s < _kept_from_s(ctx)
     if found is None and is_old and not ctx.recalls():
         raise SlotDropped(slot_start_s=request.slot_start_s, kept_days=TARIFF_KEPT_DAYS)
     if found is None:
@@ -75,7 +76,7 @@ def set_tariff(ctx: Context, request: SetTariff) -> Tariff:
             raise AlreadyExists(key=f"auction:{keys.tariff(market.market_id, other.day_start_s)}")
     _check_prices(ctx, tariff, slots=tariff.day_s // market.slot_s)
     # WRITE
-    if ctx.rules_version >= 2:
+    if ctx.rules_version >= OLD_RECORDS_DROPPED:
         _drop_old(ctx, market.market_id)
     ctx.state.put(keys.tariff(market.market_id, tariff.day_start_s), tariff)
     ctx.emit("tariff_set", TariffSet(market_id=request.market_id, day_start_s=request.day_start_s))
@@ -102,7 +103,7 @@ def _near(ctx: Context, market_id: str, at_s: int) -> list[Tariff]:
 
 def _has_begun(ctx: Context, market: Market, day: Tariff) -> bool:
     """Tell whether any slot of a day has had an order, request or offer, or may have been dropped."""
-    if ctx.rules_version >= 2 and day.day_start_s < ctx.block_time_s - KEPT_DAYS * DAY_S:
+    if ctx.rules_version >= OLD_RECORDS_DROPPED and day.day_start_s < ctx.block_time_s - KEPT_DAYS * DAY_S:
         return True
     starts = range(day.day_start_s, day.end_s, market.slot_s)
     return any(ctx.state.exists(keys.slot(market.market_id, start_s)) for start_s in starts)
@@ -118,7 +119,7 @@ def _check_prices(ctx: Context, tariff: Tariff, *, slots: int) -> None:
         raise InvalidArgument(reason="fee_nano_per_wh must not be below zero")
     if max(*grid, *fee) > highest:
         raise TariffTooHigh(highest_nano_per_wh=highest)
-    if ctx.rules_version >= 2:
+    if ctx.rules_version >= NEGATIVE_PRICES_ALLOWED:
         if max(map(abs, (*grid, *feed_in))) > highest:
             raise TariffTooHigh(highest_nano_per_wh=highest)
         return

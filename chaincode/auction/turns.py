@@ -9,6 +9,7 @@ from itertools import islice
 
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
+from chaincode.api.versions import REQUESTS_CLOSE_IN_TURN
 from chaincode.auction import keys
 from chaincode.auction.messages import RequestRef
 from chaincode.auction.records import MAX_ORDERS_OF_HOME, Request
@@ -16,7 +17,7 @@ from chaincode.auction.records import MAX_ORDERS_OF_HOME, Request
 
 def schedule_closing(ctx: Context, asked: Request, due: RequestRef) -> None:
     """Set the timer that closes a request, or queue the request if its home has too many timers."""
-    if ctx.rules_version < 3:
+    if ctx.rules_version < REQUESTS_CLOSE_IN_TURN:
         ctx.schedule(asked.until_s, "close_request", due)
     elif _has_turn(ctx, asked):
         _set_timer(ctx, asked, due)
@@ -27,7 +28,8 @@ def schedule_closing(ctx: Context, asked: Request, due: RequestRef) -> None:
 def pass_turn(ctx: Context, closed: Request) -> None:
     """After a request has closed, set the timer for the first request in the same home's queue."""
     key = keys.timed(closed.party_id, closed.until_s, closed.request_id)
-    if ctx.rules_version < 3 or not ctx.state.exists(key):  # a request from earlier rules has no such key
+    # A request that was made under earlier rules has no such key.
+    if ctx.rules_version < REQUESTS_CLOSE_IN_TURN or not ctx.state.exists(key):
         return
     ctx.state.delete(key)
     if (first := next(ctx.state.range(RequestRef, "queued", closed.party_id), None)) is not None:

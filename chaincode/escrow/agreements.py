@@ -14,6 +14,7 @@ from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Record
 from chaincode.api import keys as api_keys
 from chaincode.api.records import EnergyWh, HexDigest, PartyId, PositiveAmountNano, TimeS
+from chaincode.api.versions import AGREEMENTS_EXPIRE_IN_BATCHES
 from chaincode.escrow import keys
 from wattloom import DAY_S
 
@@ -67,7 +68,7 @@ def deploy(ctx: Context, request: Deploy) -> Agreement:
         raise InvalidArgument(reason="expires_at_s must be within the next 30 days")
     agreement = Agreement(agreement_id=ctx.tx_id, payee=ctx.caller.party_id, terms=request)
     ctx.state.put(keys.agreement(agreement.agreement_id), agreement)
-    if ctx.rules_version >= 3:
+    if ctx.rules_version >= AGREEMENTS_EXPIRE_IN_BATCHES:
         _await_expiry(ctx, agreement)
     else:
         ctx.schedule(request.expires_at_s, "refund", AgreementRef(agreement_id=agreement.agreement_id))
@@ -91,7 +92,8 @@ def pay(ctx: Context, request: AgreementRef) -> Agreement:
     transfers.lock_own(ctx, ctx.caller.party_id, agreement.terms.amount_nano)
     paid: Agreement = replace(agreement, payer=ctx.caller.party_id)
     ctx.state.put(key, paid)
-    if ctx.rules_version >= 3:  # so that the refund does not wait for the seller's other agreements
+    # The buyer gets a timer too, so that the refund does not wait for the seller's other agreements.
+    if ctx.rules_version >= AGREEMENTS_EXPIRE_IN_BATCHES:
         _await_expiry(ctx, paid)
     ctx.emit("agreement_paid", paid)
     return paid

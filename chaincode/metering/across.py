@@ -8,6 +8,7 @@ whose partner failed, so a miss counts against every organisation on the other s
 from collections.abc import Sequence
 
 from chaincode.api import Context, Int64Array
+from chaincode.api.versions import MISSED_DELIVERIES_SETTLED
 from chaincode.metering import firm_trades, keys
 from chaincode.metering.by_meter import let_down_wh
 from chaincode.metering.kept import load_period
@@ -41,7 +42,7 @@ def record_missed(ctx: Context, period: Period, sums: Sums) -> None:
             ctx.state.put(key, missed)
         elif ctx.state.exists(key):
             ctx.state.delete(key)
-    if ctx.rules_version >= 3:
+    if ctx.rules_version >= MISSED_DELIVERIES_SETTLED:
         settle_let_down(ctx, period, sums)
 
 

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from chaincode.accounts import issuing, transfers
 from chaincode.api import Context, Int64Array
 from chaincode.api.keys import SEPARATOR, prefix_range
+from chaincode.api.versions import EARNINGS_AWAIT_MEASURED_BILL
 from chaincode.governance.rules import market_rules
 from chaincode.metering import gain_caps, keys
 from chaincode.metering.records import NOTHING, HomeDay, Traded, Trades
@@ -173,14 +174,14 @@ def _hold(ctx: Context, party_id: str, day: int, amount_nano: int) -> None:
 
 def free_earnings(ctx: Context, due: HomeDay) -> None:
     """Release the rest of a day's held earnings, once the waiting time for its readings is over."""
-    ctx.take_work(FREE_WORK + AWAIT_WORK * (ctx.rules_version >= 3))
+    ctx.take_work(FREE_WORK + AWAIT_WORK * (ctx.rules_version >= EARNINGS_AWAIT_MEASURED_BILL))
     if (until_s := _free_unless_awaited(ctx, due.party_id, due.day)) is not None:
         ctx.schedule(until_s, "free_earnings", due)
 
 
 def free_after_bill(ctx: Context, party_id: str, slots: range) -> None:
     """After a late bill, release the remaining earnings that were held only because the bill was missing."""
-    if ctx.rules_version >= 3:
+    if ctx.rules_version >= EARNINGS_AWAIT_MEASURED_BILL:
         over_s = ctx.block_time_s - market_rules(ctx).hold_s
         for day in days_of(slots):
             if (day + 1) * DAY_S < over_s:
@@ -192,7 +193,8 @@ def _free_unless_awaited(ctx: Context, party_id: str, day: int) -> int | None:
 
     Returns the time until which they wait, or None if they were released.
     """
-    traded = ctx.state.find(keys.traded(party_id, day), Traded) if ctx.rules_version >= 3 else None
+    may_wait = ctx.rules_version >= EARNINGS_AWAIT_MEASURED_BILL
+    traded = ctx.state.find(keys.traded(party_id, day), Traded) if may_wait else None
     until_s = _awaited_until_s(ctx, party_id, day, traded) if traded and traded.held_nano else None
     if until_s is None:
         _free_held(ctx, party_id, day, most_nano=None)
@@ -208,7 +210,9 @@ def _awaited_until_s(ctx: Context, party_id: str, day: int, traded: Traded) -> i
 
 def hold_refund(ctx: Context, party_id: str, slots: range, refund_nano: int) -> None:
     """Hold the earnings that a corrected bill refunds, if a bill by a measured reading is still awaited."""
-    for day in days_of(slots) if ctx.rules_version >= 3 and refund_nano > 0 else ():
+    if ctx.rules_version < EARNINGS_AWAIT_MEASURED_BILL or refund_nano <= 0:
+        return
+    for day in days_of(slots):
         traded = ctx.state.find(keys.traded(party_id, day), Traded) or Traded()
         part_nano = min(refund_nano, sum(max(-nano, 0) for nano in traded.paid_nano) - traded.held_nano)
         if part_nano > 0 and _awaited_until_s(ctx, party_id, day, traded) is not None:

@@ -10,6 +10,7 @@ from collections.abc import Collection, Sequence
 
 from chaincode.api import Context
 from chaincode.api.records import decode, organisation_of
+from chaincode.api.versions import GAINS_CAPPED
 from chaincode.metering import keys
 from chaincode.metering.kept import closes_s, require_kept
 from chaincode.metering.records import MAX_SLOTS, Creditor, GainCap, HomeBill, Period, PeriodRef, Quality
@@ -25,14 +26,14 @@ def record(ctx: Context, period: Period, cap: GainCap | None) -> None:
     if cap is not None:
         ctx.state.put(keys.gain_cap(period.organisation, period.slot_start_s), cap)
         ctx.state.put(latest, Creditor(utility=period.utility))
-    elif ctx.rules_version >= 3 and ctx.state.exists(latest):
+    elif ctx.rules_version >= GAINS_CAPPED and ctx.state.exists(latest):
         ctx.state.delete(latest)
 
 
 def forget(ctx: Context, period: Period) -> None:
     """Delete the cap of a cancelled period."""
     key = keys.gain_cap(period.organisation, period.slot_start_s)
-    if ctx.rules_version >= 3 and ctx.state.exists(key):
+    if ctx.rules_version >= GAINS_CAPPED and ctx.state.exists(key):
         ctx.state.delete(key)
 
 
@@ -52,7 +53,7 @@ def creditor_of(ctx: Context, party_id: str) -> str | None:
 
     Any contract may call this with its own context.
     """
-    if ctx.rules_version < 3:
+    if ctx.rules_version < GAINS_CAPPED:
         return None
     found = ctx.within("metering").state.find(keys.creditor(organisation_of(party_id)), Creditor)
     return None if found is None else found.utility
@@ -64,7 +65,7 @@ def caps_differ(ctx: Context, organisations: Collection[str], slots: range) -> b
     For slots in which an organisation has not opened a period yet, its latest choice counts. Any contract may
     call this with its own context.
     """
-    if ctx.rules_version < 3 or len(organisations) < 2:
+    if ctx.rules_version < GAINS_CAPPED or len(organisations) < 2:
         return False
     metering = ctx.within("metering")
     return len({each for name in sorted(organisations) for each in _has_caps(metering, name, slots)}) > 1

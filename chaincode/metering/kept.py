@@ -1,6 +1,7 @@
 """Reading periods that may have been archived, so that a dropped record is not mistaken for a missing one."""
 
 from chaincode.api import Context
+from chaincode.api.versions import PERIODS_OPENED_LATE
 from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive, ArchivePhase
 from chaincode.metering.errors import Archived
@@ -31,5 +32,5 @@ def load_period(ctx: Context, organisation: str, slot_start_s: int) -> Period:
 def closes_s(ctx: Context, period: Period) -> int:
     """Return the deadline for a period's readings and bills, which is later if it was opened late."""
     key = keys.late(period.organisation, period.slot_start_s)
-    late = ctx.state.find(key, LateWindow) if ctx.rules_version >= 3 else None
+    late = ctx.state.find(key, LateWindow) if ctx.rules_version >= PERIODS_OPENED_LATE else None
     return (late or period).closes_s

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Forbidden, Int64Array, InvalidArgument
 from chaincode.api.records import organisation_of, require_per_slot
+from chaincode.api.versions import TRADES_BILLED_BY_METER
 from chaincode.governance.rules import market_rules, require_within_horizon
 from chaincode.metering import gain_caps, keys
 from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PricesFinal, PriceTooHigh, SessionBound
@@ -63,7 +64,7 @@ def period_of(ctx: Context, request: OpenPeriod, *, previous_end_s: int) -> Peri
         wait_s=request.wait_s,
         correct_s=request.correct_s,
         previous_end_s=previous_end_s,
-        by_meter=True if ctx.rules_version >= 2 else UNSET,
+        by_meter=True if ctx.rules_version >= TRADES_BILLED_BY_METER else UNSET,
         provisional=request.provisional or UNSET,
         tariff_digest=request.tariff_digest,
     )

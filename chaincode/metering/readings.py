@@ -6,6 +6,7 @@ see `identity.existence.receipts.reading_digest`.
 
 from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import SIGNED_READINGS_WITHDRAWABLE
 from chaincode.metering import keys
 from chaincode.metering.errors import MeterSignatureRefused, NotYetDelivered, WindowClosed
 from chaincode.metering.kept import closes_s, load_period
@@ -37,10 +38,11 @@ def commit_readings(ctx: Context, request: CommitReadings) -> None:
     check_time(ctx, period)
     checked = [(each, _check(ctx, period, each)) for each in request.readings]
     # WRITE
+    may_restore = ctx.rules_version >= SIGNED_READINGS_WITHDRAWABLE and ctx.caller.role == METER_AGENT
     for each, quality in checked:
         key = keys.commitment(each.party_id, period.slot_start_s, quality)
         ctx.state.put(key, Commitment(digest=each.digest))
-        is_restored = ctx.rules_version >= 3 and quality is Quality.SIGNED and ctx.caller.role == METER_AGENT
+        is_restored = may_restore and quality is Quality.SIGNED
         if is_restored and ctx.state.exists(withdrawn := keys.withdrawn(each.party_id, period.slot_start_s)):
             ctx.state.delete(withdrawn)
 

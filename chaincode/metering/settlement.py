@@ -11,6 +11,15 @@ from chaincode.accounts import transfers
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.api import Context, Forbidden, InvalidArgument
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import (
+    BILLS_NAME_THEIR_SOURCES,
+    BILLS_PAID_IN_BATCHES,
+    DUES_RESERVED,
+    EARNINGS_AWAIT_MEASURED_BILL,
+    MEASURED_READINGS_WITHDRAWABLE,
+    SIGNED_READINGS_WITHDRAWABLE,
+    UNPAID_BILLS_RETRIED,
+)
 from chaincode.governance.rules import market_rules
 from chaincode.metering import across, firm_trades, keys
 from chaincode.metering.by_meter import kept_wh
@@ -132,7 +141,7 @@ def _note_due(ctx: Context, bill: HomeBill) -> None:
 
     The home then cannot give that money away, for example after it has paid its invoice.
     """
-    if ctx.rules_version >= 3:
+    if ctx.rules_version >= DUES_RESERVED:
         transfers.set_due(ctx, bill.party_id, bill.slot_start_s, bill.due_nano, may_add=_is_capped(ctx, bill))
 
 
@@ -147,7 +156,7 @@ def _is_scheduled(ctx: Context, bill: HomeBill) -> bool:
 def _schedule(ctx: Context, period: Period, homes: list[str]) -> None:
     """Schedule the timers that pay the homes' bills."""
     at_s, start_s = max(period.pays_s, ctx.block_time_s), period.slot_start_s
-    if ctx.rules_version < 2:
+    if ctx.rules_version < BILLS_PAID_IN_BATCHES:
         for party_id in homes:
             ctx.schedule(at_s, "reconcile", HomePeriod(party_id=party_id, slot_start_s=start_s))
         return
@@ -175,7 +184,7 @@ def reconcile_bills(ctx: Context, due: DueBills) -> None:
 
 
 def _retry_tomorrow(ctx: Context, owed: HomeBill) -> None:
-    if owed.due_nano and ctx.rules_version >= 3:
+    if owed.due_nano and ctx.rules_version >= UNPAID_BILLS_RETRIED:
         due = UnpaidBill(party_id=owed.party_id, slot_start_s=owed.slot_start_s, version=owed.version)
         ctx.schedule(ctx.block_time_s + DAY_S, "pay_rest", due)
 
@@ -301,7 +310,7 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
         amount_nano=stated.amount_nano,
         paid_nano=0 if before is None else before.paid_nano,
     )
-    if ctx.rules_version < 2:
+    if ctx.rules_version < BILLS_NAME_THEIR_SOURCES:
         return bill
     days = firm_trades.days_of(period.starts())
     traded_days = [day for day in days if ctx.state.exists(keys.traded(stated.party_id, day))]
@@ -321,9 +330,11 @@ def _still_vouched(ctx: Context, bill: HomeBill | None) -> Quality:
     """Return the quality of a bill's reading, or `STATED` if the reading's hash has been withdrawn."""
     if bill is None:
         return Quality.STATED
-    if bill.quality is Quality.STATED or ctx.rules_version < (3 if bill.quality is Quality.SIGNED else 2):
+    is_signed = bill.quality is Quality.SIGNED
+    withdrawable_since = SIGNED_READINGS_WITHDRAWABLE if is_signed else MEASURED_READINGS_WITHDRAWABLE
+    if bill.quality is Quality.STATED or ctx.rules_version < withdrawable_since:
         return bill.quality
-    if bill.quality is Quality.SIGNED and ctx.state.exists(keys.withdrawn(bill.party_id, bill.slot_start_s)):
+    if is_signed and ctx.state.exists(keys.withdrawn(bill.party_id, bill.slot_start_s)):
         return Quality.STATED  # otherwise the home could submit the signature again and block all bills
     is_vouched = ctx.state.exists(keys.commitment(bill.party_id, bill.slot_start_s, bill.quality))
     return bill.quality if is_vouched else Quality.STATED
@@ -354,7 +365,9 @@ def _awaiting_reading(ctx: Context, owed: HomeBill) -> Period | None:
     The estimate may come from the home itself. While it can be replaced, the home is therefore refunded no
     more than it has paid.
     """
-    if ctx.rules_version < 3 or owed.quality is not Quality.STATED or not _is_capped(ctx, owed):
+    if ctx.rules_version < EARNINGS_AWAIT_MEASURED_BILL:
+        return None
+    if owed.quality is not Quality.STATED or not _is_capped(ctx, owed):
         return None
     period = ctx.state.find(keys.period(organisation_of(owed.party_id), owed.slot_start_s), Period)
     return period if period is not None and ctx.block_time_s <= closes_s(ctx, period) else None

@@ -7,6 +7,7 @@ from msgspec import UNSET, UnsetType
 
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound, Page
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import MOVES_REVERSIBLE
 from chaincode.registry import keys
 from chaincode.registry.clients import acting_client, bind, require_overseer, require_own, unbind
 from chaincode.registry.records import (
@@ -198,7 +199,7 @@ def move_out(ctx: Context, request: HomeId) -> None:
     # WRITE
     ctx.state.delete(keys.home(request.party_id))
     client_id = NO_CERTIFICATE if bound is None else bound.client_id
-    _remember(ctx, home, client_id=client_id if ctx.rules_version >= 2 else UNSET)
+    _remember(ctx, home, client_id=client_id if ctx.rules_version >= MOVES_REVERSIBLE else UNSET)
     if installation is not None:
         ctx.state.delete(keys.home_meter(request.party_id))
         ctx.state.delete(keys.installed(installation.lfdi))

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context
 from chaincode.api import keys as key_parts
+from chaincode.api.versions import SERVICES_COUNT_ALL_HOMES
 from chaincode.metering import keys as metering_keys
 from chaincode.metering.connection import hourly_limit_wh
 from chaincode.metering.records import Period
@@ -176,7 +177,10 @@ def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wan
             free.append(member)
     offered_w = sum(member.power_w for member in free)
     taken_w, least_w = min(wanted_w or offered_w, offered_w), event.terms.least_w
-    if taken_w < offered_w and load_rules(ctx, event.organisation, event.programme_id).rules_version >= 3:
+    if (
+        taken_w < offered_w
+        and load_rules(ctx, event.organisation, event.programme_id).rules_version >= SERVICES_COUNT_ALL_HOMES
+    ):
         ctx.state.put(_wanted_key(event.ref), Wanted(power_w=taken_w))
         powers = [max(min(member.power_w, taken_w), least_w) for member in free]
         offered_w = max(taken_w, len(free) * least_w)

@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts import transfers
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, NotFound
+from chaincode.api.versions import SERVICES_COUNT_ALL_HOMES
 from chaincode.metering.connection import hourly_limit_wh
 from chaincode.services import keys
 from chaincode.services.errors import OutsideTerms, ServicesFull
@@ -73,7 +74,7 @@ def open_programme(ctx: Context, request: OpenProgramme) -> Programme:
         organisation=organisation, programme_id=request.programme_id, buyer=ctx.caller.party_id, terms=terms
     )
     ctx.state.put(key, programme)
-    if ctx.rules_version >= 3:
+    if ctx.rules_version >= SERVICES_COUNT_ALL_HOMES:
         rules = ProgrammeRules(rules_version=ctx.rules_version)
         ctx.state.put(keys.rules(organisation, request.programme_id), rules)
     ctx.state.put(keys.book(organisation), replace(book, programmes=[*book.programmes, request.programme_id]))

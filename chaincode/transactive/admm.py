@@ -62,15 +62,20 @@ def update_exchange(
     pooled = [sum(slot) for slot in zip(*relaxed, strict=True)]
     following = [next_p_hat(row, pooled, index=index, homes=homes) for index, row in enumerate(relaxed)]
     return ExchangeUpdate(
-        mu=[
-            price + round_half_up(rho_nano * total, homes * PRODUCT_IN_PICO_PER_KWH)
-            for price, total in zip(mu, pooled, strict=True)
-        ],
+        mu=next_exchange_prices(mu, pooled, rho_nano=rho_nano, homes=homes),
         pooled=pooled,
         anchors=following,
         primal_squared=sum(sum(slot) ** 2 for slot in zip(*decisions, strict=True)),
         moves_squared=sum(_distance_squared(new, old) for new, old in zip(following, anchors, strict=True)),
     )
+
+
+def next_exchange_prices(mu: Numbers, pooled: Numbers, *, rho_nano: int, homes: int) -> list[int]:
+    """Return mu', the dual update: a slot's price rises if the homes want to buy more than they sell."""
+    return [
+        price + round_half_up(rho_nano * total, homes * PRODUCT_IN_PICO_PER_KWH)
+        for price, total in zip(mu, pooled, strict=True)
+    ]
 
 
 def relax_trades(trades: Numbers, anchor: Numbers, fifths: int) -> list[int]:

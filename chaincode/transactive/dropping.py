@@ -3,6 +3,7 @@
 from msgspec.structs import replace
 
 from chaincode.api import Context, Int64Array
+from chaincode.api.versions import OLD_RECORDS_DROPPED
 from chaincode.transactive import keys, limits
 from chaincode.transactive.errors import SessionDropped
 from chaincode.transactive.messages import BillsDropped, SessionId
@@ -16,7 +17,7 @@ BILLS_IN_EVENT = 100
 
 def drop_later(ctx: Context, session: Session) -> None:
     """Schedule the timer that drops a newly settled session, five weeks after its delivery."""
-    if ctx.rules_version >= 2:
+    if ctx.rules_version >= OLD_RECORDS_DROPPED:
         due = SessionId(session_id=session.session_id)
         ctx.schedule(session.terms.delivery().stop + KEPT_SETTLED_S, "drop_session", due)
 

@@ -17,9 +17,10 @@ from msgspec.structs import asdict, replace
 
 from chaincode.api import Context, Int64Array, InvalidArgument
 from chaincode.api.records import INT64_MIN
+from chaincode.api.versions import MASKING_KEYS_CHECKED
 from chaincode.metering.connection import HOUR_S
 from chaincode.transactive import congestion, dropping, hosted, keys, rounds, sessions
-from chaincode.transactive.admm import Residuals
+from chaincode.transactive.admm import Residuals, next_exchange_prices
 from chaincode.transactive.errors import (
     AlreadyJoined,
     AlreadySubmitted,
@@ -58,7 +59,6 @@ from chaincode.transactive.records import Phase, Prices, Progress, Roster, Sessi
 from chaincode.transactive.rounding import (
     NANO_KWH_PER_WH,
     PICO_PER_KWH_IN_NANO_PER_WH,
-    PRODUCT_IN_PICO_PER_KWH,
     clamp,
     round_half_up,
 )
@@ -152,7 +152,7 @@ def join_masked(ctx: Context, request: JoinMasked) -> Receipt:
         raise AlreadyJoined(session_id=session_id)
     if ctx.state.exists(keys.circling(session_id)):
         raise InvalidArgument(reason="the session is in circles: call join_circle")
-    if ctx.rules_version >= 3 and len(_invited(session, masking)) > 1:
+    if ctx.rules_version >= MASKING_KEYS_CHECKED and len(_invited(session, masking)) > 1:
         require_usable(request.public_key)
     # WRITE
     masking = replace(masking, public_keys=masking.public_keys | {party_id: request.public_key})
@@ -445,5 +445,5 @@ def _next_prices(
     mu: Int64Array, pooled: Int64Array, terms: Terms, *, rho_nano: int, homes: int
 ) -> Int64Array:
     cap = terms.price_cap_nano_per_wh * PICO_PER_KWH_IN_NANO_PER_WH
-    steps = (round_half_up(rho_nano * total, homes * PRODUCT_IN_PICO_PER_KWH) for total in pooled)
-    return Int64Array(clamp(price + step, -cap, cap) for price, step in zip(mu, steps, strict=True))
+    prices = next_exchange_prices(mu, pooled, rho_nano=rho_nano, homes=homes)
+    return Int64Array(clamp(price, -cap, cap) for price in prices)

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Int64Array
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import WITHDRAWALS_PAID_FROM_OWN_MONEY
 from chaincode.metering import firm_trades, gain_caps, periods
 from chaincode.metering.records import PeriodRef
 from chaincode.transactive import dropping, keys, limits, sessions
@@ -180,7 +181,7 @@ def pay_withdrawals(ctx: Context, session: Session, trades: Sequence[Trade]) -> 
 
 def _own_money(ctx: Context, session: Session, traded_nano: Sequence[int]) -> list[int | None]:
     """Return each home's own money, without credit, after paying for its trades; None if credit may pay."""
-    if ctx.rules_version < 3:
+    if ctx.rules_version < WITHDRAWALS_PAID_FROM_OWN_MONEY:
         return [None] * len(traded_nano)
     return [
         transfers.spare_nano(

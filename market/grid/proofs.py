@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from datetime import tzinfo
 
 from chaincode.api.records import split_party
-from chaincode.api.versions import NEWEST_RULES
+from chaincode.api.versions import NEWEST_RULES, SERVICES_COUNT_ALL_HOMES
 from chaincode.services import delivery
 from chaincode.services.messages import Delivery, Prove
 from chaincode.services.records import GridEvent, Netting, Promise
@@ -46,11 +46,12 @@ def make_proof(
             deliveries.append(Delivery(party_id=promise.party_id, delivered_wh=delivered_wh))
     gave_wh = {split_party(each.party_id)[1]: each.delivered_wh for each in deliveries}
     measured = {home: (baselines[home], metered_wh[home]) for home in baselines.keys() & metered_wh.keys()}
-    below_wh = _below_wh(event, measured, gave_wh, zone, allows_weather=rules_version >= 3)
+    allows_weather = rules_version >= SERVICES_COUNT_ALL_HOMES
+    below_wh = _below_wh(event, measured, gave_wh, zone, allows_weather=allows_weather)
     # Homes of the programme are also netted by themselves, or a town's calm evening would hide any of them.
     own_wh = {home: below_wh.get(home, 0) for home in promised}
     # Cap each home's extra load at the largest delivery of one home, and in `own_wh` at its own promise.
-    if rules_version >= 3:
+    if rules_version >= SERVICES_COUNT_ALL_HOMES:
         given_wh = max([0, *(below_wh[home] for home, wh in gave_wh.items() if any(wh))])
         below_wh = Counter({home: max(wh, -given_wh) for home, wh in below_wh.items()})
         own_wh = {

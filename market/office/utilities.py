@@ -14,6 +14,7 @@ from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.errors import IssuingLimitReached, LessOwed
 from chaincode.accounts.records import Debt, DebtLine, PageOfOrganisations
 from chaincode.api import AlreadyExists
+from chaincode.api.versions import DEBTS_ITEMISED
 from market.units import NANO, money
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
@@ -129,7 +130,7 @@ def month_after(month: date) -> date:
 def read_month(client: Client, organisation: str, month: date | None = None) -> UtilitiesMonth:
     """Return the statements of a month, or of the running one; raise `UtilitiesError` or `ClientError`."""
     ledger = client.describe()
-    if ledger.rules_version < 3:
+    if ledger.rules_version < DEBTS_ITEMISED:
         raise UtilitiesError("statements between utilities need rules 3; the members vote to take them up")
     today = datetime.fromtimestamp(ledger.block_time_s, UTC).date()
     first = (month or today).replace(day=1)

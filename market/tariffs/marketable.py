@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from chaincode.api.versions import NEGATIVE_PRICES_ALLOWED
 from chaincode.governance.records import MarketRules
 from market.local_time import Ints, day_start_s
 from market.tariffs.charges import CENT_PER_KWH, ChargePart, EnergyFrom, Rate, by_name
@@ -97,7 +98,7 @@ def needs_rules_2(tariff: Tariff) -> bool:
 
 def require_rules(tariff: Tariff, rules_version: int) -> None:
     """Raise `TariffError` if a ledger's rules cannot take a tariff."""
-    if rules_version < 2 and needs_rules_2(tariff):
+    if rules_version < NEGATIVE_PRICES_ALLOWED and needs_rules_2(tariff):
         problem = "spot prices, and a feed-in price above what a neighbour's energy is worth, need rules 2"
         raise TariffError(f"{tariff.name}: {problem}; let the network's members vote for them")
 

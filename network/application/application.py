@@ -10,9 +10,10 @@ from chaincode.api.context import Block, Caller, MarketClock, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError, InvalidArgument
 from chaincode.api.execution import LEDGER, apply, earliest_timer_s, resolve
-from chaincode.api.recall import FIRST_DROPPING_RULES, Recall
+from chaincode.api.recall import Recall
 from chaincode.api.records import decode, encode
 from chaincode.api.state import Overlay, Reader
+from chaincode.api.versions import OLD_RECORDS_DROPPED
 from chaincode.genesis import CLOCK, GenesisState, write_genesis
 from chaincode.governance import consensus
 from chaincode.governance.consensus import ConsensusLimits
@@ -174,7 +175,7 @@ class Application:
         self._pending = _Pending(facts, prepared, executed)
         if self.keeps_dropped:
             goes_on = any(entry.contract != LEDGER for entry in app_state.carried)
-            write_kept(batch, Kept(0, is_whole=not goes_on or rules.version < FIRST_DROPPING_RULES))
+            write_kept(batch, Kept(0, is_whole=not goes_on or rules.version < OLD_RECORDS_DROPPED))
         return self.commit(batch)
 
     def check(self, raw: bytes) -> SignedTransaction:
@@ -462,7 +463,7 @@ class Application:
         if not self.keeps_dropped:
             with self._store.batch() as batch:
                 forget_dropped(batch)
-        elif is_behind and self._facts.rules.version < FIRST_DROPPING_RULES:
+        elif is_behind and self._facts.rules.version < OLD_RECORDS_DROPPED:
             with self._store.batch() as batch:
                 write_kept(batch, Kept(self._world.height, is_whole=True))
 

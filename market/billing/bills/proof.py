@@ -17,6 +17,7 @@ from msgspec import UNSET, Meta, UnsetType
 from chaincode.api import NotFound, Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.api.state import MAX_PAGE
+from chaincode.api.versions import GRID_SERVICES_OFFERED, OLD_RECORDS_DROPPED
 from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive, ArchivePhase
 from chaincode.metering.errors import Archived
@@ -256,7 +257,7 @@ class _Wanted:
 
 def _dropped_periods(client: Client, statements: Sequence[Statement]) -> set[PeriodRef]:
     """Return the organisation's periods that have been archived and removed from the ledger's state."""
-    if not statements or client.describe().rules_version < 2:
+    if not statements or client.describe().rules_version < OLD_RECORDS_DROPPED:
         return set()
     asked = PageOfPeriods(organisation=statements[0].period.organisation, limit=MAX_PAGE)
     archives = list_all(client, "metering:list_archives", asked, Archive)
@@ -277,7 +278,7 @@ def _keys_of(period: Period, bill: HomeBill) -> list[str]:
 
 def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
     """Yield the state keys of the grid events, and the home's promises, that paid or charged the home."""
-    if not statements or client.describe().rules_version < 2:
+    if not statements or client.describe().rules_version < GRID_SERVICES_OFFERED:
         return
     home, starts = statements[0].party_id, {each.slot_start_s for each in statements}
     asked = PageOfEvents(organisation=statements[0].period.organisation, from_s=min(starts))

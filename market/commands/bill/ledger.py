@@ -9,6 +9,7 @@ import typer
 from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.api.versions import TARIFFS_SEALED
 from chaincode.metering.records import GainCap, Period, PeriodRef
 from chaincode.registry.membership import claimed_organisation
 from identity import files
@@ -109,7 +110,7 @@ def open_period(
         request = replace(request, gain_cap=GainCap())
 
     async def submit(client: AsyncClient) -> Period:
-        is_sealed = (await client.describe()).rules_version >= 2
+        is_sealed = (await client.describe()).rules_version >= TARIFFS_SEALED
         whole = replace(request, tariff_digest=digest_of(seal(terms, first, days))) if is_sealed else request
         return (await client.submit("metering:open_period", whole, Period)).result
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from chaincode.accounts.errors import IssuingLimitReached
 from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import AlreadyExists, Int64Array
+from chaincode.api.versions import OFFICIAL_SPLITS_BILLED
 from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.late_periods import OLDEST_S
 from chaincode.metering.records import MAX_HOMES, PageOfPeriod
@@ -49,7 +50,6 @@ from network.client import AsyncClient, Refused, list_all_async, whole
 AT_ONCE, BILLS_AT_ONCE = 50, 250
 """Accounts that are opened together, and bills in one transaction."""
 
-SPLIT_RULES: Final = 3
 
 NO_VALUES: Final = "values are missing; import the grid operator's file"
 TOO_OLD: Final = "the month began more than five years ago; set a later first_invoiced_month in market.toml"
@@ -151,7 +151,7 @@ async def make_split_bills(
     ------
     BillingError : the ledger's rules are too old
     """
-    if (await _client(office).describe()).rules_version < SPLIT_RULES:
+    if (await _client(office).describe()).rules_version < OFFICIAL_SPLITS_BILLED:
         raise BillingError(
             "bills by the official split need rules 3; let the network's members vote for them"
         )

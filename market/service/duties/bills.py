@@ -11,6 +11,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api.records import split_party
+from chaincode.api.versions import MEASURED_READINGS_WITHDRAWABLE
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef, Vouched
 from chaincode.metering.records import Quality as Vouching
@@ -315,7 +316,7 @@ async def _withdraw(market: Market, unmeasured: Sequence[Statement], bills: Mapp
         for old in market.records.statements(each.slot_start_s, each.slot_start_s + 1, home=each.home)
         if old.digest == measured[each.party_id] or not any(each.metered_wh)
     ]
-    if void and (await market.utility.describe()).rules_version >= 2:
+    if void and (await market.utility.describe()).rules_version >= MEASURED_READINGS_WITHDRAWABLE:
         await withdraw(market.member("meters"), void[0].slot_start_s, [each.party_id for each in void])
     else:  # rules 1 have no other way, and pay for no services by such a reading
         await _vouch(market, void)

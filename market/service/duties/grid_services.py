@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from chaincode.api.records import split_party
+from chaincode.api.versions import SERVICES_COUNT_ALL_HOMES
 from chaincode.metering.records import Quality as Vouching
 from chaincode.services.delivery import calls_of, due
 from chaincode.services.errors import ReadingsAwaited
@@ -223,7 +224,8 @@ async def proof_of(
         if each.bill.quality is not Vouching.STATED and each.bill.digest == each.statement.digest
     }
     promises, rules = await list_promises(client, event.ref), await read_rules(client, event.ref)
-    counted = baselines.keys() if rules >= 3 else {_home(each) for each in promises if each.power_w}
+    promising = {_home(each) for each in promises if each.power_w}
+    counted = baselines.keys() if rules >= SERVICES_COUNT_ALL_HOMES else promising
     if event.homes and ((counted & baselines.keys()) - metered_wh.keys()).intersection(awaited):
         raise ReadingsAwaited(until_s=event.end_s + READINGS_S)
     return make_proof(event, promises, baselines, metered_wh, settings.zone, rules_version=rules)

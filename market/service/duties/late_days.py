@@ -4,6 +4,7 @@ from datetime import date, timedelta
 
 from msgspec.structs import asdict, replace
 
+from chaincode.api.versions import PERIODS_OPENED_LATE
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.split_records import LateWindow, OpenLatePeriod
 from market.billing.bills.key import BillingError, make_period
@@ -63,7 +64,9 @@ async def closes_s(market: Market, period: Period) -> int:
 
 async def _may_be_late(market: Market, day: date) -> bool:
     """Tell whether settings and rules allow opening a day late, and an invoice run would still cover it."""
-    if not market.settings.day.open_late or (await market.utility.describe()).rules_version < 3:
+    if not market.settings.day.open_late:
+        return False
+    if (await market.utility.describe()).rules_version < PERIODS_OPENED_LATE:
         return False
     # In this mode, invoice runs check every month that is billed again.
     if market.town.mode.bills_days_on_request:

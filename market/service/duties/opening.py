@@ -14,6 +14,7 @@ from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import Forbidden, Int64Array, InvalidArgument
 from chaincode.api.context import Mandate
 from chaincode.api.records import decode
+from chaincode.api.versions import NEGATIVE_PRICES_ALLOWED, TARIFFS_SEALED
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, SetTariff
 from chaincode.metering.errors import Archived
@@ -221,7 +222,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     if tariff != kept:
         town.tariffs.add(tariff, day)  # first, so that no crash leaves a day without its tariff
     market.tariff = town.tariff()
-    if (await market.utility.describe()).rules_version >= 2:
+    if (await market.utility.describe()).rules_version >= TARIFFS_SEALED:
         period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
     try:
         if not period.provisional:
@@ -247,7 +248,7 @@ async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
     prices = tariff.prices(slots)
     if market.settings.market_id != market.settings.organisation:
         return
-    if prices.feed_in.min() < 0 and (await market.utility.describe()).rules_version < 2:
+    if prices.feed_in.min() < 0 and (await market.utility.describe()).rules_version < NEGATIVE_PRICES_ALLOWED:
         log.warning("no order books: negative prices need rules 2", day=str(day))
         return
     terms = SetTariff(

@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
+from chaincode.api.versions import COMMUNITY_PRICE_BILLED, GAINS_CAPPED
 from chaincode.metering.records import GainCap, OpenPeriod, Period
 from market.service.market import Market
 from market.tariffs.charges import CENT_PER_KWH
@@ -27,7 +28,7 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
     has_price = key.inside_cents_per_kwh is not None or key.inside_percent is not None
     if period.sharing is None or not is_wanted or has_price:
         return period
-    if (await market.utility.describe()).rules_version < 2:
+    if (await market.utility.describe()).rules_version < COMMUNITY_PRICE_BILLED:
         return period
     return replace(period, sharing=replace(period.sharing, community_price=True))
 
@@ -38,7 +39,7 @@ async def with_gain_cap(market: Market, period: OpenPeriod) -> OpenPeriod:
     The price of a firm session includes what a Wh saves in peak charges, so the cap leaves a margin for them.
     """
     trading = market.settings.trading
-    if not trading.cap_gains or (await market.utility.describe()).rules_version < 3:
+    if not trading.cap_gains or (await market.utility.describe()).rules_version < GAINS_CAPPED:
         return period
     day = market.day(period.slot_start_s).toordinal()
     peaks = [peak for peak in market.tariff.peak if peak.covers(day) and trading.settlement == "firm"]

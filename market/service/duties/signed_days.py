@@ -5,6 +5,7 @@ from datetime import date
 from typing import NamedTuple
 
 from chaincode.api import InvalidArgument, NotFound
+from chaincode.api.versions import SIGNED_READINGS_WITHDRAWABLE
 from chaincode.metering.errors import MeterSignatureRefused
 from chaincode.metering.records import HomeBill, Vouched, WithdrawReadings
 from chaincode.metering.records import Quality as Vouching
@@ -39,7 +40,7 @@ async def commit_signed(
     slots, records, party = market.slots_of(day), market.records, market.town.party
     days = records.signed_days(slots.start)
     held = {party_id: each.digest for party_id, each in bills.items() if each.quality is Vouching.SIGNED}
-    if not (days or held) or (await market.utility.describe()).rules_version < 3:
+    if not (days or held) or (await market.utility.describe()).rules_version < SIGNED_READINGS_WITHDRAWABLE:
         return SignedBills({}, [])
     meters = [each for each in records.certified_meters() if each.lfdi in days]
     valid = {each.meter: each for each in meters if each.counts_until(slots.stop)}
