@@ -26,6 +26,7 @@ from market.meter.addresses import Address, ServiceAddress
 from market.meter.counting import FilteredCounter
 from market.meter.errors import AlreadyRead, MeterError, MeterUnusable
 from market.meter.meter import STATE_FILE, Meter
+from market.meter.reader_fields import ReaderFields, ReaderSettings
 from market.meter.register_filter import MAX_POWER_KW, ReaderFault, ReaderLimits, RegisterMessage
 from market.meter.registers import BRIDGED_S
 from market.meter.running import RunningMeter, open_epochs, open_meter
@@ -47,6 +48,12 @@ MOST_WAITING: Final = 10_000
 AHEAD_S: Final = 60
 """How far the time in a message may be ahead of this machine's, s."""
 
+CLOSEST_S: Final = 10
+"""Of a reader's own messages, one in this many seconds is counted. Some readers publish every second."""
+
+MOST_MISTAKES: Final = 50
+"""Number of different mistakes in messages that are logged, each once."""
+
 
 def _task(name: str, does: str) -> Task:
     return Task(Part.MARKET, name, "This meter's home.", "Remove the cause that the log names.", does=does)
@@ -67,6 +74,8 @@ class MeterSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     services : the identity service of the meter's own market, then the services at which it is only a witness
     max_power_kw : registers that grow faster than this have jumped, and their day is not signed
     allow_standstill : whether days are signed on which both registers stand still, as in an empty flat
+    allow_coarse_registers : whether days are signed although the registers count in large steps
+    reader : the reader's own topic and fields; None if it publishes Wattloom's messages
     """
 
     chain_id: str
@@ -78,6 +87,8 @@ class MeterSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     mqtt: BrokerSettings
     max_power_kw: Annotated[float, Meta(gt=0, le=100_000)] = MAX_POWER_KW
     allow_standstill: bool = False
+    allow_coarse_registers: bool = False
+    reader: ReaderSettings | None = None
 
 
 def _read_settings(folder: Path) -> MeterSettings:
@@ -128,28 +139,44 @@ class _MeterProcess:
         self._counter, self._waiting = FilteredCounter(), queue.Queue[RegisterMessage](MOST_WAITING)
         with suppress(FileNotFoundError, msgspec.DecodeError):  # then counting begins anew
             self._counter = msgspec.json.decode((folder / COUNTED).read_bytes(), type=FilteredCounter)
-        self._limits = ReaderLimits(settings.max_power_kw, settings.allow_standstill)
+        self._limits = ReaderLimits(
+            settings.max_power_kw, settings.allow_standstill, settings.allow_coarse_registers
+        )
+        self._reader, self._taken_s = settings.reader and ReaderFields(settings.reader), 0.0
         self._heard_at_s, self._reported = time.monotonic(), set[tuple[date, str]]()
         self._identity: ClientIdentity | None = None
-        self._mistake, self._deliver_at_s, self._height = "", 0.0, 0
+        self._mistakes, self._deliver_at_s, self._height = set[str](), 0.0, 0
         self._name = name = parse(MeterIdentity.load(folder, password=password).certificate).common_name
-        self._broker = stack.enter_context(closing(Broker(settings.mqtt, folder, home=name)))
+        own_topic = settings.reader.topic if settings.reader else ""
+        self._broker = stack.enter_context(
+            closing(Broker(settings.mqtt, folder, home=name, own_topic=own_topic))
+        )
+        self._topic = own_topic or self._broker.topic(name, "telemetry")
         self._broker.listen(name, self._on_message)
-        log.info("the meter runs", lfdi=self._meter.lfdi, topic=self._broker.topic(name, "telemetry"))
+        log.info("the meter runs", lfdi=self._meter.lfdi, topic=self._topic)
 
     def _on_message(self, _below: str, payload: bytes, is_retained: bool) -> None:
         now_s = time.time()
         try:
-            registers = msgspec.json.decode(payload, type=RegisterMessage)
-            if registers.at_s > now_s + AHEAD_S:
-                raise MeterError("at_s is in the future; give Unix seconds")
+            reader = self._reader
+            registers = (
+                reader.registers(payload) if reader else msgspec.json.decode(payload, type=RegisterMessage)
+            )
+            if (at_s := registers.at_s or now_s) > now_s + AHEAD_S:
+                remedy = "check the clocks" if reader else "give at_s in Unix seconds"
+                raise MeterError(f"its time is in the future; {remedy}")
+            if reader and 0 <= at_s - self._taken_s < CLOSEST_S:
+                return
             if registers.at_s or not is_retained:  # a retained message may be of any age
-                self._waiting.put_nowait(replace(registers, at_s=registers.at_s or now_s))
-                self._heard_at_s = time.monotonic()
-        except (msgspec.DecodeError, UnicodeError, MeterError, queue.Full) as error:
-            if str(error) != self._mistake:
-                log.warning('a message is left out; publish such as {"import_wh": 1520}', reason=str(error))
-            self._mistake = str(error)
+                self._waiting.put_nowait(replace(registers, at_s=at_s))
+                self._heard_at_s, self._taken_s = time.monotonic(), at_s
+        except (msgspec.DecodeError, UnicodeError, RecursionError, MeterError, queue.Full) as error:
+            if str(error) not in self._mistakes and len(self._mistakes) < MOST_MISTAKES:
+                self._mistakes.add(str(error))
+                remedy = (
+                    '; publish such as {"import_wh": 1520}, or name its fields under [reader] in meter.toml'
+                )
+                log.warning(f"a message is left out{'' if self._reader else remedy}", reason=str(error))
 
     def count(self) -> None:
         """Process new register readings: store each completed slot, and sign each completed day."""
@@ -166,7 +193,7 @@ class _MeterProcess:
         self._broker.check_subscription(self._name)
         if time.monotonic() - self._heard_at_s > BRIDGED_S:
             raise MeterError(
-                f"no registers have come on {self._broker.topic(self._name, 'telemetry')} for "
+                f"no registers have come on {self._topic} for "
                 f"{BRIDGED_S // 60} minutes; check the reader, its topic, and the broker's access rules"
             )
 
@@ -180,13 +207,15 @@ class _MeterProcess:
             log.warning("a slot has no reading", reason=str(error))
 
     def _report(self, fault: ReaderFault, day: date) -> None:
-        """Log a reader's fault. A fault that loses only single messages is logged once a day."""
+        """Log a reader's fault, once a day."""
+        if (day, fault.reason) in self._reported:
+            return
+        self._reported = {each for each in self._reported if each[0] == day} | {(day, fault.reason)}
         if fault.breaks_series:
             log.warning(
                 "a slot has no reading, so its day is not signed", seen_on=str(day), reason=fault.reason
             )
-        elif (day, fault.reason) not in self._reported:
-            self._reported = {each for each in self._reported if each[0] == day} | {(day, fault.reason)}
+        else:
             log.warning("a message is left out", reason=fault.reason)
 
     def _sign(self, start_s: int) -> None:

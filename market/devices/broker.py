@@ -40,10 +40,14 @@ class Broker:
 
     If a client falls behind, the broker drops messages for it, regardless of their sender. So if one home
     exceeds the rate limit, a shared connection unsubscribes from that home for a while.
+    `own_topic` replaces the telemetry topics of `home`, for a device that publishes under a topic of its own.
     """
 
-    def __init__(self, settings: BrokerSettings, folder: Path, *, home: str | None = None) -> None:
+    def __init__(
+        self, settings: BrokerSettings, folder: Path, *, home: str | None = None, own_topic: str = ""
+    ) -> None:
         self.settings = settings
+        self._own_topic, self._own_level = own_topic, quote(home or "", safe="")
         port = settings.port or (8883 if settings.security == "tls" else 1883)
         self.name = f"the MQTT broker at {settings.host}:{port}"
         self.online_topic = f"{settings.prefix}/online" if home is None else self.topic(home, "online")
@@ -106,9 +110,9 @@ class Broker:
 
     def check_subscription(self, home: str) -> None:
         """Raise `DeviceError` if the broker has refused the subscription to a home's telemetry."""
-        if quote(home, safe="") in self._refused:
+        if (level := quote(home, safe="")) in self._refused:
             raise DeviceError(
-                f"{self.name} refuses the subscription to {self.topic(home, 'telemetry/#')}; "
+                f"{self.name} refuses the subscription to {self._subscription(level)}; "
                 "let `user` read that topic, and restart Wattloom"
             )
 
@@ -132,10 +136,13 @@ class Broker:
         self._client.loop_stop()
         self._client.reinitialise()  # closes the sockets that paho leaves to the garbage collector
 
+    def _subscription(self, level: str) -> str:
+        return self._own_topic or f"{self.settings.prefix}/{level}/telemetry/#"
+
     def _update_subscription(self, level: str) -> None:
         # Nothing may be sent before the login. If there is no connection yet, `_on_connect` subscribes.
         if self._client.is_connected():
-            topic = f"{self.settings.prefix}/{level}/telemetry/#"
+            topic = self._subscription(level)
             if level in self._listeners and level not in self._unheard_since:
                 with self._subscribing:
                     self._requested[self._client.subscribe(topic)[1]] = level
@@ -195,6 +202,8 @@ class Broker:
 
     def _on_message(self, _client: Client, _data: object, message: MQTTMessage) -> None:
         level, _, below = message.topic.removeprefix(f"{self.settings.prefix}/").partition("/")
+        if self._own_topic:
+            level = self._own_level
         if (listener := self._listeners.get(level)) is not None and level not in self._unheard_since:
             if self._is_shared:
                 self._count(level, len(message.payload))

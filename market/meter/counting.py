@@ -7,13 +7,17 @@ import msgspec
 from market.local_time import SlotCalendar
 from market.meter.errors import MeterError
 from market.meter.register_filter import ReaderFault, ReaderLimits, RegisterFilter, RegisterMessage
-from market.meter.registers import SlotCounter
+from market.meter.register_scale import DayEnergy, RegisterStep
+from market.meter.registers import Registers, SlotCounter
 
 
 class FilteredCounter(SlotCounter, kw_only=True):
     """A `SlotCounter` that filters its input. It can also be loaded from a plain `SlotCounter`'s JSON."""
 
     filter: RegisterFilter = msgspec.field(default_factory=RegisterFilter)
+    import_step: RegisterStep = msgspec.field(default_factory=RegisterStep)
+    export_step: RegisterStep = msgspec.field(default_factory=RegisterStep)
+    day: DayEnergy | None = None
 
     def __post_init__(self) -> None:
         if self.last is None or self.filter.newest_s:
@@ -34,7 +38,36 @@ class FilteredCounter(SlotCounter, kw_only=True):
                     self.last = self.at_start_wh = None
                 yield found
                 continue
+            for reason in self._doubts(found, calendar, limits):
+                self.last = self.at_start_wh = None
+                yield ReaderFault(reason, breaks_series=True)
             try:
                 yield from self.count(found, calendar)
             except MeterError as error:
                 yield ReaderFault(str(error), breaks_series=True)
+
+    def _doubts(self, new: Registers, calendar: SlotCalendar, limits: ReaderLimits) -> Iterator[str]:
+        """Yield the reasons why the step or the unit of the registers rules out the slot of this reading."""
+        if limits.allow_standstill:  # an empty flat uses almost nothing, and its registers rarely move
+            return
+        steps = {"import": (self.import_step, new.import_wh), "export": (self.export_step, new.export_wh)}
+        for name, (step, value_wh) in steps.items():
+            if (
+                step_wh := step.coarse_step_wh(value_wh, calendar.slot_s)
+            ) and not limits.allow_coarse_registers:
+                yield (
+                    f"the {name} register counts in steps of {step_wh} Wh, which is too coarse for slots of "
+                    f"{calendar.slot_s // 60} minutes; enter the meter's PIN and let the reader publish all "
+                    "decimals, or set allow_coarse_registers = true in meter.toml"
+                )
+        day = self.day or DayEnergy(first=new)
+        day.take(new)
+        if calendar.day(int(day.first.at_s)) != calendar.day(int(new.at_s)):
+            if moved_wh := day.implausible_wh(new, limits.max_power_kw):
+                yield (
+                    f"the registers have grown by only {moved_wh:.3g} Wh in a day, so their unit seems to be "
+                    'kWh; set unit = "kWh" under [reader] in meter.toml, or allow_standstill = true if the '
+                    "home is empty"
+                )
+            day = DayEnergy(first=new)
+        self.day = day

@@ -31,7 +31,7 @@ factor.
 SERIES_LENGTH: Final = 3
 """Number of messages that must agree before counting begins from them, as after a reset of the counter."""
 
-_POWER_REMEDY: Final = "check the reader, or raise max_power_kw in meter.toml for a large connection"
+_POWER_REMEDY: Final = "check the reader and its unit, or raise max_power_kw in meter.toml for a large site"
 _STANDSTILL_REMEDY: Final = "check the reader, or set allow_standstill = true in meter.toml if it is right"
 
 
@@ -53,6 +53,7 @@ class ReaderLimits(NamedTuple):
 
     max_power_kw: float = MAX_POWER_KW
     allow_standstill: bool = False
+    allow_coarse_registers: bool = False
 
 
 class ReaderFault(NamedTuple):
@@ -230,7 +231,9 @@ def _catches_up(first: RegisterMessage, second: RegisterMessage, third: Register
     """Tell whether the first of two steps is so much steeper that it may include earlier, missed energy."""
     expected_wh = _step_wh(second, third) * (second.at_s - first.at_s) / (third.at_s - second.at_s)
     values = [value for each in (first, second, third) for value in each.values_wh]
-    resolution_wh = next((unit for unit in (1_000, 100) if all(each % unit == 0 for each in values)), 0)
+    resolution_wh = next(
+        (unit for unit in (1_000, 500, 250, 100) if all(each % unit == 0 for each in values)), 0
+    )
     margin_wh = max(CATCH_UP_WH, resolution_wh)
     return _step_wh(first, second) > max(expected_wh + margin_wh, expected_wh * CATCH_UP_FACTOR)
 

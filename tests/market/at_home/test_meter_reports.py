@@ -35,7 +35,7 @@ def test_a_refused_subscription_and_a_silent_topic_are_reported(tmp_path, answer
             f'[mqtt]\nhost = "127.0.0.1"\nport = {broker.getsockname()[1]}\nsecurity = "none"\n'
         )
         process = meter_process._MeterProcess(folder, meter_process._read_settings(folder), None, stack)
-        assert process._limits == (90, True)
+        assert process._limits == (90, True, False)
         link = stack.enter_context(broker.accept()[0])
         stream = stack.enter_context(link.makefile("rb"))
 

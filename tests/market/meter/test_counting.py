@@ -142,7 +142,52 @@ def test_a_changing_load_and_coarse_registers_are_counted_to_the_watt_hour(unit_
         total_wh += chance.choice(steps_wh)
         messages[at] = {"import_wh": total_wh // unit_wh * unit_wh}
     true = [messages[at + 900]["import_wh"] - messages[at]["import_wh"] for at in range(0, 2 * DAY, 900)]
-    assert count(messages) == ([true[:96], true[96:]], "")
+    assert count(messages, allow_coarse_registers=True) == ([true[:96], true[96:]], "")
+
+
+def changing(shown, *, mean_w=500, period_s=300, seed=1):
+    """Return the messages of a home with a random load; `shown` gives what a reader makes of a register."""
+    chance, total_wh, messages = random.Random(seed), 7_000_300.0, {}
+    for at in range(-5 * HOUR, 2 * DAY + 5 * HOUR, period_s):
+        total_wh += chance.uniform(0.2, 1.8) * mean_w * period_s / HOUR
+        messages[at] = {"import_wh": shown(total_wh)}
+    return messages
+
+
+@pytest.mark.parametrize("mean_w", [300, 5_000])
+@pytest.mark.parametrize("step_wh", [50, 100, 250, 1_000])
+def test_coarse_registers_are_signed_only_if_a_setting_accepts_them(step_wh, mean_w):
+    messages = changing(lambda wh: wh // step_wh * step_wh, mean_w=mean_w)
+    days, faults = count(messages)
+    assert (days, f"import register counts in steps of {step_wh} Wh" in faults) == ([None, None], True)
+    assert None not in count(messages, allow_standstill=True)[0]
+    assert None not in count(messages, allow_coarse_registers=True)[0]
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("step_wh", [0.1, 1, 10])
+def test_fine_registers_are_not_taken_for_coarse_ones(step_wh, seed):
+    days, faults = count(changing(lambda wh: wh // step_wh * step_wh, mean_w=200 + 600 * seed, seed=seed))
+    assert (None in days, faults) == (False, "")
+
+
+def test_a_coarse_export_register_and_a_coarse_morning_cost_their_days():
+    coarse, fine = changing(lambda wh: wh // 1_000 * 1_000, mean_w=900), changing(int, mean_w=900)
+    days, faults = count({at: fine[at] | {"export_wh": coarse[at]["import_wh"]} for at in fine})
+    assert (days, "export register counts in steps of 1000 Wh" in faults) == ([None, None], True)
+    days, _ = count({at: coarse[at] if at < NOON else fine[at] for at in fine})  # the PIN is entered at noon
+    assert [day is None for day in days] == [True, False]
+
+
+@pytest.mark.parametrize(("decimals", "mean_w"), [(3, 400), (4, 30_000), (1, 2_000), (0, 2_000)])
+def test_kilowatt_hours_are_not_signed_as_watt_hours(decimals, mean_w):
+    messages = changing(lambda wh: round(wh / 1_000, decimals), mean_w=mean_w)
+    days, faults = count(messages)
+    assert (days, "unit seems to be kWh" in faults) == ([None, None], True)
+
+
+def test_an_empty_flat_that_uses_almost_nothing_is_signed_if_it_may_stand_still():
+    assert None not in count(changing(int, mean_w=3), allow_standstill=True)[0]
 
 
 @pytest.mark.parametrize(
