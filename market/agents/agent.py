@@ -20,6 +20,7 @@ from market.agents.control.switching import car_can_w
 from market.agents.control.targets import SlotTargets
 from market.agents.forecast.history import DayForecast
 from market.agents.ledger import Ledger
+from market.agents.missing_readings import missing_readings
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
 from market.agents.store import AgentFault, Store
 from market.homes.isolation import HOME_FAULTS, reason_for
@@ -106,7 +107,13 @@ class Agent:
     @property
     def device_faults(self) -> list[AgentFault]:
         """The devices' present faults."""
-        notes = () if self.telemetry is None else self.telemetry.notes
+        notes: tuple[str, ...] = ()
+        if (seen := self.telemetry) is not None:
+            # A plan for the rooms may also rest on the temperatures of the day before.
+            has_weather = bool(
+                (self.weather and self.weather.outdoor_c) or (self.plan and self.plan.indoor_c)
+            )
+            notes = (*seen.notes, *missing_readings(self.household, seen, has_weather=has_weather))
         sentences = self._read_fault, self._steer_fault, self.weather_fault, *notes
         return [AgentFault("devices", each) for each in sentences if each]
 

@@ -236,6 +236,9 @@ class AgentProcess(ABC, Generic[SiteT]):
             faults=list(dict.fromkeys(sentences)),
             unchecked=devices.status.unchecked if devices else (),
             measured_w=devices.status.measured_w if devices else {},
+            read_only=tuple(name for name, each in devices.traits.items() if not each.is_steered)
+            if devices
+            else (),
         )
 
     def _figures(self, now_s: int) -> Figures:

@@ -42,6 +42,7 @@ _READINGS: Final = (
     "indoor_c",
     "outdoor_c",
 )
+_STATES: Final = (*_READINGS, "car_is_plugged_in")
 FIELDS: Final[dict[str, Any]] = {
     **dict.fromkeys(_READINGS, float | None),
     **{field: float | None for field, _ in READ_BACK.values()},
@@ -83,7 +84,7 @@ class MqttDevices:
         with self._lock:
             values = {name: value for name, (at, value) in self._values.items() if at >= oldest}
             mistakes = [mistake for at, mistake in self._mistakes.values() if at >= oldest]
-            stale = [name for name in self._values if name not in values and name in _READINGS]
+            stale = [name for name in self._values if name not in values and name in _STATES]
             ages_s = {name: oldest + FRESH_S - self._values[name][0] for name in _READINGS if name in values}
         if self._broker.is_limited(self._home):
             mistakes.append(f"too many messages come on {self._topic}, so most are not read; publish fewer")
@@ -94,11 +95,7 @@ class MqttDevices:
         by_hand = values.get("by_hand", ())
         return Telemetry(
             at_s=at_s,
-            **{
-                name: values[name]
-                for name in (*_READINGS, "car_is_plugged_in")
-                if values.get(name) is not None
-            },
+            **{name: values[name] for name in _STATES if values.get(name) is not None},
             by_hand=by_hand,
             ages_s={name: max(round(age_s), 0) for name, age_s in ages_s.items()},
             faults=self._read_back_faults(values, by_hand),

@@ -41,7 +41,7 @@ class ActionReason(StrEnum):
 
 
 class Action(msgspec.Struct, frozen=True, kw_only=True):
-    """A period of a plan in which one device runs without a break, and the reason for it.
+    """A period of a plan in which one device runs without a break, for one reason.
 
     Fields
     ------
@@ -90,6 +90,7 @@ def actions_of(
         ActionReason.NEIGHBOURS: bought,
         ActionReason.PRICE: taken - sun - bought,
     }
+    main_source = np.argmax(list(sources.values()), axis=0)
     for name, kwh in drawn.items():
         at_limit = np.zeros(len(starts), dtype=np.bool_)
         if name == "heat_pump":
@@ -99,7 +100,8 @@ def actions_of(
             free_kwh = plan.devices[name]["level_kwh"] - reserve_kwh - obligation.held_wh / WH_PER_KWH
             is_held = (obligation.held_wh > 0) & (free_kwh < LEAST_KWH) & (sun < kwh / 2)
             at_limit = np.where(kwh < 0, np.isfinite(obligation.most_wh), is_held)
-        for run in _runs(kwh * 3600 / starts.step, at_limit):
+        causes = np.where(at_limit, -1, np.where(kwh > 0, main_source, 0))
+        for run in _runs(kwh * 3600 / starts.step, causes):
             energy_kwh, leaves_s = float(kwh[run].sum()), 0
             if abs(energy_kwh) < LEAST_KWH:
                 continue
@@ -111,7 +113,7 @@ def actions_of(
                 is_sold = trades_kwh[run].sum() < 0 and own_kwh < -energy_kwh / 2
                 reason = ActionReason.NEIGHBOURS if is_sold else ActionReason.PRICE
             else:
-                _, reason = max((part[run].sum(), source) for source, part in sources.items())
+                reason = list(sources)[main_source[run.start]]
             if name == "car" and household.car is not None:
                 departures = household.car.expected_departures(outlook, state, household.car_wish)
                 leaves_s = int(departures[run.start])
@@ -133,10 +135,10 @@ def actions_of(
     return sorted(found, key=lambda action: action.from_s)
 
 
-def _runs(power_kw: FloatArray, at_limit: npt.NDArray[np.bool_]) -> Iterator[slice]:
-    """Yield each run of slots in which a device keeps its direction, and stays at or off its limit."""
+def _runs(power_kw: FloatArray, causes: npt.NDArray[np.int64]) -> Iterator[slice]:
+    """Yield each run of slots in which a device keeps its direction and the cause of running."""
     directions, first = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW), 0
-    for (direction, _), slots in groupby(zip(directions.tolist(), at_limit.tolist(), strict=True)):
+    for (direction, _), slots in groupby(zip(directions.tolist(), causes.tolist(), strict=True)):
         end = first + len(list(slots))
         if direction:
             yield slice(first, end)

@@ -15,6 +15,7 @@ from market.at_home.alone.saving import OwnSavings
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.households.consent import Purpose
 from market.households.household import Household
+from market.portal.today.ahead import prices_ahead
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
 from market.portal.today.why import LATE_SLOTS
@@ -92,6 +93,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         now=None if seen is None else _moment(seen),
         price_nano_per_wh=prices,
         saving=None,
+        ahead=prices_ahead(source.tariff(), calendar, at_s),
     )
     if figures.car is not None and (taken_wh := source.car_wh()) is not None:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))

@@ -40,6 +40,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     sessions : the finished sessions for today and tomorrow
     unchecked : the devices that have not passed their check
     measured_w : the power of each device that still deviates from its set point after its delay
+    read_only : the devices whose settings let the agent only read them
     is_learning : a home without a market has too few readings yet to plan its battery
     """
 
@@ -53,6 +54,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     unchecked: tuple[str, ...] = ()
     measured_w: dict[str, float] = {}
     is_learning: bool = False
+    read_only: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)

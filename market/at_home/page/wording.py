@@ -59,6 +59,10 @@ def _charging(watts: float | None) -> str:
 def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, ...]) -> str:
     if row.device in by_hand:
         return gettext("Somebody has set it by hand, so your agent leaves it alone.")
+    if row.device in figures.agent.read_only:
+        return gettext("Its settings let your agent read it, but not steer it.")
+    if not row.set_point and row.device in figures.why.unplanned and figures.agent.faults:
+        return gettext("Your agent does not steer it now. The reason is at the top of this page.")
     if not row.set_point:
         return gettext("It runs in its normal mode.")
     if figures.agent.dry_run:

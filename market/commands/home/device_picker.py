@@ -12,7 +12,15 @@ import typer
 from market.agents.pairing import HomeEquipment
 from market.at_home.settings import HomeError
 from market.devices.home_assistant.discovery import Survey
-from market.devices.home_assistant.setup import DEVICES, SetupChoice, SetupQuestion, finish, next_question
+from market.devices.home_assistant.setup import (
+    DEVICES,
+    FORECASTS,
+    NO_OUTDOOR,
+    SetupChoice,
+    SetupQuestion,
+    finish,
+    next_question,
+)
 from market.devices.settings import HomeAssistantSettings
 from wattloom.form import WrongField
 
@@ -42,9 +50,12 @@ def pick_devices(
             raise HomeError(f"{question.text}: {question.problem}")
         answers[question.name] = _asked(question) if may_ask else _assumed(question)
     try:
-        return finish(found, answers, known, folder, link)
+        entities, model = finish(found, answers, known, folder, link)
     except WrongField as wrong:
         raise HomeError(f"--set {wrong}") from wrong
+    if model.heat_pump and not (entities.outdoor or entities.weather) and NO_OUTDOOR not in advised:
+        typer.echo(NO_OUTDOOR)
+    return entities, model
 
 
 def _assumed(question: SetupQuestion) -> str:
@@ -52,6 +63,8 @@ def _assumed(question: SetupQuestion) -> str:
         raise HomeError(f"--set {question.name}: {question.problem}")
     if question.name in DEVICES:
         return "no"
+    if question.name in FORECASTS:
+        return ""
     if question.is_optional or question.is_assumed:
         return question.default or ""
     labels = ", ".join(
@@ -77,7 +90,8 @@ def _asked(question: SetupQuestion) -> str:
         typer.echo(f"  {number}  {each.label}")
     usual = next((number for number, each in numbered.items() if each.value == question.default), None)
     typed = str(typer.prompt("Number", default=usual)).strip()
-    return numbered[typed].value if typed in numbered else typed
+    named = {each.label.casefold(): each.value for each in choices}
+    return numbered[typed].value if typed in numbered else named.get(typed.casefold(), typed)
 
 
 def _shown(question: SetupQuestion) -> tuple[SetupChoice, ...]:

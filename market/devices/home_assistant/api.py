@@ -73,6 +73,7 @@ class _Explanation(msgspec.Struct):
 class _Config(msgspec.Struct):
     state: str
     unit_system: dict[str, str]
+    language: str = "en"
 
 
 class HomeAssistant:
@@ -129,6 +130,14 @@ class HomeAssistant:
         except _TimedOut:
             self.check(clock=False)  # it answers only when an action is done, which may wait for a cloud
             raise SlowAction(f"Home Assistant takes long to perform {action}; see its log") from None
+
+    def put_state(self, entity_id: str, state: str, attributes: dict[str, Any]) -> None:
+        """Show a state under an entity ID until Home Assistant restarts. It needs an administrator's token."""
+        self._request("POST", f"/api/states/{entity_id}", object, {"state": state, "attributes": attributes})
+
+    def language(self) -> str:
+        """Return the language of the installation, such as "de"."""
+        return self._request("GET", "/api/config", _Config).language.partition("-")[0]
 
     def edit(self, method: str, kind: str, key: str, config: dict[str, Any] | None = None) -> object:
         """GET, POST or DELETE an "automation" or a "script" as Home Assistant's own editor does."""
@@ -198,7 +207,7 @@ class HomeAssistant:
                     raise
                 self._connection.close()  # the server has ended an idle connection; all our calls may repeat
                 status, text = self._exchange(method, path, body, headers)
-            if status == HTTPStatus.OK:
+            if status in (HTTPStatus.OK, HTTPStatus.CREATED):
                 return msgspec.json.decode(text, type=kind)
         if status == HTTPStatus.UNAUTHORIZED:
             self._refused_at = time.monotonic()

@@ -30,6 +30,7 @@ from market.devices.links import (
     ReadBack,
     faults_of,
 )
+from market.devices.plausibility import NOISE_W
 from market.devices.settings import HomeAssistantSettings
 from wattloom.errors import WattloomError
 
@@ -43,6 +44,9 @@ SHORTEST_S: Final = 2
 
 FRESH_S: Final = 60
 """If a reading's timestamp is younger than this, its age is not checked with a further request, s."""
+
+DAYLIGHT_DEGREES: Final = 10
+"""Elevation of the sun above which an inverter must be awake."""
 
 
 class HomeAssistantDevices:
@@ -114,7 +118,7 @@ class HomeAssistantDevices:
         return Telemetry(
             at_s=at_s,
             grid_w=grid_w,
-            sun_w=self._measure("sun_w", WATTS, named.sun) or 0.0,
+            sun_w=self._sun_w(rest_w=grid_w - (battery_w or 0.0) - (car_w or 0.0)),
             battery_w=battery_w,
             stored_wh=self._stored_wh(),
             car_w=car_w,
@@ -184,6 +188,19 @@ class HomeAssistantDevices:
             return None
         self._sources[field] = sensors
         return values[0] - sum(values[1:])
+
+    def _sun_w(self, *, rest_w: float) -> float:
+        """Return the solar power. An unavailable sensor is a fault only by day, as many inverters sleep.
+
+        `rest_w` is the home's use less its sun, so it is negative only while the sun shines.
+        """
+        absent = list(self._absent)
+        sun_w = self._measure("sun_w", WATTS, self._settings.sun)
+        if sun_w is None and self._settings.sun is not None and rest_w > -NOISE_W:
+            sky = self._api.find("sun.sun")
+            if sky is None or (number(sky, "elevation") or 0.0) < DAYLIGHT_DEGREES:
+                self._absent = absent
+        return sun_w or 0.0
 
     def _ages_s(self) -> dict[str, float]:
         """Return each reading's age, if known. Of two sensors the newer counts, as one may stay at zero."""

@@ -19,8 +19,10 @@ from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
 from market.devices.home_assistant.values import as_text, domain_of, is_same, shown, typed
+from market.devices.home_assistant.weather import has_hourly_forecast, solar_forecasts
 from market.devices.home_assistant.wiring import wirings_of
 from market.devices.settings import HomeAssistantSettings
+from market.translation import later
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
 
@@ -51,6 +53,14 @@ UNASKED: Final = {
     "car.min_power_kw",
 }
 """Device parameters that set-up never asks for; only a profile or a preset answer sets them."""
+
+FORECASTS: Final = ("sun_forecast", "weather")
+"""Questions whose default is only an offer to a person."""
+
+NO_OUTDOOR: Final = later(
+    "The heat pump is not steered without an outdoor temperature. "
+    "Choose a sensor for it, or a weather forecast."
+)
 
 _CUSTOM: Final = {
     "battery": ("Another, with one mode and one set point", ("mode", "set_point")),
@@ -120,6 +130,8 @@ def answers_of(settings: HomeAssistantSettings) -> dict[str, str]:
             answers[name] = "yes"
         elif isinstance(value, str):
             answers[name] = value
+        elif name == "sun_forecast":
+            answers[name] = ",".join(value)
     return answers
 
 
@@ -178,6 +190,7 @@ class _Dialogue:
         try:
             self._power("grid", "Power at the grid connection", ("import", "export"))
             self._sun()
+            self._forecasts()
             for device in DEVICES:
                 self._device(device)
         except _Open:
@@ -194,6 +207,35 @@ class _Dialogue:
         among = sorted(fitting, key=lambda each: each not in suns)
         default = next((each for each in among if each in suns), None)
         self._entity("sun", "Solar power", among=among, default=default, is_optional=True)
+
+    def _forecasts(self) -> None:
+        """Offer the solar forecast, as the sensors of one integration, and an hourly weather forecast."""
+        states, given = self._found.states, self.answers.get("sun_forecast")
+        labels = {
+            ",".join(ids): f"{kind}: {', '.join(ids)}"
+            for kind, ids in solar_forecasts(states.values()).items()
+        }
+        if labels and self.answers.get("sun"):
+            if given and set(given.split(",")) <= states.keys():
+                labels.setdefault(given, given.replace(",", ", "))
+            choices = tuple(SetupChoice(*each) for each in labels.items())
+            self._ask(
+                SetupQuestion(
+                    name="sun_forecast",
+                    text="Solar forecast",
+                    choices=choices,
+                    default=choices[0].value,
+                    is_optional=True,
+                )
+            )
+        among = [
+            each.entity_id
+            for each in self._found.candidates.get("weather", ())
+            if has_hourly_forecast(states[each.entity_id]) or each.entity_id == self.answers.get("weather")
+        ]
+        self._entity(
+            "weather", "Weather forecast", among=among, default=next(iter(among), None), is_optional=True
+        )
 
     def _device(self, device: str) -> None:
         if any(name.startswith(f"{device}.") for name in self.answers):
@@ -315,7 +357,9 @@ class _Dialogue:
             if not any(each.attributes.get("current_temperature") is not None for each in states):
                 self._entity("heat_pump.indoor", "Room temperature")
         self._entity("heat_pump.power", "Power of the heat pump", is_optional=chosen != READ_ONLY)
-        self._entity("outdoor", "Outdoor temperature", is_optional=True)
+        outdoor = self._entity("outdoor", "Outdoor temperature", is_optional=True)
+        if chosen != READ_ONLY and not (outdoor or self.answers.get("weather")):
+            self._advice = NO_OUTDOOR
 
     def _roles(self, device: str, profile: DeviceProfile) -> list[EntityState]:
         """Determine a profile's entities and their first values; return the entities."""

@@ -1,6 +1,8 @@
 """A home's solar and weather forecast, from entities of Home Assistant."""
 
 from collections import Counter
+from collections.abc import Iterable
+from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
@@ -14,6 +16,12 @@ from market.devices.settings import HomeAssistantSettings
 
 SOLCAST: Final = "detailedForecast"
 OPEN_METEO: Final = "watts"
+
+FORECAST_HOURLY: Final = 2
+"""The bit in a weather entity's `supported_features` (`WeatherEntityFeature` in Home Assistant)."""
+
+OFFERED_S: Final = 36 * 3_600
+"""Set-up offers the solar sensors that begin this soon after the first, which are today's and tomorrow's."""
 
 
 class _SolcastPeriod(msgspec.Struct):
@@ -49,6 +57,26 @@ def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather
         outdoor_c=tuple(sorted(outdoor_c)),
         cloud_share=tuple(sorted(cloud_share)),
     )
+
+
+def solar_forecasts(states: Iterable[EntityState]) -> dict[str, list[str]]:
+    """Return the sensors of today's and tomorrow's solar forecast, by the integration that has them."""
+    starts_s: dict[str, dict[str, int]] = {}
+    for each in states:
+        if each.entity_id.startswith("sensor.") and each.attributes.keys() & {SOLCAST, OPEN_METEO}:
+            with suppress(DeviceError, ValueError):  # another sensor may have an attribute of that name
+                first_s, kind = min(_sun_w(each)), "Solcast" if SOLCAST in each.attributes else "Open-Meteo"
+                starts_s.setdefault(kind, {})[each.entity_id] = first_s
+    return {
+        kind: sorted(name for name, first_s in found.items() if first_s < min(found.values()) + OFFERED_S)
+        for kind, found in starts_s.items()
+    }
+
+
+def has_hourly_forecast(entity: EntityState) -> bool:
+    """Tell whether a weather entity gives the forecast that the agent needs."""
+    features = entity.attributes.get("supported_features")
+    return isinstance(features, int) and bool(features & FORECAST_HOURLY)
 
 
 def _sun_w(entity: EntityState) -> dict[int, float]:

@@ -8,6 +8,7 @@ from datetime import date
 import msgspec
 from msgspec.structs import replace
 
+from market.portal.today.ahead import Ahead
 from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car
 from market.portal.today.why import Why
@@ -125,6 +126,7 @@ class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     now : None while its devices tell nothing; the curve then expects what its meter has counted
     heard_s : until when readings have come
     sun_wh, kept_sun_wh : what its roof has made today, and what of that did not leave the home
+    ahead : the next 24 hours
     """
 
     home: str
@@ -141,3 +143,4 @@ class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     sun_wh: int
     kept_sun_wh: int
     saving: Saving | None
+    ahead: Ahead

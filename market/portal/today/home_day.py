@@ -17,6 +17,7 @@ from market.households.consent import Purpose
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
+from market.portal.today.ahead import Ahead, with_plan
 from market.portal.today.battery import BatteryNow, battery_of
 from market.portal.today.car import car_of
 from market.portal.today.figures import Curve, PowerNow, Saving, TodayPage
@@ -52,8 +53,9 @@ def home_day(
     now: PowerNow | None,
     price_nano_per_wh: list[int],
     saving: Saving | None,
+    ahead: Ahead | None = None,
 ) -> TodayPage:
-    """Build the data of a home's Today page; `days` is its telemetry from `live_days`."""
+    """Build the data of a home's Today page; `days` is from `live_days`, and `ahead` from `prices_ahead`."""
     day = calendar.day(at_s)
     slots = calendar.slots_of(day)
     today = days.get(slots.start, Reading(net_wh=[]))
@@ -62,6 +64,11 @@ def home_day(
     if not days and now is None:
         before = counted_days(calendar, store, [household], day)
     profile = profile_from(calendar, [household], before)
+    ahead = ahead or Ahead(start_s=calendar.start_of(at_s), slot_s=slots.step, slots=len(slots))
+    if plan is not None and now is not None:
+        levels_wh = _levels_wh(household, plan, today, (plan.from_s - slots.start) // slots.step, slots.step)
+        car_wh, _ = car_and_heat_pump(household, plan)
+        ahead = with_plan(ahead, household, plan, level_wh=now.stored_wh, levels_wh=levels_wh, car_wh=car_wh)
     return TodayPage(
         home=household.home,
         at_s=at_s,
@@ -77,6 +84,7 @@ def home_day(
         sun_wh=sum(today.sun_wh),
         kept_sun_wh=max(0, sum(today.sun_wh) + sum(min(wh, 0) for wh in today.net_wh)),
         saving=saving,
+        ahead=ahead,
     )
 
 

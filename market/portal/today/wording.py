@@ -14,16 +14,14 @@ from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale, reworded
 from market.portal.refusals import translated
 from market.portal.today import pledges
+from market.portal.today.ahead import cheap_periods
 from market.portal.today.battery import LEAST_W, BatteryNow, Does
 from market.portal.today.day_table import day_table, rest_of_use_w
-from market.portal.today.figures import Curve, PowerNow, TodayPage
+from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.why import action_because, device_name
 
 SILENT_S: Final = 2 * 3600
 """Time without readings after which the page shows a warning, s."""
-
-CHEAP: Final = 0.25
-"""An hour is cheap if its price lies in this lowest share of the day's price range."""
 
 
 def speak(app: Flask) -> None:
@@ -34,7 +32,7 @@ def speak(app: Flask) -> None:
         device_name,
         flow_sentence,
         silence,
-        cheap_hours,
+        cheap_periods,
         day_table,
         rest_of_use_w,
     )
@@ -95,22 +93,3 @@ def battery_does(battery: BatteryNow) -> str:
         Does.IS_EMPTY: gettext("It is empty."),
     }
     return sentences[battery.does]
-
-
-def cheap_hours(figures: TodayPage) -> list[tuple[int, int, int]]:
-    """Return (start, end, price) of today's remaining cheap periods; none if all prices are equal."""
-    curve = figures.curve
-    low, high = min(curve.price_nano_per_wh), max(curve.price_nano_per_wh)
-    found: list[tuple[int, int, int]] = []
-    for start_s, nano in zip(_starts(curve), curve.price_nano_per_wh, strict=True):
-        if high == low or nano > low + CHEAP * (high - low) or start_s + curve.slot_s <= figures.at_s:
-            continue
-        if found and found[-1][1] == start_s and found[-1][2] == nano:
-            found[-1] = found[-1][0], start_s + curve.slot_s, nano
-        else:
-            found.append((start_s, start_s + curve.slot_s, nano))
-    return found
-
-
-def _starts(curve: Curve) -> range:
-    return range(curve.start_s, curve.start_s + curve.slots * curve.slot_s, curve.slot_s)

@@ -121,6 +121,16 @@ def test_readings_come_in_our_units_and_signs(rig, opened):
     assert (turned.grid_w, turned.battery_w) == (1_100, -5_000)
 
 
+def test_a_sleeping_inverter_is_a_fault_only_while_the_sun_is_high(rig, opened):
+    api = rig.home_assistant.api
+    api.put_state("sensor.inverter", "unavailable", {"unit_of_measurement": "W"})
+    devices = opened(lambda table: table.update(sun="sensor.inverter"))
+    for elevation, notes in ((-8, ()), (30, ("sensor.inverter is unavailable in Home Assistant",))):
+        api.put_state("sun.sun", "above_horizon", {"elevation": elevation})
+        seen = devices.read(EVENING_S)
+        assert (seen.sun_w, seen.notes) == (0, notes)
+
+
 def test_only_changes_are_written_and_closing_releases(rig, opened):
     devices = opened()
     for tick in range(5):

@@ -6,6 +6,7 @@ import subprocess
 import time
 from contextlib import ExitStack, closing
 from datetime import UTC
+from unittest.mock import Mock
 
 import pytest
 
@@ -121,6 +122,18 @@ def test_a_home_that_floods_a_shared_connection_is_not_heard_for_a_while(
 
     monkeypatch.setattr("market.devices.broker.UNHEARD_S", -1)
     assert reported(bridge, anna, grid_w=402).notes == ()
+
+
+def test_a_plug_state_that_expires_is_named(monkeypatch):
+    clock = Mock(**{"monotonic.return_value": 0.0})
+    monkeypatch.setattr("market.devices.mqtt.time", clock)
+    broker = Mock(**{"is_limited.return_value": False, "topic.return_value": "telemetry"})
+    link = MqttDevices(broker, "anna")
+    deliver = broker.listen.call_args.args[1]
+    deliver("telemetry/car_is_plugged_in", b"true", False)
+    clock.monotonic.return_value = 121.0
+    deliver("telemetry", b'{"grid_w": 400}', False)
+    assert link.read(0).notes == ("no car_is_plugged_in has come on telemetry in 120 s",)
 
 
 def test_silence_releases_the_devices(bridge, devices, monkeypatch):

@@ -14,7 +14,7 @@ from market.devices.check_report import CheckReport
 from market.portal.answers import show
 
 EXTENSION: Final = "add-on"
-LONGEST_ANSWER: Final = 300
+LONGEST_ANSWER: Final = 1_000
 
 
 class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -62,6 +62,8 @@ def question_text(question: SetupQuestion) -> str:
     texts = {
         "grid": gettext("Power at the grid connection"),
         "sun": gettext("Solar power"),
+        "sun_forecast": gettext("Solar forecast"),
+        "weather": gettext("Weather forecast"),
         "outdoor": gettext("Outdoor temperature"),
         "battery": gettext("Do you have a battery?"),
         "car": gettext("Do you have a charger?"),

@@ -94,3 +94,14 @@ def test_a_home_that_has_sold_more_than_it_can_deliver_rests_and_its_neighbour_i
     )
     assert (seller.beyond_wh[5], seller.stored_wh) == (14_300, [700] * 24)
     assert [each.energy_wh for each in neighbour.actions] == [8_000]
+
+
+def test_a_period_is_split_where_its_reason_changes():
+    planned = plan(
+        battery=HomeBattery(capacity_kwh=20, power_kw=2),
+        sun_kwh=during(0, 1, 2.3),
+        prices=0.6 - during(0, 3, 0.5),
+    )
+    start_s = outlook(MONDAY).starts.start
+    charging = [each for each in planned.actions if each.energy_wh > 0]
+    assert [(each.reason, (each.from_s - start_s) // 3600) for each in charging] == [("sun", 0), ("price", 1)]

@@ -10,6 +10,7 @@ from market.commands.home.device_picker import pick_devices
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.candidates import Candidate
 from market.devices.home_assistant.discovery import Survey
+from market.devices.home_assistant.setup import answers_of
 from market.devices.settings import DevicesSettings
 from market.households.devices import HomeCar
 from market.households.household import HomeBattery
@@ -107,3 +108,57 @@ def test_questions_give_the_same_as_options_and_what_is_written_reads_back(tmp_p
 def test_without_a_terminal_nothing_is_guessed(change, sentence):
     with pytest.raises(HomeError, match=sentence):
         by_options({name: value for name, value in (GIVEN | change).items() if value})
+
+
+def with_entities(*states):
+    """Return the survey with further entities, as Home Assistant reports them."""
+    weather = [
+        Candidate(entity_id=each.entity_id, name="", state="", unit="")
+        for each in states
+        if "weather." in each.entity_id
+    ]
+    pump = [Candidate(entity_id="climate.room", name="Room", state="heat", unit="")]
+    states = {each.entity_id: each for each in (*states, EntityState("climate.room", "heat"))}
+    return Survey(FOUND.states | states, CANDIDATES | {"weather": weather, "heat_pump.thermostat": pump})
+
+
+def solcast(name, day):
+    periods = [{"period_start": f"2026-03-0{day}T00:00:00+01:00", "pv_estimate": 0}]
+    return EntityState(f"sensor.solcast_{name}", "9", {"detailedForecast": periods})
+
+
+FORECASTS = with_entities(
+    solcast("today", 2),
+    solcast("tomorrow", 3),
+    solcast("day_3", 4),
+    EntityState("sensor.plug", "1", {"watts": 60}),
+    EntityState("weather.daily", "sunny", {"supported_features": 1}),
+    EntityState("weather.hourly", "sunny", {"supported_features": 3}),
+)
+
+
+@pytest.mark.parametrize(
+    ("typed", "chosen"),
+    [
+        ("\n\n", (("sensor.solcast_today", "sensor.solcast_tomorrow"), "weather.hourly")),
+        ("none\nNone\n", ((), None)),
+    ],
+)
+def test_forecasts_are_offered_and_none_can_be_typed(tmp_path, typed, chosen):
+    given = GIVEN | {"sun": "sensor.akku", "car": "no", "heat_pump": "no", "battery.profile": "custom"}
+    given |= {"battery.first.set_point": "5000", "battery.power_kw": "5"}
+    with CliRunner().isolation(input=typed):
+        entities, _ = pick_devices(FORECASTS, given, KNOWN, tmp_path, LINK, may_ask=True)
+    assert (entities.sun_forecast, entities.weather) == chosen
+    assert answers_of(entities).get("sun_forecast", "") == ",".join(chosen[0])
+
+
+@pytest.mark.parametrize("weather", ["", "weather.hourly"])
+def test_a_heat_pump_without_an_outdoor_temperature_is_warned_of(tmp_path, capsys, weather):
+    pump = {"thermostat": "climate.room", "normal": "20", "low_c": "20", "high_c": "22", "power_kw": "3"}
+    given = GIVEN | {f"heat_pump.{name}": value for name, value in pump.items()}
+    entities, _ = pick_devices(
+        FORECASTS, given | ({"weather": weather} if weather else {}), KNOWN, tmp_path, LINK, may_ask=False
+    )
+    assert entities.weather == (weather or None)  # a script gets only what it names
+    assert ("not steered without an outdoor temperature" in capsys.readouterr().out) == (not weather)

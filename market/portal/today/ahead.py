@@ -1,0 +1,116 @@
+"""The next 24 hours of a home: prices, the battery's planned level, and charging from the grid."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import groupby
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from market.agents.store import Plan
+from market.households.household import Household
+from market.local_time import SlotCalendar
+from market.portal.today.battery import LEAST_W
+from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
+from wattloom import DAY_S
+
+CHEAP: Final = 0.25
+"""A slot is cheap if its price lies in this lowest share of the range of the prices ahead."""
+
+SHOWN_PERIODS: Final = 3
+
+
+class Ahead(msgspec.Struct, frozen=True, kw_only=True):
+    """The running slot and those after it. A row ends early, or is empty, where nothing is planned.
+
+    Fields
+    ------
+    price_nano_per_wh : of the utility's energy
+    known_prices : how many of these prices are published; the later ones are what the plan assumes
+    stored_wh : what the battery will hold at the end of each slot
+    battery_from_grid_w, car_from_grid_w : the part of their charging power that the home's sun does not cover
+    """
+
+    start_s: int
+    slot_s: int
+    slots: int
+    price_nano_per_wh: list[int] = []
+    known_prices: int = 0
+    stored_wh: list[int] = []
+    battery_from_grid_w: list[int] = []
+    car_from_grid_w: list[int] = []
+
+
+class CheapPeriod(NamedTuple):
+    """Consecutive cheap slots, and their mean price."""
+
+    from_s: int
+    until_s: int
+    nano_per_wh: int
+
+
+def prices_ahead(
+    tariff: Tariff, calendar: SlotCalendar, at_s: int, prices_of: Callable[[range], SlotPrices] | None = None
+) -> Ahead:
+    """Return the next 24 hours with their prices alone. `prices_of` may be a cache of `tariff.prices`."""
+    start_s = calendar.start_of(at_s)
+    starts, prices = range(start_s, start_s + DAY_S, calendar.slot_s), list[int]()
+    with suppress(NoPrice):
+        while len(prices) < len(starts):
+            day = calendar.slots_of(calendar.day(first_s := starts[len(prices)]))
+            prices += (prices_of or tariff.prices)(day).utility.tolist()[day.index(first_s) :]
+    known = min(len(prices), len(starts))
+    if known < len(starts):
+        with suppress(NoPrice):
+            prices += tariff.prices_at(tariff.nearest(starts)).utility.tolist()[known:]
+    return Ahead(
+        start_s=start_s,
+        slot_s=starts.step,
+        slots=len(starts),
+        price_nano_per_wh=prices[: len(starts)],
+        known_prices=known,
+    )
+
+
+def with_plan(
+    ahead: Ahead,
+    household: Household,
+    plan: Plan,
+    *,
+    level_wh: int,
+    levels_wh: Sequence[int],
+    car_wh: Sequence[int],
+) -> Ahead:
+    """Add a plan; the battery's present and planned levels and the car's energy are as the page has them."""
+    over, battery = max(ahead.start_s - plan.from_s, 0) // ahead.slot_s, household.battery
+
+    def from_grid_w(taken_wh: Sequence[float], drawn_wh: Sequence[int]) -> list[int]:
+        watts = (round(min(pair) * 3_600 / ahead.slot_s) for pair in zip(taken_wh, drawn_wh, strict=False))
+        return [each if each >= LEAST_W else 0 for each in watts][over:]
+
+    if household.car is not None:
+        ahead = replace(ahead, car_from_grid_w=from_grid_w(car_wh, plan.net_wh))
+    if battery is None or not plan.net_wh or plan.course is None or plan.course.battery is None:
+        return ahead
+    before_wh = plan.basis.start.stored_wh if plan.basis else level_wh
+    steps = zip([before_wh, *plan.stored_wh], plan.stored_wh, strict=False)
+    charged_wh = [(after - before) / battery.efficiency for before, after in steps]
+    return replace(
+        ahead, stored_wh=list(levels_wh[over:]), battery_from_grid_w=from_grid_w(charged_wh, plan.net_wh)
+    )
+
+
+def cheap_periods(ahead: Ahead) -> list[CheapPeriod]:
+    """Return the cheapest periods among the published prices, in order of time; none if all are equal."""
+    prices = ahead.price_nano_per_wh[: ahead.known_prices]
+    if len(set(prices)) < 2:
+        return []
+    limit, start_s, found = min(prices) + CHEAP * (max(prices) - min(prices)), ahead.start_s, []
+    for is_cheap, slots in groupby(prices, key=lambda nano: nano <= limit):
+        run = list(slots)
+        until_s = start_s + len(run) * ahead.slot_s
+        if is_cheap:
+            found.append(CheapPeriod(start_s, until_s, round(sum(run) / len(run))))
+        start_s = until_s
+    return sorted(sorted(found, key=lambda each: each.nano_per_wh)[:SHOWN_PERIODS])

@@ -1,0 +1,118 @@
+"""The chart of the next 24 hours, the cheap hours, and the reason why a device is not steered."""
+
+import html
+from datetime import timedelta
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from market.agents.agent import Agent
+from market.agents.control.levels import Levels
+from market.agents.control.targets import BatteryTargets, SlotTargets
+from market.agents.ports import Weather
+from market.agents.store import Plan
+from market.at_home.alone.tariff import OwnFacts, OwnTariff
+from market.portal.today.ahead import Ahead, cheap_periods
+from market.tariffs.errors import NoPrice
+from tests.market.at_home.page.family import DAY, HOUSEHOLD, Family, at
+
+TOMORROW = DAY + timedelta(days=1)
+
+
+def spot_tariff(cents_by_hour, *, published_until):
+    """Return a tariff of 20 cents plus a spot price that is the same on each day."""
+
+    def expected(_day):
+        return np.repeat(cents_by_hour, 4) * 10_000
+
+    def of_day(day):
+        if day > published_until:
+            raise NoPrice("not yet")
+        return expected(day)
+
+    own = OwnTariff(
+        time_zone="Europe/Berlin",
+        cents_per_kwh=20,
+        feed_in_cents_per_kwh=8,
+        spot_source="./spot.json",
+        spot_vat_percent=0,
+    )
+    return OwnFacts(own).tariff.with_spot(SimpleNamespace(of_day=of_day, expected=expected))
+
+
+def planning_family(published_until=TOMORROW):
+    """At 12:30, the battery is to charge from the sun until 14:00, and from the grid from 02:00 to 04:00."""
+    family = Family().lived()
+    family.tariff = spot_tariff([0] * 5 + [10] * 12 + [25] * 3 + [8] * 4, published_until=published_until)
+    levels = BatteryTargets(
+        battery=HOUSEHOLD.battery,
+        export_w=0,
+        **dict.fromkeys(("buying", "feeding_in", "taking", "giving"), Levels(0, 0)),
+    )
+    plan = Plan(
+        from_s=at(12),
+        net_wh=[0] * 14 + [4_500] * 2 + [300] * 8,
+        stored_wh=[7_000, 8_000, *range(7_500, 1_500, -500), 5_800, 9_600, *[9_600] * 8],
+        car_wh=[0] * 24,
+        indoor_c=[21.0] * 24,
+        course=SlotTargets(start_s=at(12), end_s=at(13), connection_w=14_000, peak_w=14_000, battery=levels),
+    )
+    family.store.put_plans({"ours": plan})
+    return family
+
+
+def test_the_chart_reaches_into_the_night_and_shows_only_charging_that_the_sun_does_not_cover():
+    browser = planning_family().browser()
+    ahead, page = browser.get("/today.json").json["ahead"], browser.get("/today").text
+    assert (ahead["start_s"], ahead["slots"], ahead["known_prices"]) == (at(12), 24, 24)
+    assert ahead["price_nano_per_wh"][11:13] == [280_000, 200_000]
+    assert ahead["battery_from_grid_w"] == [0] * 14 + [4_000] * 2 + [0] * 8  # 3,800 Wh are stored at 95 %
+    assert ("Battery charges from the grid" in page, "Car charges from the grid" in page) == (True, False)
+    assert "02:00\N{EN DASH}03:00</th><td>€0.20</td><td>58%</td><td>4.0 kWh" in page.replace("\xa0", " ")
+
+
+@pytest.mark.parametrize(
+    ("published_until", "period"),
+    [(DAY, "20:00 \N{EN DASH} 00:00"), (TOMORROW, "Tomorrow 00:00 \N{EN DASH} 05:00")],
+)
+def test_cheap_hours_are_those_still_to_come_among_the_published_prices(published_until, period):
+    family = planning_family(published_until)
+    family.at_s = at(17, 30)
+    page = family.browser().get("/today").text
+    assert (period in page, "costs the same" in page) == (True, False)
+    assert ("price not published yet" in page) == (published_until == DAY)
+
+
+def test_the_three_cheapest_periods_are_listed_in_order_of_time():
+    prices = [12, 50, 10, 11, 50, 13, 50, 9]
+    ahead = Ahead(start_s=0, slot_s=900, slots=8, price_nano_per_wh=prices, known_prices=8)
+    assert cheap_periods(ahead) == [(0, 900, 12), (1_800, 3_600, 10), (6_300, 7_200, 9)]
+
+
+@pytest.mark.parametrize(
+    ("lacking", "told"),
+    [
+        ("stored_wh", "the battery is not steered, because nothing reports its level"),
+        ("car_is_plugged_in", "the car is not steered, because nothing reports whether it is plugged in"),
+        ("indoor_c", "the heat pump is not steered, because nothing reports the room temperature"),
+        ("outdoor_c", "nothing reports the outdoor temperature (from a sensor or a weather entity)"),
+    ],
+)
+def test_the_reading_is_named_that_a_device_lacks(lacking, told):
+    family = Family().lived()
+    agent = Agent(HOUSEHOLD, None, family.store)
+    agent.plan, agent.telemetry = None, replace(family.status.telemetry, outdoor_c=0.0)
+    assert agent.faults == []
+    agent.telemetry = replace(agent.telemetry, **{lacking: None})
+    family.report(faults=[each.sentence for each in agent.faults])
+    assert told in html.unescape(family.browser().get("/today").text)
+    agent.weather = Weather(outdoor_c=((at(12), 4.0),))
+    assert bool(agent.faults) == (lacking != "outdoor_c")
+
+
+def test_a_device_that_is_only_read_says_so():
+    family = Family().lived()
+    family.report(read_only=("car",))
+    assert "read it, but not steer it" in family.browser().get("/today").text
