@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from market.agents.bounds import steerable
 from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.override import Override, overridden
 from market.agents.control.peak_rule import Habit
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.slot_energy import SlotEnergy, whole_wh
@@ -60,6 +61,7 @@ class Agent:
     open_slots : the energy so far of each slot that is not closed yet, by its start
     habit : the day on which it last learned what its battery does alone, and that
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
+    override : the family's last button, which may have ended
     busy : held while devices are read or steered; that goes on in its thread when a step is cancelled
     """
 
@@ -86,6 +88,7 @@ class Agent:
         self.learned: CachedForecast | None = None
         self.habit: tuple[date | None, Habit | None] = None, None
         self.planned_for: tuple[object, ...] = ()
+        self.override: Override | None = None
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""
 
@@ -105,15 +108,18 @@ class Agent:
         return None if self.plan is None else self.plan.course
 
     @property
+    def missing_readings(self) -> dict[str, str]:
+        """A sentence by each device that is not steered for lack of a reading."""
+        if self.telemetry is None:
+            return {}
+        # A plan for the rooms may also rest on the temperatures of the day before.
+        has_weather = bool((self.weather and self.weather.outdoor_c) or (self.plan and self.plan.indoor_c))
+        return missing_readings(self.household, self.telemetry, has_weather=has_weather)
+
+    @property
     def device_faults(self) -> list[AgentFault]:
         """The devices' present faults."""
-        notes: tuple[str, ...] = ()
-        if (seen := self.telemetry) is not None:
-            # A plan for the rooms may also rest on the temperatures of the day before.
-            has_weather = bool(
-                (self.weather and self.weather.outdoor_c) or (self.plan and self.plan.indoor_c)
-            )
-            notes = (*seen.notes, *missing_readings(self.household, seen, has_weather=has_weather))
+        notes = () if self.telemetry is None else (*self.telemetry.notes, *self.missing_readings.values())
         sentences = self._read_fault, self._steer_fault, self.weather_fault, *notes
         return [AgentFault("devices", each) for each in sentences if each]
 
@@ -122,7 +128,8 @@ class Agent:
         """The home's current power report for the live balance; None without consent or telemetry."""
         if self.telemetry is None or not self.household.allows(Purpose.BALANCE):
             return None
-        targets = self.targets
+        # While a button is in force, the home has no flexibility to offer.
+        targets = None if self.override and self.override.holds(self.telemetry.at_s) else self.targets
         return report_of(targets, self.telemetry, self.open_slots.get(targets.start_s) if targets else None)
 
     @property
@@ -167,6 +174,11 @@ class Agent:
             points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
             if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
                 points = replace(points, car_w=car_w)
+            if self.override is not None and self.override.holds(at_s):
+                if (asked := overridden(points, self.override.button, self.household, targets, seen)) is None:
+                    self._release()
+                    return
+                points = asked
             self.set_points = points  # a call that fails may have set some of them
             self.devices.apply(points)
         except FAULTS as error:
@@ -174,6 +186,10 @@ class Agent:
             self._release()
         else:
             self._steer_fault = ""
+
+    def forget_forecast(self) -> None:
+        """Forecast and plan anew at the next step, because the store has got earlier days."""
+        self.learned, self.planned_for = None, ()
 
     def stop(self) -> None:
         """Return the devices to their normal mode, and end the link to them."""

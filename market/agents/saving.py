@@ -40,7 +40,9 @@ def day_of(household: Household, store: Store, slots: range, source: Source) -> 
     """Return a home's reading of a day from a source; None unless it is complete."""
     found = store.readings(slots.start, slots.start + 1, source=source, home=household.home)
     day = found.get(slots.start, {}).get(household.home)
-    return day if day is not None and _is_complete(day, slots) else None
+    if day is None or (household.battery is not None and not day.stored_wh):  # as from a recorder
+        return None
+    return day if _is_complete(day, slots) else None
 
 
 def days_of(homes: Collection[str], store: Store, slots: range, source: Source) -> dict[str, Reading]:

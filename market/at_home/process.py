@@ -12,22 +12,27 @@ import msgspec
 
 from market.agents.agent import HOLD_S, Agent
 from market.agents.batch import SignalOf, step
+from market.agents.control.override import Override
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.ledger import Ledger
 from market.agents.pairing import MarketFacts
+from market.agents.ports import DeviceError
 from market.at_home.alone.tariff import OwnFacts
 from market.at_home.clock import HomeClock
+from market.at_home.first_days import import_days
 from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first
 from market.at_home.page.server import Serve, serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.settings import HomeSettings
 from market.at_home.status import LastStep, check_advice
-from market.at_home.store import HomeStore
+from market.at_home.store import OVERRIDE, HomeStore
 from market.devices.check import DeviceCheck
+from market.devices.links import SET_POINT_OF
 from market.devices.opening import HomeDevices, open_devices
 from market.devices.sensors import Figures
 from market.households.devices import CarWish
+from market.local_time import local_time
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
 from wattloom.errors import WattloomError
@@ -38,6 +43,9 @@ FIRST_LOOK_S: Final = 10
 
 SIMULATED_HOLD_S: Final = 30
 """Lifetime of a set point on a fast clock, in real seconds. On such a clock a step may outlast a slot."""
+
+HISTORY_S: Final = 3_600
+"""Interval at which an agent that knows too little of its home asks for Home Assistant's history, s."""
 
 NOT_STEERED: Final = "Nothing is steered: devices are in their normal mode."
 STOPPED: Final = "stopped; nothing is steered any more"
@@ -91,11 +99,13 @@ class AgentProcess(ABC, Generic[SiteT]):
         self._agent = self._agent_type(
             link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s
         )
+        self._agent.override = link.store.note(OVERRIDE, Override)
         self._jobs = Jobs(link.clock)
         self._signal_of: SignalOf | None = None
         self._logged_faults: list[str] = []
         self._doing, self._page_url = "", ""
         self._woken, self._first_answer = asyncio.Event(), asyncio.Event()
+        self._has_read = asyncio.Event()
         self._loop = asyncio.get_running_loop()
 
     async def run(self, stop: asyncio.Event, tell: Callable[[str], None], serve: Serve | None = None) -> None:
@@ -114,7 +124,8 @@ class AgentProcess(ABC, Generic[SiteT]):
                 self._page_url = page.url
                 code = f", with the code in {page.code_file}" if page.code_file else ""
                 tell(f"the agent of {self._name} runs; its page is at {page.url}{code}")
-                await until_first(*self._other_jobs(), self._steer(), stop.wait())
+                history = self._jobs.repeat("history", self._import_days, HISTORY_S)
+                await until_first(*self._other_jobs(), history, self._steer(), stop.wait())
         finally:
             if self.check is not None:
                 await asyncio.to_thread(self.check.cancel)
@@ -146,6 +157,25 @@ class AgentProcess(ABC, Generic[SiteT]):
         self._agent.planned_for = ()
         self._woken.set()
 
+    async def _import_days(self) -> None:
+        """Fetch Home Assistant's history once the devices answer. Without it the agent learns by itself."""
+        await self._has_read.wait()
+        link, calendar = self._link, self._link.facts.calendar
+        if link.settings.devices is None or (entities := link.settings.devices.home_assistant) is None:
+            return
+        today = calendar.day(link.clock.now_s())
+        try:
+            days = await asyncio.to_thread(
+                import_days, link.store, calendar, today, entities, link.folder.path
+            )
+        except DeviceError as error:
+            log.info(f"the agent learns without Home Assistant's history: {error}")
+            return
+        if days:
+            log.info(f"the agent has learned {days} days from Home Assistant's history")
+            self._agent.forget_forecast()
+            self._woken.set()
+
     async def _steer(self) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_LOOK_S):  # Python 3.11's wait_for would swallow a cancellation
@@ -170,6 +200,8 @@ class AgentProcess(ABC, Generic[SiteT]):
         if self._devices is not None:
             self._devices.household = link.store.household(self._home) or link.store.known
         await step([self._agent], now_s, signal_of=self._signal_of)
+        if self._agent.telemetry is not None:  # so the clock is right, and the family has consented
+            self._has_read.set()
         if self._devices is not None:
             await asyncio.to_thread(self._devices.show, self._figures(now_s))
         if clock.is_confirmed and abs(time.time() - clock.not_before_s) > 3_600:
@@ -215,10 +247,15 @@ class AgentProcess(ABC, Generic[SiteT]):
             return self._without_devices
         if self.check and self.check.report and self.check.report.is_running:
             return f"A check is running. {self._devices.status}"
-        return NOT_STEERED if "step" in self._jobs.faults else str(self._devices.status)
+        if "step" in self._jobs.faults:
+            return NOT_STEERED
+        if (override := self._agent.override) is not None and override.holds(self._link.clock.now_s()):
+            until = local_time(override.until_s, self._link.facts.calendar.zone)
+            return f"{self._devices.status} (the button “{override.button}” is in force until {until:%H:%M})"
+        return str(self._devices.status)
 
     def _status(self) -> AgentStatus:
-        devices, own = self._devices, dict(self._jobs.faults)
+        devices, own, override = self._devices, dict(self._jobs.faults), self._agent.override
         # An unreachable ledger makes several jobs fail; report it once.
         duplicates = {"session", "ledger"} if "ledger" in own else set()
         sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in duplicates]
@@ -236,10 +273,21 @@ class AgentProcess(ABC, Generic[SiteT]):
             faults=list(dict.fromkeys(sentences)),
             unchecked=devices.status.unchecked if devices else (),
             measured_w=devices.status.measured_w if devices else {},
-            read_only=tuple(name for name, each in devices.traits.items() if not each.is_steered)
-            if devices
-            else (),
+            read_only=self._read_only(),
+            unsteered=self._unsteered(),
+            override=override if override and override.holds(self._link.clock.now_s()) else None,
         )
+
+    def _read_only(self) -> tuple[str, ...]:
+        traits = {} if self._devices is None else self._devices.traits
+        return tuple(device for device, each in traits.items() if not each.is_steered)
+
+    def _unsteered(self) -> tuple[str, ...]:
+        agent, seen = self._agent, self._agent.telemetry
+        devices = [each for each in SET_POINT_OF if getattr(self._link.store.known, each) is not None]
+        if seen is not None and agent.targets is not None and "step" not in self._jobs.faults:
+            devices = [each for each in devices if each in seen.left_out or each in agent.missing_readings]
+        return tuple(each for each in devices if each not in self._read_only())
 
     def _figures(self, now_s: int) -> Figures:
         link = self._link
@@ -280,6 +328,11 @@ class AgentProcess(ABC, Generic[SiteT]):
             link.store.change_household(self._home, car_wish=wish)
             self._loop.call_soon_threadsafe(self._woken.set)
 
+        def set_override(override: Override | None) -> None:
+            link.store.put_note(OVERRIDE, override)
+            self._agent.override = override
+            self._loop.call_soon_threadsafe(self._plan_again)
+
         def car_wh() -> int | None:
             if (seen := self._agent.telemetry) is None:
                 return None
@@ -297,6 +350,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             status=self._status,
             bills=list,
             set_wish=set_wish,
+            set_override=set_override,
             car_wh=car_wh,
             check=self.check,
         )

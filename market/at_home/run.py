@@ -12,11 +12,12 @@ from msgspec.structs import replace
 from chaincode.services.records import EventRef
 from market.agents import pairing
 from market.agents.alone import relive_alone
+from market.agents.batch import LEDGER_WITHIN_S
 from market.agents.control.balance import BalanceAnswer
 from market.agents.forecast.community import KnownFlow
 from market.agents.grid.envelopes import KnownLimits
 from market.agents.grid.services import OwnServices, note_skipped
-from market.agents.ledger import Alone, OwnLedger
+from market.agents.ledger import Alone, OwnLedger, exchange_over
 from market.agents.private.trader import STEP_S
 from market.at_home.alone.process import AloneProcess, OwnSite
 from market.at_home.balance_link import BALANCE_S, BalanceLink
@@ -35,6 +36,7 @@ from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver
 from market.households.readings import Source
 from network.client.release import UPGRADE, find_too_old, newer_rules
+from wattloom import DAY_S
 from wattloom.errors import WattloomError
 
 PORTAL_S, LEDGER_S, SESSION_S, BILLS_S = 600, 600, 300, 60
@@ -179,12 +181,21 @@ class HomeProcess(AgentProcess[MarketLink]):
         note_skipped(self._link.store, self._home, ref)
         self._plan_again()
 
+    async def _traded_slots(self) -> list[int]:
+        calendar = self._link.facts.calendar
+        start_s = calendar.start_of(self._link.clock.now_s())
+        starts = range(start_s, start_s + DAY_S + calendar.slot_s, calendar.slot_s)
+        async with asyncio.timeout(LEDGER_WITHIN_S):
+            [trades_wh] = (await exchange_over(self._ledger(), [self._link.store.known], starts)).trades_wh
+        return [at_s for at_s, wh in zip(starts, trades_wh, strict=True) if wh]
+
     def _source(self) -> PageBackend:
         link = self._link
         return dataclasses.replace(
             super()._source(),
             bills=lambda: link.bills,
             skip=lambda ref: asyncio.run_coroutine_threadsafe(self._skip(ref), self._loop).result(),
+            traded_slots=lambda: asyncio.run_coroutine_threadsafe(self._traded_slots(), self._loop).result(),
             portal_url=link.settings.portal,
             private=None if self._dry_run else self._trading.site,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,

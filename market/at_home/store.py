@@ -36,6 +36,9 @@ HANDED_OVER, HAS_LEFT = "handed_over_s", "has_left"
 FAST_CLOCK, CALENDAR = "fast_clock", "calendar"
 """Keys of notes: the clock of a test ledger, and the time zone and slot length of the stored readings."""
 
+OVERRIDE: Final = "override"
+"""Key of the note that holds the family's last button."""
+
 KEPT_S: Final = 400 * DAY_S
 """Retention period of readings and bills, s. A year of readings takes 2 MB."""
 

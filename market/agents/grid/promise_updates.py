@@ -162,10 +162,12 @@ async def _with_baselines(
 
 
 def _is_there(agent: Agent, event: GridEvent) -> bool:
-    """Tell whether the home takes part in the market on the day of an event.
+    """Tell whether the home takes part in the market on an event's day, and no button overrules its agent.
 
     The ledger keeps inviting a home that has left until the home is closed on the ledger.
     """
+    if agent.override is not None and agent.override.overlaps(event.start_s, event.end_s):
+        return False
     return agent.household.takes_part(agent.ledger.calendar.day(event.start_s))
 
 

@@ -4,7 +4,7 @@ import signal
 import socket
 import threading
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -13,12 +13,16 @@ import structlog
 
 from market.at_home.addon.home import AddonHome
 from market.at_home.addon.remedies import with_buttons
+from market.at_home.addon.sensors import AddonSensors
 from market.at_home.folder import HomeFolder
 from market.at_home.page.server import serving
 from market.at_home.page.set_up.app import create_addon_page
 from market.at_home.page.settings import PageSettings, is_address
 from market.at_home.settings import HomeError
+from market.devices.home_assistant.api import HomeAssistant
 from market.devices.settings import url_mistake
+from wattloom.errors import WattloomError
+from wattloom.logs import log
 
 WATCH_S: Final = 20
 """Interval at which an agent that has ended is started again, s."""
@@ -41,6 +45,16 @@ def _name_buttons_in_log() -> None:
     structlog.configure(processors=[*processors, lambda _logger, _method, line: with_buttons(str(line))])
 
 
+def _publish(home: AddonHome, publish: Callable[[HomeAssistant], None]) -> None:
+    """Update the sensors, from the end of the first set-up on."""
+    if home.folder.settings_file.exists():
+        try:
+            with suppress(WattloomError), home.api() as api:  # the page reports that Home Assistant is away
+                publish(api)
+        except Exception:  # a flaw in a sensor must not end the steering
+            log.exception("the sensors have a flaw")
+
+
 def run_addon(
     path: Path, url: str, token: str, *, listen: str, supervisor: str, tell: Callable[[str], None]
 ) -> None:
@@ -58,9 +72,11 @@ def run_addon(
         signal.signal(number, lambda *_: stop.set())
     folder = HomeFolder.create(path)
     with folder.lock():
-        home = AddonHome(folder, url, token)
+        home, sensors = AddonHome(folder, url, token), AddonSensors()
         with serving(create_addon_page(home, supervisor), page), closing(home):  # devices are released first
             tell("the add-on runs; open Wattloom in the sidebar of Home Assistant")
             home.keep_running()
             while not stop.wait(WATCH_S):
                 home.keep_running()
+                _publish(home, lambda api: sensors.publish(api, home.source, home.problem))
+        _publish(home, sensors.publish_stop)

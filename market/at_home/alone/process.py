@@ -49,6 +49,11 @@ class LearningAgent(Agent):
             self.is_learning = home.home in expected_of(calendar, self.store, [home], day).silent
             self._judged_day = day
 
+    def forget_forecast(self) -> None:
+        """Also judge anew whether there are enough readings."""
+        super().forget_forecast()
+        self._judged_day = date.min
+
     def answering(self) -> Household:
         """Return the household to plan for, without its battery while the agent is still learning."""
         home = super().answering()

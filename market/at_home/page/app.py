@@ -8,7 +8,7 @@ from flask.typing import ResponseReturnValue
 from jinja2 import ChoiceLoader, PackageLoader
 from werkzeug.exceptions import HTTPException
 
-from market.at_home.page import access, wording
+from market.at_home.page import access, buttons, wording
 from market.at_home.page.figures import AgentDay, agent_day
 from market.at_home.page.prices import expected_prices
 from market.at_home.page.settings import PageSettings
@@ -86,6 +86,30 @@ def wish() -> ResponseReturnValue:
         return render_template("at_home.html", figures=figures, problem=str(error)), 422
     source.set_wish(wished)
     return redirect(url_for("today.show", _anchor="car"), code=303)
+
+
+@bp.post("/today/override")
+def override() -> ResponseReturnValue:
+    """Charge or hold the battery, pause the agent, or return to the plan."""
+    source = _source()
+    figures = agent_day(source, _household())
+    if not (figures.why.has_devices and figures.has_consent):
+        abort(404)
+    try:
+        asked = buttons.read_override(source, figures)
+    except FormError as error:
+        refusal, code = [str(error)], 422
+    else:
+        is_sure = request.form.get("confirmed") == "yes"
+        refusal, code = [] if asked is None or is_sure else buttons.warnings_of(source, figures, asked), 409
+        if not refusal:
+            source.set_override(asked)
+            return redirect(url_for("today.show", _anchor="buttons"), code=303)
+    if _is_program():
+        return jsonify(error=" ".join(refusal)), code
+    return render_template(
+        "at_home.html", figures=figures, refusal=refusal, needs_confirmation=code == 409
+    ), code
 
 
 @bp.post("/today/skip")

@@ -8,6 +8,7 @@ import msgspec
 import numpy as np
 from msgspec.structs import asdict, replace
 
+from market.agents.control.override import Button, Override
 from market.agents.pairing import SettledDay
 from market.agents.ports import Telemetry
 from market.agents.saving import steering_nano
@@ -63,12 +64,14 @@ class AgentDay(TodayPage, frozen=True, kw_only=True):
     ------
     bill : the newest billed day. It is shown in place of `saving`, because only the portal knows the trades
     alone : the estimated savings of a home without a market; None in a market
+    has_battery : whether the agent may steer a battery, even if it has no reading now
     """
 
     agent: AgentStatus
     bill: BilledDay | None
     rebates: Rebates | None
     alone: OwnSavings | None = None
+    has_battery: bool = False
 
 
 def agent_day(source: PageBackend, household: Household) -> AgentDay:
@@ -99,9 +102,33 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
     if status.is_learning:  # the plan has no battery, and so no levels to show
         figures = replace(figures, curve=replace(figures.curve, planned_wh=[]))
+    if status.override is not None:
+        figures = _overruled(figures, status.override)
     bill = _cost(source, household, bills[-1]) if bills else None
     return AgentDay(
-        **asdict(figures), agent=status, bill=bill, rebates=_rebates(bills), alone=source.own_savings()
+        **asdict(figures),
+        agent=status,
+        bill=bill,
+        rebates=_rebates(bills),
+        alone=source.own_savings(),
+        has_battery=household.battery is not None and "battery" not in status.read_only,
+    )
+
+
+def _overruled(figures: TodayPage, override: Override) -> TodayPage:
+    """Leave out the part of the plan that a button voids. The battery's later levels are not known either."""
+    is_pause = override.button is Button.PAUSE
+    actions = [
+        each
+        for each in figures.why.actions
+        if each.from_s >= override.until_s or not (is_pause or each.device == "battery")
+    ]
+    ahead = replace(figures.ahead, stored_wh=[], battery_from_grid_w=[])
+    return replace(
+        figures,
+        why=replace(figures.why, actions=actions),
+        curve=replace(figures.curve, planned_wh=[]),
+        ahead=replace(ahead, car_from_grid_w=[]) if is_pause else ahead,
     )
 
 

@@ -7,6 +7,7 @@ from datetime import date, tzinfo
 import msgspec
 
 from chaincode.services.records import EventRef
+from market.agents.control.override import Override
 from market.agents.pairing import BalanceWorth, SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
@@ -41,6 +42,8 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     unchecked : the devices that have not passed their check
     measured_w : the power of each device that still deviates from its set point after its delay
     read_only : the devices whose settings let the agent only read them
+    unsteered : the devices that a fault keeps the agent from steering
+    override : the family's button that is in force
     is_learning : a home without a market has too few readings yet to plan its battery
     """
 
@@ -55,6 +58,8 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     measured_w: dict[str, float] = {}
     is_learning: bool = False
     read_only: tuple[str, ...] = ()
+    unsteered: tuple[str, ...] = ()
+    override: Override | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,7 +73,9 @@ class PageBackend:
     bills : the days that the utility has billed, in any order
     car_wh : what the car has taken since it was plugged in, the running slot included; None: unknown
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
-    skip : skips an event and has the agent plan again. Only this call blocks; raises `ClientError`
+    skip : skips an event and has the agent plan again. This call blocks, and raises `ClientError`
+    set_override : keeps the family's button, and has the agent follow it at once; None ends it
+    traded_slots : the starts of the slots ahead that have a firm trade. This call blocks, too
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
     check : the check of the running agent's devices; None without devices
     private : the home's private trades; None if the agent makes none
@@ -87,6 +94,8 @@ class PageBackend:
     car_wh: Callable[[], int | None] = lambda: None
     portal_url: str = ""
     skip: Callable[[EventRef], None] = lambda _ref: None
+    set_override: Callable[[Override | None], None] = lambda _override: None
+    traded_slots: Callable[[], Sequence[int]] = tuple
     handed_over_s: int = 0
     check: DeviceCheck | None = None
     private: Callable[[], DeskSite] | None = None

@@ -2,6 +2,7 @@
 
 from typing import Final, NamedTuple
 
+from market.agents.control.override import Button
 from market.agents.plan.reasons import DeviceName
 from market.at_home.alone.saving import DaySaving
 from market.at_home.page.figures import AgentDay
@@ -61,7 +62,7 @@ def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, .
         return gettext("Somebody has set it by hand, so your agent leaves it alone.")
     if row.device in figures.agent.read_only:
         return gettext("Its settings let your agent read it, but not steer it.")
-    if not row.set_point and row.device in figures.why.unplanned and figures.agent.faults:
+    if row.device in figures.agent.unsteered and figures.agent.faults:
         return gettext("Your agent does not steer it now. The reason is at the top of this page.")
     if not row.set_point:
         return gettext("It runs in its normal mode.")
@@ -86,6 +87,8 @@ def car_hint_of(figures: AgentDay) -> str:
         return gettext("In a dry run, a wish changes the plan alone.")
     if seen is None:
         return gettext("Your agent cannot reach the charger now.")
+    if figures.agent.override is not None and figures.agent.override.button is Button.PAUSE:
+        return gettext("Your agent pauses, so the charger runs in its normal mode.")
     if "car" in seen.by_hand:
         return gettext("Somebody has set it by hand, so your agent leaves it alone.")
     return gettext("It is not plugged in.") if seen.car_is_plugged_in is False else ""

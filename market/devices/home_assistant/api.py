@@ -132,7 +132,7 @@ class HomeAssistant:
             raise SlowAction(f"Home Assistant takes long to perform {action}; see its log") from None
 
     def put_state(self, entity_id: str, state: str, attributes: dict[str, Any]) -> None:
-        """Show a state under an entity ID until Home Assistant restarts. It needs an administrator's token."""
+        """Set an entity's state until Home Assistant restarts. This needs an administrator's token."""
         self._request("POST", f"/api/states/{entity_id}", object, {"state": state, "attributes": attributes})
 
     def language(self) -> str:

@@ -55,7 +55,7 @@ def car_of(
     return Car(
         taken_wh=taken_wh,
         need_wh=round(car.need_kwh * WH_PER_KWH),
-        leaves_s=_next_s(calendar, at_s, car.leaves, at_weekends=car.leaves_at_weekends),
+        leaves_s=next_time_s(calendar, at_s, car.leaves, at_weekends=car.leaves_at_weekends),
         power_w=round(car.power_kw * 1_000),
         wish=wish if wish is not None and wish.holds(at_s) else None,
     )
@@ -76,12 +76,12 @@ def read_wish(car: Car, calendar: SlotCalendar, at_s: int) -> CarWish | None:
         until_s = at_s + min(more_wh * 3600 // max(car.power_w, 1) + SPARE_S, DAY_S)
     else:
         ready = read_time("time")
-        until_s = _next_s(calendar, at_s, ready, at_weekends=ready)
+        until_s = next_time_s(calendar, at_s, ready, at_weekends=ready)
     need_wh = min(max(car.taken_wh, 0) + more_wh, MOST_WISH_WH)
     return CarWish(until_s=until_s, need_wh=need_wh, at_once=asked == "now")
 
 
-def _next_s(calendar: SlotCalendar, at_s: int, on_weekdays: time, *, at_weekends: time) -> int:
+def next_time_s(calendar: SlotCalendar, at_s: int, on_weekdays: time, *, at_weekends: time) -> int:
     """Return the next occurrence of a time of day."""
     days = (calendar.day(at_s) + timedelta(days=more) for more in (0, 1))
     times = (

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from chaincode.services.records import Call
 from market.agents.agent import Agent
 from market.agents.batch import step
+from market.agents.control.override import Button, Override
 from market.agents.grid.promises import PromiseVerdict
 from market.agents.plan.reasons import ActionReason
 from market.households.devices import DeviceState, HeatPump
@@ -128,4 +129,13 @@ async def test_nothing_is_promised_for_a_day_after_the_homes_last(agent_of, is_k
         assert grid.promise_of.power_w == 1_000
     agent.household = replace(STORES, until=agent.ledger.calendar.day(at(0)))
     await live(agent, range(22 - is_known_ahead, 23))
+    assert grid.promise_of.power_w == 0
+
+
+async def test_a_promise_that_is_not_firm_yet_is_withdrawn_for_the_time_of_a_button(agent_of):
+    agent = agent_of(STORES, grid := grid_of(RESPONSE, range(18, 20)), hour=9)
+    await live(agent, range(9, 10))
+    assert grid.promise_of.power_w == 1_000
+    agent.override = Override(button=Button.HOLD, from_s=at(10), until_s=at(19))
+    await live(agent, range(10, 11))
     assert grid.promise_of.power_w == 0

@@ -42,7 +42,8 @@ api:
 auth:
 websocket_api:
 energy:
-recorder: {commit_interval: 0, include: {domains: [sun]}}
+history:
+recorder: {commit_interval: 0, include: {domains: [sun], entity_globs: [sensor.recorded_*]}}
 template:
   - sensor:
       - name: East roof

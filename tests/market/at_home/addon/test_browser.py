@@ -201,6 +201,10 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         prices = family.evaluate("fetch('today.json').then(got => got.json())")["curve"]["price_nano_per_wh"]
         assert set(prices) == {180_000 + 1_190 * each for each in (CHEAP_PER_MWH, DEAR_PER_MWH)}
         look_at_both()
+        eventually(lambda: supervisor.api.state("sensor.wattloom_plan").attributes.get("price_per_kwh"))
+        press(family, "Hold the battery")
+        assert "The battery keeps its energy until" in family.inner_text("#buttons")
+        press(family, "Back to the plan")
         assert (records.household(HOME).own_agent, (folder.path / "market.json").exists()) == ("", False)
         assert len(source.asked) == len(set(source.asked)) > 0
 
@@ -264,6 +268,7 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         family.get_by_text("Your agent runs.").wait_for()
         assert (folder.settings().devices, records.household(HOME).car) == (None, None)
         addon.stop()
+        assert supervisor.api.state("sensor.wattloom_state").state == "stopped"
         assert "Traceback" not in addon.said
         assert ("wattloom home" in addon.said, "I agree: start the check" in addon.said) == (False, True)
         assert ADDON_TOKEN not in addon.said

@@ -70,6 +70,7 @@ class Family:
     def __init__(self, household=HOUSEHOLD):
         self.at_s, self.store, self.tariff = at(12, 30), MemoryStore([household]), TARIFF
         self.bills, self.status = [], AgentStatus()
+        self.traded_slots = tuple
         self.source = PageBackend(
             home="ours",
             calendar=CALENDAR,
@@ -79,6 +80,8 @@ class Family:
             status=lambda: self.status,
             bills=lambda: self.bills,
             set_wish=lambda wish: self.change(car_wish=wish),
+            set_override=lambda override: self.report(override=override),
+            traded_slots=lambda: self.traded_slots(),
             portal_url="https://portal.example.org",
         )
 

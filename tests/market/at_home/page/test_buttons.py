@@ -1,0 +1,76 @@
+"""The form of the family's buttons, and its warnings."""
+
+from datetime import date, timedelta
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from market.agents.control.override import Button, Override
+from market.agents.grid.promises import AgentPromise
+from tests.market.agents.grid_promises import RESPONSE, grid_of
+from tests.market.at_home.page.family import DAY, HOUSEHOLD, Family, at
+from wattloom.errors import WattloomError
+
+PATH, PROGRAM = "/today/override", {"Authorization": "Bearer x"}
+
+
+@pytest.mark.parametrize(
+    ("button", "told"),
+    [("charge", "charges at any price"), ("hold", "keeps its energy"), ("pause", "agent pauses")],
+)
+def test_a_button_lasts_until_its_time_and_can_be_ended(button, told):
+    browser = (family := Family().lived()).browser()
+    page = browser.post(PATH, data={"button": button, "until": "07:00"}, follow_redirects=True).text
+    until_s = at(7, day=DAY + timedelta(days=1))
+    assert family.status.override == Override(button=Button(button), from_s=family.at_s, until_s=until_s)
+    assert f"{told} until 07:00 tomorrow" in page
+    assert ("Charges with sun" in page) == (button != "pause")  # the car's part of the plan
+    browser.post(PATH, data={"button": "none"})
+    assert family.status.override is None
+
+
+def test_a_button_lasts_at_most_24_hours_on_the_day_when_clocks_go_back():
+    family = Family()
+    family.at_s = at(12, 30, day=date(2026, 10, 24))
+    family.browser().post(PATH, data={"button": "pause", "until": "12:29"})
+    assert family.status.override.until_s == family.at_s + 86_400
+
+
+@pytest.mark.parametrize(
+    "form",
+    [{"button": "pause", "until": "25:00"}, {"button": "pause"}, {"button": "hold", "until": "13:00"}, {}],
+)
+def test_a_wrong_form_changes_nothing(form):
+    family = Family(replace(HOUSEHOLD, battery=None))
+    assert family.browser().post(PATH, data=form).status_code == 422
+    assert (family.browser().post(PATH, data=form, headers=PROGRAM).json.keys(), family.status.override) == (
+        {"error"},
+        None,
+    )
+
+
+@pytest.mark.parametrize(
+    ("traded_slots", "told"),
+    [
+        (lambda: [at(15)], "traded energy from 15:00 on"),
+        (Mock(side_effect=WattloomError("away")), "cannot look up"),
+    ],
+)
+def test_a_button_that_may_break_a_trade_needs_a_confirmation(traded_slots, told):
+    family, form = Family().lived(), {"button": "hold", "until": "16:00"}
+    family.traded_slots = traded_slots
+    answer = family.browser().post(PATH, data=form)
+    assert (answer.status_code, told in answer.text, family.status.override) == (409, True, None)
+    assert family.browser().post(PATH, data=form | {"confirmed": "yes"}).status_code == 303
+    assert family.status.override.until_s == at(16)
+
+
+@pytest.mark.parametrize(("until", "code"), [("18:00", 303), ("18:15", 409)])
+def test_a_button_that_reaches_into_a_promise_needs_a_confirmation(until, code):
+    family = Family().lived()
+    event = replace(grid_of(RESPONSE, range(18, 20)).event, start_s=at(18), end_s=at(20))
+    pledge = AgentPromise(event=event, power_w=1_000, most_w=1_000)
+    family.store.put_plans({"ours": replace(family.store.plans()["ours"], pledges=[pledge])})
+    answer = family.browser().post(PATH, data={"button": "charge", "until": until})
+    assert (answer.status_code, "promised the grid operator 1.0" in answer.text) == (code, code == 409)

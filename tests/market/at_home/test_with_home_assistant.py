@@ -1,0 +1,165 @@
+"""An agent learns from the real Home Assistant's recorder, and the add-on's sensors appear there."""
+
+import asyncio
+import dataclasses
+import sqlite3
+import time
+from contextlib import closing, nullcontext
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from market.agents.ports import DeviceError
+from market.at_home.addon import sensors
+from market.at_home.alone.saving import DaySaving, OwnSavings
+from market.at_home.alone.tariff import OwnTariff
+from market.at_home.folder import HomeFolder
+from market.at_home.run import run_until
+from market.at_home.settings import HomeSettings
+from market.devices.home_assistant.history import recorded_days
+from market.devices.settings import HomeAssistantSettings
+from market.households.household import HomeBattery
+from market.households.readings import Source
+from tests.market.at_home.page.family import DAY, Family
+from tests.market.devices.rig import eventually, running_rig
+from wattloom import DAY_S
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture(scope="module")
+def rig(tmp_path_factory):
+    with running_rig(tmp_path_factory.mktemp("rig")) as running:
+        yield running
+
+
+def record_hours(api, entity_id, first_s, means):
+    """Import hourly statistics in the sensor's unit; None leaves an hour out."""
+    about = {"statistic_id": entity_id, "source": "recorder", "name": None, "has_sum": False, "mean_type": 1}
+    about |= {"unit_class": "power", "unit_of_measurement": api.state(entity_id).unit}
+    starts = [datetime.fromtimestamp(first_s + 3_600 * hour, UTC).isoformat() for hour in range(len(means))]
+    rows = [
+        {"start": start, "mean": mean} for start, mean in zip(starts, means, strict=True) if mean is not None
+    ]
+    with api.commands() as ask:
+        ask("recorder/import_statistics", metadata=about, stats=rows)
+        asked = {"start_time": starts[0], "statistic_ids": [entity_id], "period": "hour"}
+        eventually(lambda: ask("recorder/statistics_during_period", **asked))
+
+
+def settings_of(rig, **entities):
+    return msgspec.convert({"url": rig.home_assistant.url, **entities}, HomeAssistantSettings)
+
+
+def test_statistics_give_days_in_our_units_and_signs_without_hours_that_do_not_add_up(rig):
+    api, midnight_s = rig.home_assistant.api, (int(time.time()) // DAY_S - 2) * DAY_S
+    hours = {
+        "export": ("kW", [-0.4, 2.0, 3.0, None]),
+        "sun": ("W", [None, 3_600, None, None]),
+        "discharge": ("W", [200, -1_000, 0, 0]),
+    }
+    for name, (unit, means) in hours.items():
+        api.put_state(f"sensor.past_{name}", "0", {"unit_of_measurement": unit, "device_class": "power"})
+        record_hours(api, f"sensor.past_{name}", midnight_s, means)
+    # Home Assistant imports no five-minute statistics, so this one is written as its recorder would.
+    with closing(sqlite3.connect(rig.home_assistant.folder / "home-assistant_v2.db", timeout=300)) as db, db:
+        db.execute(
+            "INSERT INTO statistics_short_term (metadata_id, start_ts, mean) "
+            "SELECT id, ?, -1.6 FROM statistics_meta WHERE statistic_id = 'sensor.past_export'",
+            (midnight_s,),
+        )
+    battery = {"power": "sensor.past_discharge", "power_positive": "discharging"}
+    named = settings_of(
+        rig, grid="sensor.past_export", grid_positive="export", sun="sensor.past_sun", battery=battery
+    )
+    [day] = recorded_days(api, named, [range(midnight_s, midnight_s + DAY_S, 900)], connection_kw=14).values()
+    assert day.load_wh == [250] + [150] * 7
+    assert (day.sun_wh, day.net_wh) == ([0] * 4 + [900] * 4, [200] + [100] * 3 + [-500] * 4)
+
+
+def test_a_sensor_without_statistics_is_read_from_its_states_and_one_without_either_is_named(rig):
+    api, start_s = rig.home_assistant.api, int(time.time()) // 3_600 * 3_600
+    api.put_state("sensor.recorded_grid", "0.8", {"unit_of_measurement": "kW"})
+    days = [range(start_s, start_s + 4 * 3_600, 900)]
+    named = settings_of(rig, grid="sensor.recorded_grid", grid_positive="import")
+    assert eventually(lambda: recorded_days(api, named, days, connection_kw=14))[start_s].load_wh[-1] == 200
+    api.put_state("sensor.new_roof", "0", {"unit_of_measurement": "W"})
+    with pytest.raises(DeviceError, match=r"recorded nothing of sensor\.new_roof"):
+        recorded_days(api, replace(named, sun="sensor.new_roof"), days, connection_kw=14)
+
+
+async def test_a_new_agent_plans_its_battery_from_the_recorded_week(rig, tmp_path):
+    api, first_s = rig.home_assistant.api, (int(time.time()) // DAY_S - 3) * DAY_S
+    for entity_id, watts in (
+        ("sensor.grid_power", 600),
+        ("sensor.solar_power", 0),
+        ("sensor.battery_power", 0),
+    ):
+        mean = watts / (1_000 if api.state(entity_id).unit == "kW" else 1)
+        record_hours(api, entity_id, first_s, [mean] * 72)
+    folder = HomeFolder.create(tmp_path / "home")
+    devices = replace(rig.settings(folder.path), mqtt=None)
+    tariff = OwnTariff(time_zone="UTC", cents_per_kwh=30, feed_in_cents_per_kwh=8)
+    folder.put_settings(
+        HomeSettings(tariff=tariff, battery=HomeBattery(capacity_kwh=10, power_kw=5), devices=devices)
+    )
+    stop, pages = asyncio.Event(), []
+
+    def serve(page):
+        pages.append(page)
+        return nullcontext(SimpleNamespace(url="", code_file=None))
+
+    def has_battery_plan():
+        plan = pages and pages[0].store.plans().get("home")
+        return plan and any(each.device == "battery" for each in plan.actions)
+
+    running = asyncio.ensure_future(run_until(stop, folder, dry_run=True, tell=lambda _: None, serve=serve))
+    try:
+        await asyncio.to_thread(eventually, has_battery_plan)
+    finally:
+        stop.set()
+        await running
+    days = pages[0].store.readings(first_s, first_s + 3 * DAY_S, source=Source.LIVE)
+    assert [each["home"].load_wh for each in days.values()] == [[150] * 96] * 3
+    assert not pages[0].status().is_learning
+
+
+def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_until_it_ends(rig, monkeypatch):
+    api, family, shown = rig.home_assistant.api, Family().lived(), sensors.AddonSensors()
+    saved = OwnSavings(days=[DaySaving(day=DAY - timedelta(days=1), cost_nano=0, saved_nano=-250_000_000)])
+    source = dataclasses.replace(family.source, own_savings=lambda: saved)
+
+    def state_and_notifications():
+        with api.commands() as ask:
+            return api.state(sensors.STATE).state, [
+                each["message"].strip() for each in ask("persistent_notification/get")
+            ]
+
+    shown.publish(api, source)
+    plan, saving = api.state(sensors.PLAN), api.state(sensors.SAVING)
+    assert (plan.state, plan.attributes["actions"][0]["start"]) == ("car_charge", "2026-06-10T10:00:00+00:00")
+    assert (len(plan.attributes["price_per_kwh"]), saving.state, saving.unit) == (24, "-0.25", "EUR")
+    assert state_and_notifications() == ("steering", [])
+    family.report(faults=["the battery does not follow"], unsteered=("battery",))
+    shown.publish(api, source)
+    assert state_and_notifications() == ("fault", [])
+    monkeypatch.setattr(sensors, "NOTIFY_AFTER_S", 0)
+    shown.publish(api, source)
+    assert (*state_and_notifications(), api.state(sensors.PROBLEM).state) == (
+        "fault",
+        ["the battery does not follow"],
+        "on",
+    )
+    family.report(faults=["tomorrow's prices are late"], unsteered=())
+    shown.publish(api, source)
+    assert state_and_notifications() == ("steering", [])
+    shown.publish_stop(api)
+    assert state_and_notifications() == (
+        "stopped",
+        ["the add-on is stopped; start it on its page to let it steer again"],
+    )
+    sensors.AddonSensors().publish(api, source)
+    assert state_and_notifications() == ("steering", [])
