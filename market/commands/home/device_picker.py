@@ -14,7 +14,6 @@ from market.at_home.settings import HomeError
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.setup import (
     DEVICES,
-    FORECASTS,
     NO_OUTDOOR,
     SetupChoice,
     SetupQuestion,
@@ -42,7 +41,7 @@ def pick_devices(
     `given` is what options have answered, and `may_ask` tells whether a person is at a terminal.
     """
     answers, advised = dict(given), {""}
-    while (question := next_question(found, answers, known, folder)) is not None:
+    while (question := next_question(found, answers, known, folder, offers_forecasts=may_ask)) is not None:
         if question.advice not in advised:
             advised.add(question.advice)
             typer.echo(question.advice)
@@ -63,8 +62,6 @@ def _assumed(question: SetupQuestion) -> str:
         raise HomeError(f"--set {question.name}: {question.problem}")
     if question.name in DEVICES:
         return "no"
-    if question.name in FORECASTS:
-        return ""
     if question.is_optional or question.is_assumed:
         return question.default or ""
     labels = ", ".join(

@@ -55,7 +55,7 @@ UNASKED: Final = {
 """Device parameters that set-up never asks for; only a profile or a preset answer sets them."""
 
 FORECASTS: Final = ("sun_forecast", "weather")
-"""Questions whose default is only an offer to a person."""
+"""Questions that are only put to a person, and never hold up a script."""
 
 NO_OUTDOOR: Final = later(
     "The heat pump is not steered without an outdoor temperature. "
@@ -103,10 +103,16 @@ class SetupQuestion(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def next_question(
-    found: Survey, answers: Mapping[str, str], known: HomeEquipment, folder: Path
+    found: Survey,
+    answers: Mapping[str, str],
+    known: HomeEquipment,
+    folder: Path,
+    *,
+    offers_forecasts: bool = False,
 ) -> SetupQuestion | None:
     """Return the first question without a valid answer; `known` is the model that gives the defaults."""
-    return _Dialogue(found, answers, known, folder).walk()
+    declined = {} if offers_forecasts else dict.fromkeys(FORECASTS, "")
+    return _Dialogue(found, declined | dict(answers), known, folder).walk()
 
 
 def all_questions(
@@ -139,7 +145,7 @@ def finish(
     found: Survey, answers: Mapping[str, str], known: HomeEquipment, folder: Path, link: Mapping[str, str]
 ) -> tuple[HomeAssistantSettings, HomeEquipment]:
     """Build the Home Assistant settings and the model of the steered devices. May raise `WrongField`."""
-    dialogue = _Dialogue(found, answers, known, folder)
+    dialogue = _Dialogue(found, dict.fromkeys(FORECASTS, "") | dict(answers), known, folder)
     if (question := dialogue.walk()) is not None:
         raise WrongField(question.name, question.problem or "is not answered; answer it")
     given = {
