@@ -126,7 +126,7 @@ def all_questions(
 
 def answers_of(settings: HomeAssistantSettings) -> dict[str, str]:
     """Convert settings back to set-up answers, except the first values, which are read again."""
-    answers = {"sun": "", **dict.fromkeys(DEVICES, "no")}
+    answers = {"sun": "", **dict.fromkeys(FORECASTS, ""), **dict.fromkeys(DEVICES, "no")}
     for name, value in msgspec.to_builtins(settings).items():
         if name in DEVICES:
             is_custom = any(each in value for each in _CUSTOM[name][1])
