@@ -150,4 +150,6 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
     if request.path.endswith(".json") or is_agents_fault:
         return jsonify(error=HTTPStatus(code).phrase), code
     is_password, is_private = isinstance(error, WrongPassword), isinstance(error, consent.NoConsent)
-    return render_template("error.html", code=code, is_password=is_password, is_private=is_private), code
+    need = error.need if isinstance(error, access.PermissionMissing) else None
+    page = render_template("error.html", code=code, is_password=is_password, is_private=is_private, need=need)
+    return page, code

@@ -35,6 +35,7 @@ accounts = Table(
     Column("code_key", LargeBinary, nullable=True),  # TOTP secret; null: no code is required
     Column("code_step", BigInteger, nullable=False, server_default="0"),  # of the last code used
     Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # as in `invitations`
+    Column("permissions", String(200), nullable=True),  # of staff, separated by spaces; null: all
 )
 subscriptions = Table(
     "subscriptions",
@@ -67,6 +68,7 @@ invitations = Table(
     Column("until_s", BigInteger, nullable=False),
     Column("account", String(LONGEST_NAME), nullable=False, server_default=""),  # that gets a new password
     Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # who has seen the link
+    Column("permissions", String(200), nullable=True),  # as in `accounts`
 )
 passkeys = Table(
     "passkeys",

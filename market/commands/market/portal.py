@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import typer
 
+from market.portal.people.permissions import ALL_PERMISSIONS, Permission
 from market.town.folder import Town
 from wattloom.processes import until_stopped
 from wattloom.terminal import fail, host_and_port, tell, warn
@@ -127,12 +128,18 @@ def invite(
             "it was last served."
         ),
     ] = "",
+    permission: Annotated[
+        list[Permission] | None,
+        typer.Option(help="Permission of a new staff account; repeat it for several. Default: all."),
+    ] = None,
 ) -> None:
     """Print an invitation link for one portal account, valid for two weeks."""
     from market.office.change_log import command_user, log_invitations
     from market.portal.people.accounts import OFFICE, Accounts, Role
 
     town, becomes = Town(folder), Role(role)
+    if permission and (lost or becomes is not Role.STAFF):
+        fail("--permission: is only for a new account with --role staff; change others on the page Users")
     accounts = Accounts.of(town)
     if lost:
         account = accounts.account(accounts.listed_name(lost))
@@ -147,9 +154,12 @@ def invite(
     elif household.wants_erasure:
         fail(f"{home}: has asked for erasure; add the home under a new name")
     town.require_log()
-    code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
+    code = accounts.invite(
+        becomes, home, now_s=int(time.time()), account=lost, permissions=permission or ALL_PERMISSIONS
+    )
+    texts = {"role": becomes.value, "lost_account": lost, "permissions": ", ".join(permission or ())}
     with closing(town.records()) as records:
-        log_invitations(records, command_user(), [home], "command", role=becomes.value, lost_account=lost)
+        log_invitations(records, command_user(), [home], "command", **texts)
     typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
 
 

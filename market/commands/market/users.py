@@ -15,6 +15,7 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 if TYPE_CHECKING:
     from market.portal.people.accounts import Accounts, OpenLink
+    from market.portal.people.users import PortalUser
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
@@ -37,9 +38,7 @@ def users(
         show_json(found)
         return
     if found.users:
-        show_table(
-            ("name", "role", "home"), [(spelled_out(e.name), e.role.value, e.home) for e in found.users]
-        )
+        show_table(("name", "role", "home"), [(spelled_out(e.name), _role(e), e.home) for e in found.users])
     else:
         typer.echo("no user is found; `wattloom market invite` makes a link for one")
     _show_links(town, found.links, "open links")
@@ -65,7 +64,9 @@ def remove_user(
             records.require_writable()
         try:
             removal = accounts.remove(accounts.listed_name(name), now_s=int(time.time()), save=not dry_run)
-        except AccountError:
+        except AccountError as error:
+            if accounts.account(accounts.listed_name(name)) is not None:
+                fail(f"{name[:100]!r}: {error}")
             fail(f"{name[:100]!r}: there is no such account; see `wattloom market users {folder}`")
         if not dry_run:
             log_removal(records, command_user(), removal)
@@ -105,6 +106,14 @@ def withdraw_link(
             fail(f"{link[:40]!r}: no open link has this ID; see `wattloom market users {folder}`")
         log_withdrawal(records, command_user(), ended)
     tell(f"the link {link} is withdrawn")
+
+
+def _role(user: "PortalUser") -> str:
+    """Return a user's role, with the permissions of a staff account that lacks some."""
+    from market.portal.people.permissions import ALL_PERMISSIONS
+
+    is_limited = user.role == "staff" and user.permissions != ALL_PERMISSIONS
+    return f"staff ({', '.join(user.permissions) or 'no permissions'})" if is_limited else user.role.value
 
 
 def _accounts(town: Town) -> "closing[Accounts]":

@@ -24,10 +24,9 @@ from market.grid.overview import GridOverview, can_be_called, read_overview
 from market.office.change_log import log_action
 from market.portal import signing
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_account, the_author, the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
-from market.portal.people.access import guests_too
-from market.portal.people.accounts import Role
+from market.portal.people.access import guests_too, may_open
 from market.town.folder import GRID_OPERATOR
 from market.town.records.change_log import ChangeSubject
 from network.client import AsyncClient, ClientError, CommitUnknown, Refused
@@ -89,7 +88,7 @@ def _figures() -> Grid:
 
 
 def _can_announce() -> bool:
-    return the_account().role is Role.STAFF and (the_portal().town.keys / GRID_OPERATOR).is_dir()
+    return may_open("console.grid.announce") and (the_portal().town.keys / GRID_OPERATOR).is_dir()
 
 
 def _run(member: ClientIdentity, act: Callable[[AsyncClient], Awaitable[T]]) -> T:

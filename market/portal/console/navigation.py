@@ -7,6 +7,7 @@ from flask import request
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.official_split import in_place_of, is_offered
+from market.portal.people.access import may_open
 
 
 class Entry(NamedTuple):
@@ -75,13 +76,17 @@ def _sections() -> dict[str, list[Entry]]:
     }
 
 
+def _is_allowed(endpoint: str) -> bool:
+    return not endpoint.startswith("office.") or may_open(endpoint)
+
+
 def console_navigation() -> Navigation:
-    """Return the navigation for this request, without the pages that this kind of market lacks."""
+    """Return the navigation for this request, without the pages that the market or the account lacks."""
     sections = {
         name: [
             entry._replace(endpoint=in_place_of(entry.endpoint))
             for entry in entries
-            if entry.when and is_offered(entry.endpoint)
+            if entry.when and is_offered(entry.endpoint) and _is_allowed(entry.endpoint)
         ]
         for name, entries in _sections().items()
     }

@@ -15,10 +15,8 @@ from market.office.deposits import home_statement
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from market.portal.people.access import require_staff
 
 bp = Blueprint("accounts", __name__)
-bp.before_request(require_staff)
 
 SHOWN: Final = 200
 """Accounts on the page; the JSON has all."""

@@ -26,13 +26,11 @@ from market.portal.context import the_account, the_portal
 from market.portal.formats import money
 from market.portal.language import gettext, locale
 from market.portal.office.uploads import uploaded
-from market.portal.people.access import require_staff
 from market.tariffs.invoice_lines import NANO_PER_CENT
 
 T = TypeVar("T")
 
 bp = Blueprint("bank", __name__)
-bp.before_request(require_staff)
 
 SHOWN: Final = 200
 """Movements on one page."""

@@ -21,10 +21,8 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
-from market.portal.people.access import require_staff
 
 bp = Blueprint("bank_files", __name__)
-bp.before_request(require_staff)
 
 
 @bp.get("/office/bank-files", endpoint="show")

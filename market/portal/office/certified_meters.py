@@ -13,7 +13,6 @@ from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.uploads import uploaded
-from market.portal.people.access import require_staff
 from market.portal.refusals import translated
 from market.town.meter_enrolment import MeterRefused, manufacturers_of, meter_named
 from market.town.records.certified_meters import CertifiedMeter
@@ -68,7 +67,6 @@ def revoke() -> ResponseReturnValue:
 
 
 def _answer(enter: Callable[[], CertifiedMeter], done: str) -> ResponseReturnValue:
-    require_staff()
     try:
         enter()
     except (MeterRefused, ConsoleError) as refusal:

@@ -18,13 +18,11 @@ from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
 from market.portal.office.importing import separator
 from market.portal.office.mail_settings import security_names
-from market.portal.office.users import role_name
-from market.portal.people.access import require_staff
+from market.portal.office.users import permission_words, role_name
 from market.portal.people.accounts import Role
 from market.town.records.change_log import ChangeSubject, ChangeWay, NoticeState
 
 bp = Blueprint("changes", __name__)
-bp.before_request(require_staff)
 
 SHOWN: Final = 100
 """Rows of each list on a page."""
@@ -92,6 +90,8 @@ def logged_text(column: str, text: str) -> str:
             }
         case "role":
             words = {each.value: role_name(each) for each in Role}
+        case "permissions":
+            words = {each.value: name for each, (name, _) in permission_words().items()}
         case "user" | "link":  # a name, and its role in brackets
             words = {f"({each})": f"({role_name(each)})" for each in Role}
         case "owes_vat" | "agent_orders" | "taken_back" | "joining_fee_paid" | "payouts_in_chf":
@@ -169,6 +169,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.DOCUMENT: gettext("Document written"),
         ChangeSubject.MAIL: gettext("Document by e-mail"),
         ChangeSubject.MAIL_SETTINGS: gettext("E-mail settings"),
+        ChangeSubject.PERMISSIONS: gettext("Permissions changed"),
         ChangeSubject.GRID: gettext("For the grid operator"),
     }
 

@@ -15,13 +15,11 @@ from market.office.customers import CUSTOMERS, customers_in_file
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
-from market.portal.people.access import require_staff
 from market.portal.refusals import translated
 from market.tariffs.errors import TariffError
 from market.town.countries import EXAMPLE_PRICES
 
 bp = Blueprint("community", __name__)
-bp.before_request(require_staff)
 
 
 class CommunityPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -24,11 +24,9 @@ from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import language
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
-from market.portal.people.access import require_staff
 from market.tariffs.tariff import TariffError
 
 bp = Blueprint("customer", __name__)
-bp.before_request(require_staff)
 
 
 class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -25,10 +25,8 @@ from market.portal.console.words import day_of_text
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
-from market.portal.people.access import require_staff
 
 bp = Blueprint("documents", __name__)
-bp.before_request(require_staff)
 
 
 class HomeDocumentsPage(msgspec.Struct, frozen=True, kw_only=True):

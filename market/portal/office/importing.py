@@ -19,12 +19,10 @@ from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.office.uploads import LARGEST_MB, uploaded
-from market.portal.people.access import require_staff
 from market.portal.refusals import translated
 from market.town.readings.inbox import take_again
 
 bp = Blueprint("importing", __name__)
-bp.before_request(require_staff)
 
 SHOWN: Final = 500
 """Rows of each list in a preview; the command prints all."""
@@ -199,6 +197,7 @@ def column_name(column: str) -> str:
         "paid_by": gettext("Paid by"),
         "month": gettext("Month"),
         "role": gettext("Role"),
+        "permissions": gettext("Permissions"),
         "lost_account": gettext("The link resets the account"),
         "agent": gettext("Key of the agent"),
         "agent_orders": gettext("The agent places orders"),

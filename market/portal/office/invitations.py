@@ -12,11 +12,9 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import separator
-from market.portal.people.access import require_staff
 from market.portal.people.inviting import InvitationMethod, Inviting
 
 bp = Blueprint("invitations", __name__)
-bp.before_request(require_staff)
 
 MOST_MAILS: Final = 100
 """Most e-mails sent in one request: a proxy waits about a minute for the response."""

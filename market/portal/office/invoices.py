@@ -37,12 +37,10 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
-from market.portal.people.access import require_staff
 from market.portal.refusals import translated
 from market.town.on_demand import is_asked, read_rounds
 
 bp = Blueprint("invoices", __name__)
-bp.before_request(require_staff)
 
 PAGE: Final = 50
 

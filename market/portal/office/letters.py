@@ -18,10 +18,8 @@ from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.office.bank import SHOWN, at_desk
-from market.portal.people.access import require_staff
 
 bp = Blueprint("letters", __name__)
-bp.before_request(require_staff)
 
 MOST_SENT: Final = 50
 """E-mails that one click sends, so that the page answers in time."""

@@ -25,12 +25,10 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.remedies import MAIL_SECTION
-from market.portal.people.access import require_staff
 from market.portal.refusals import translated
 from market.town.mail import MailError, ascii_address, connected, send
 
 bp = Blueprint("mail_settings", __name__)
-bp.before_request(require_staff)
 
 
 class MailSettingsPage(msgspec.Struct, frozen=True, kw_only=True):

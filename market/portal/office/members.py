@@ -25,11 +25,9 @@ from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.office.customer import opened_home, typed_cells
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
-from market.portal.people.access import require_staff
 from market.town.records.points import MeteringPoint
 
 bp = Blueprint("members", __name__)
-bp.before_request(require_staff)
 
 POINT_FIELDS: Final = ("meter", "direction", "since", "until")
 

@@ -1,4 +1,4 @@
-"""The office's pages and its guard. A new page is a blueprint here."""
+"""The office's pages and its guard. A new page is a blueprint here, and a line in `permissions.NEEDED`."""
 
 from typing import Final
 
@@ -11,7 +11,7 @@ from market.office.customers import customers_in_file, homes_customers
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_portal
 from market.portal.office import (
     accounts,
     bank,
@@ -38,8 +38,7 @@ from market.portal.office import (
     users,
 )
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
-from market.portal.people.access import require_office
-from market.portal.people.accounts import Role
+from market.portal.people.access import require_office, sees_customer
 from market.town.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
@@ -83,8 +82,8 @@ def _allow_uploads() -> None:
 
 @bp.app_template_global()
 def customer_name(home: str) -> str:
-    """Return the name of a home's customer; empty if it has none, and for all but staff."""
-    if the_account().role is not Role.STAFF:
+    """Return the name of a home's customer; empty if it has none, or the account may not see it."""
+    if not sees_customer():
         return ""
     if "customers" not in g:
         try:

@@ -20,12 +20,10 @@ from market.office.price_corrections import (
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.price_words import faults_of
-from market.portal.people.access import require_staff
 from market.tariffs.errors import TariffError
 from market.town.price_corrections import read_corrections
 
 bp = Blueprint("price_correction", __name__)
-bp.before_request(require_staff)
 
 
 class CorrectionPage(msgspec.Struct, frozen=True, kw_only=True):

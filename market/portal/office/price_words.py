@@ -16,7 +16,7 @@ from market.portal.console.words import all_decimals
 from market.portal.context import the_portal
 from market.portal.formats import cents_unit
 from market.portal.language import gettext, language, locale
-from market.portal.people.access import sees_customer
+from market.portal.people.access import may_open
 from market.tariffs.price_lines import INSIDE, PER_KWH, PriceKey
 
 
@@ -108,7 +108,7 @@ def price_period(key: PriceKey) -> str:
 
 def price_remedy(message: str) -> tuple[str, str] | None:
     """Return the URL and the title of the form that can remove what an invoice run reports about prices."""
-    if not (sees_customer() and the_portal().town.mode.has_treasurer):
+    if not (may_open("office.prices.show") and the_portal().town.mode.has_treasurer):
         return None
     if found := re.search(r"the tariff file has no tariff (.+); add it under tariffs", message):
         return url_for("office.prices.show", new_tariff=found[1]), gettext("Add a tariff")

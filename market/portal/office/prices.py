@@ -31,7 +31,6 @@ from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
-from market.portal.people.access import require_staff
 from market.tariffs.errors import TariffError
 from market.tariffs.mistakes import doubts
 from market.tariffs.price_lines import PriceKey, prices_of
@@ -40,7 +39,6 @@ from market.town.countries import EXAMPLE_PRICES
 from wattloom.form import FieldError, read_text
 
 bp = Blueprint("prices", __name__)
-bp.before_request(require_staff)
 for each_global in TEMPLATE_GLOBALS:
     bp.add_app_template_global(each_global)
 

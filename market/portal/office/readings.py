@@ -9,10 +9,10 @@ from flask.typing import ResponseReturnValue
 
 from market.office.change_log import log_action, log_readings, log_upload
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_account, the_author, the_portal
+from market.portal.context import the_author, the_portal
 from market.portal.office.split import import_split
 from market.portal.office.uploads import LARGEST_MB, uploaded
-from market.portal.people.accounts import Role
+from market.portal.people.access import may_open
 from market.town.readings.inbox import (
     FileNote,
     dismiss_note,
@@ -100,12 +100,14 @@ def files_that_hold_bills() -> list[FileNote]:
 def _figures() -> ReadingsPage:
     portal = the_portal()
     (notes, noted), rules = file_notes(portal.town, SHOWN_NOTES), portal.town.settings.readings
-    is_staff = the_account().role is Role.STAFF  # a note may quote a home's values; the overview names files
+    sees_notes = may_open("office.readings.take")  # a note may quote a home's values
     return ReadingsPage(
         silent=silent_meters(portal.town, portal.records, portal.today()),
         files=[
             NotedFile(
-                name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences if is_staff else []
+                name=each.path.stem,
+                is_refused=each.is_refused,
+                sentences=each.sentences if sees_notes else [],
             )
             for each in notes
         ],

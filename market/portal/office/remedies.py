@@ -11,7 +11,7 @@ from market.office.importing import Remark
 from market.portal.console.words import plain
 from market.portal.context import the_portal
 from market.portal.language import gettext
-from market.portal.people.accounts import Role
+from market.portal.people.access import link_or_text, may_open
 from market.portal.refusals import translated
 from market.town.readings.file_import import UNKNOWN
 from market.town.readings.inbox import DONE, REFUSED, small_connection, waits_for_change
@@ -26,8 +26,8 @@ MAIL_SECTION: Final = re.compile(r"; [^;]*\[mail\] in market\.toml")
 @bp.app_template_global()
 def can_set_up_mail() -> bool:
     """Tell whether the user may change the mail server, with which one could intercept invoices and links."""
-    is_staff = g.get("account") is not None and g.account.role is Role.STAFF
-    return is_staff and not is_account_locked(the_portal().town)
+    is_allowed = g.get("account") is not None and may_open("office.mail_settings.show")
+    return is_allowed and not is_account_locked(the_portal().town)
 
 
 @bp.app_template_filter()
@@ -47,6 +47,8 @@ def with_remedy(message: str) -> Markup:
     elif MAIL_SECTION.search(message) and can_set_up_mail():
         message = MAIL_SECTION.sub("", message)
         links[url_for("office.mail_settings.show")] = gettext("Set up e-mail")
+    if (small or UNKNOWN in message) and not may_open("office.customer.change"):
+        links.clear()
     said = escape("\n".join(map(plain, translated(message).split("\n"))))
     return Markup(" ").join([said, *map(_link, links, links.values())])
 
@@ -55,7 +57,7 @@ def with_remedy(message: str) -> Markup:
 def remedy_link(remark: Remark) -> Markup:
     """Return a link to the form that solves a problem of an import; empty if there is none."""
     if remark.remedy == "community":
-        return _link(url_for("office.community.show"), gettext("Community"))
+        return Markup("· {}").format(link_or_text(gettext("Community"), "office.community.show"))
     forms = {
         "move": ("office.moves.move", gettext("Enter a move")),
         "change-meter": ("office.moves.meter", gettext("Change a meter")),

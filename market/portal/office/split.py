@@ -7,9 +7,9 @@ from flask import Blueprint, redirect, render_template, url_for
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_portal
 from market.portal.office.split_upload import LARGEST_SPLIT_MB, SplitUpload, latest_upload, take_upload
-from market.portal.people.accounts import Role
+from market.portal.people.access import may_open
 from market.town.readings.split_months import MonthQuality, month_qualities
 
 bp = Blueprint("split", __name__)
@@ -32,7 +32,7 @@ class SplitPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/split.json", endpoint="as_json")
 def split() -> PageResponse[SplitPage]:
     """Show how complete the grid operator's values are, in a market that bills by the official split."""
-    upload = latest_upload(the_portal().town) if the_account().role is Role.STAFF else None
+    upload = latest_upload(the_portal().town) if may_open("office.readings.take") else None
     answer = show("split.html", _figures(upload), largest_mb=LARGEST_SPLIT_MB)
     if upload is not None and upload.state == "reading":
         answer.headers["Refresh"] = "3"

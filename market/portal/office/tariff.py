@@ -15,13 +15,11 @@ from market.office.tariff_preview import enter_tariff
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.price_words import faults_of, form_cells
-from market.portal.people.access import require_staff
 from market.tariffs.errors import TariffError
 from market.tariffs.files import published_names, tariff_file
 from wattloom.form import FieldError, read_text
 
 bp = Blueprint("tariff", __name__)
-bp.before_request(require_staff)
 
 
 class DatedTariff(msgspec.Struct, frozen=True, kw_only=True):

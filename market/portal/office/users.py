@@ -1,24 +1,31 @@
-"""The Users page, where staff list and remove users, and withdraw open invitation links."""
+"""The Users page, where administrators assign permissions, remove users, and withdraw open links."""
 
 import time
+from collections.abc import Sequence
 from typing import Final
 
-from flask import Blueprint, redirect, render_template, request, url_for
+from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office.cells import spelled_out
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_author, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
-from market.portal.people.access import require_staff
-from market.portal.people.accounts import AccountError, Role
+from market.portal.people.accounts import Account, AccountError, Role
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passwords import require_password
-from market.portal.people.users import Users, keeps_keys, log_removal, log_withdrawal, users_of
+from market.portal.people.permissions import Need, Permission, in_order
+from market.portal.people.users import (
+    Users,
+    keeps_keys,
+    log_permissions,
+    log_removal,
+    log_withdrawal,
+    users_of,
+)
 
 bp = Blueprint("users", __name__)
-bp.before_request(require_staff)
 bp.add_app_template_global(spelled_out)
 
 SHOWN: Final = 200
@@ -35,7 +42,8 @@ def users() -> PageResponse[Users]:
     portal = the_portal()
     end_misaddressed(portal.town, portal.records, portal.accounts)
     found = users_of(portal.accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
-    return show("users.html", found, shown=SHOWN)
+    has_colleagues = sum(each.role is Role.STAFF for each in portal.accounts.of_home("")) > 1
+    return show("users.html", found, shown=SHOWN, has_colleagues=has_colleagues)
 
 
 @bp.post("/office/users/remove")
@@ -65,6 +73,79 @@ def withdraw() -> ResponseReturnValue:
         raise ConsoleError(gettext("This link is used or withdrawn already. Look who has an account."), 409)
     log_withdrawal(the_portal().records, the_author(), link)
     return redirect(url_for(".show", q=link.home or None, done="withdrawn"), 303)
+
+
+@bp.get("/office/users/permissions")
+def permissions() -> ResponseReturnValue:
+    """Show the form with the permissions of the staff account `user`."""
+    account = the_portal().accounts.account(request.args.get("user", ""))
+    if account is None or account.role is not Role.STAFF:
+        abort(404)
+    return _permissions_form(account)
+
+
+@bp.post("/office/users/permissions")
+def set_permissions() -> ResponseReturnValue:
+    """Give the staff account `user` each `permission` and no other; this needs the clerk's password."""
+    require_password()
+    portal, name, chosen = the_portal(), request.form.get("user", ""), chosen_permissions()
+    try:
+        before = portal.accounts.set_permissions(name, chosen)
+    except AccountError as error:
+        if (account := portal.accounts.account(name)) is None or account.role is not Role.STAFF:
+            abort(404)
+        return _permissions_form(account, gettext(str(error))), 409
+    log_permissions(portal.records, the_author(), before, chosen)
+    if name == the_account().name and Permission.ADMINISTRATION not in chosen:
+        return redirect(url_for("account.show"), 303)
+    return redirect(url_for(".show", q=Role.STAFF, done="permissions"), 303)
+
+
+def chosen_permissions() -> tuple[Permission, ...]:
+    """Return the permissions that the form has ticked; an unknown one gets a 400."""
+    ticked = request.form.getlist("permission")
+    return in_order(ticked) if set(ticked) <= set(Permission) else abort(400)
+
+
+def _permissions_form(account: Account, problem: str = "") -> str:
+    return render_template("user_permissions.html", account=account, problem=problem)
+
+
+@bp.app_template_global()
+def permission_words() -> dict[Permission, tuple[str, str]]:
+    """Return the display name of each permission, and what it allows."""
+    return {
+        Permission.CUSTOMERS: (gettext("Customers"), gettext("Add, change, move and invite customers.")),
+        Permission.READINGS: (gettext("Readings"), gettext("Import meter files, and enrol meters.")),
+        Permission.BILLING: (gettext("Billing"), gettext("Write and send invoices, charges and credits.")),
+        Permission.PAYMENTS: (
+            gettext("Payments"),
+            gettext("Book bank statements, fetch bank files, refund and write off."),
+        ),
+        Permission.PRICES: (gettext("Prices"), gettext("Change and correct prices.")),
+        Permission.GRID: (gettext("Grid"), gettext("Announce events and limits for the grid operator.")),
+        Permission.ADMINISTRATION: (
+            gettext("Administration"),
+            gettext("Manage users and their permissions, the utility's details and e-mail."),
+        ),
+    }
+
+
+@bp.app_template_global()
+def permission_names(permissions: Sequence[Permission]) -> str:
+    """Return the display names of some permissions."""
+    if len(permissions) == len(Permission):
+        return gettext("all permissions")
+    return ", ".join(permission_words()[each][0] for each in permissions) or gettext("no permissions")
+
+
+@bp.app_template_global()
+def missing_permission(need: Need) -> str:
+    """Tell a clerk which permission a page needs."""
+    if need.needs_all:
+        return gettext("This needs all permissions. Ask an administrator.")
+    names = " / ".join(permission_words()[each][0] for each in need.permissions)
+    return gettext("This needs the permission %(names)s. Ask an administrator.", names=names)
 
 
 @bp.app_template_global()

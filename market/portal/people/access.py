@@ -2,21 +2,32 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from flask import Flask, abort, current_app, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
+from markupsafe import Markup, escape
 from msgspec.structs import replace
+from werkzeug.exceptions import Forbidden
 
 from market.portal.context import the_account, the_portal
 from market.portal.cross_site import READING, keep_other_sites_out
 from market.portal.language import gettext
 from market.portal.people.accounts import OFFICE, Account, Role
 from market.portal.people.passwords import remember_device
+from market.portal.people.permissions import ALL_RIGHTS, CUSTOMER_DATA, Need, need_of
 from market.portal.people.unsent import clear_session, keep_form
 from wattloom import DAY_S
 
 View = TypeVar("View", bound=Callable[..., ResponseReturnValue])
+
+
+class PermissionMissing(Forbidden):
+    """A staff account lacks what a page needs."""
+
+    def __init__(self, need: Need) -> None:
+        super().__init__()
+        self.need = need
 
 
 def public(view: View) -> View:
@@ -35,7 +46,8 @@ def protect(app: Flask) -> None:
     """Install the cross-site check, the sign-in and role check, and security headers on the application."""
     keep_other_sites_out(app)
     app.before_request(_require_account)
-    app.add_template_global(sees_customer)
+    for helper in (sees_customer, may_open, link_or_text):
+        app.add_template_global(helper)
 
 
 def start_session(account: Account) -> None:
@@ -47,9 +59,23 @@ def start_session(account: Account) -> None:
 
 
 def require_office() -> None:
-    """Refuse all but staff and auditors, with a 404."""
+    """Refuse all but staff and auditors with a 404, and those who lack the page's permission with a 403."""
     if the_account().role not in OFFICE:
         abort(404)
+    if not may_open(endpoint := request.endpoint or ""):
+        raise PermissionMissing(need_of(endpoint) or ALL_RIGHTS)
+
+
+def may_open(endpoint: str) -> bool:
+    """Tell whether the account's permissions allow a page or form of the console."""
+    return (need_of(endpoint) or ALL_RIGHTS).is_met_by(the_account().permissions)
+
+
+def link_or_text(text: str, endpoint: str, **values: Any) -> Markup:  # noqa: ANN401 - as `url_for`
+    """Return a link to a page of the console, or only its text if the account may not open the page."""
+    if not may_open(endpoint):
+        return escape(text)
+    return Markup('<a href="{}">{}</a>').format(url_for(endpoint, **values), text)
 
 
 def require_staff() -> None:
@@ -60,15 +86,15 @@ def require_staff() -> None:
 
 def sees_customer() -> bool:
     """Tell whether the account may see the name, address and bank account of its home's customer."""
-    return the_account().role is not Role.AUDITOR
+    return the_account().role not in OFFICE or CUSTOMER_DATA.is_met_by(the_account().permissions)
 
 
 def sign_in_names(home: str) -> list[str]:
-    """Return the sign-in names of a home's accounts, if the current user is a resident or staff.
+    """Return the sign-in names of a home's accounts, if the current user is a resident or may see customers.
 
     Other users get an empty list, because many of the names are e-mail addresses.
     """
-    is_told = the_account().role in {Role.HOME, Role.STAFF}
+    is_told = the_account().role is not Role.GUEST and sees_customer()
     return [each.name for each in the_portal().accounts.of_home(home)] if is_told else []
 
 

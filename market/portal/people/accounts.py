@@ -7,6 +7,7 @@ AccountError  something that a person typed cannot be used; the sentence is for 
 
 import hashlib
 import secrets
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Any, Final
 
@@ -33,6 +34,7 @@ from market.portal.money.stated_prices import PriceBook
 from market.portal.notices.subscriptions import Subscriptions
 from market.portal.people import codes
 from market.portal.people.passkeys import Passkeys
+from market.portal.people.permissions import ALL_PERMISSIONS, Permission, as_stored, from_stored
 from market.portal.people.visits import Visits
 from market.portal.trading.placed import PlacedOrders
 from market.town.folder import Town
@@ -46,19 +48,21 @@ MOST_GUEST_LINKS: Final = 100
 """Maximum number of unused guest invitations per home. A further invitation deletes the oldest, so that a
 home cannot fill the database.
 """
-SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest", "visitor", "invited_by"})
-"""Columns left out of every export; the last two may hold a staff member's sign-in name."""
+SECRETS: Final = frozenset(
+    {"password", "sessions", "code_key", "digest", "visitor", "invited_by", "permissions"}
+)
+"""Columns left out of every export, because they hold secrets or concern staff."""
 
 
 class Role(StrEnum):
-    """The permissions of an account."""
+    """The kind of an account."""
 
     HOME = "home"
     """See and steer one home."""
     GUEST = "guest"
     """See one home."""
     STAFF = "staff"
-    """See all homes of the utility."""
+    """See all homes of the utility, and do the work that its permissions allow."""
     AUDITOR = "auditor"
     """See all homes, to check their bills."""
 
@@ -79,6 +83,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     home : empty for the utility's own people
     sessions : the number that open sessions carry
     needs_code : whether a password alone does not do
+    permissions : empty for all but staff
     """
 
     name: str
@@ -86,6 +91,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     home: str
     sessions: int
     needs_code: bool = False
+    permissions: tuple[Permission, ...] = ()
 
 
 class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
@@ -152,11 +158,20 @@ class Accounts:
         """Close the database."""
         self._database.close()
 
-    def invite(self, role: Role, home: str, *, now_s: int, account: str = "", by: str = "") -> str:
+    def invite(
+        self,
+        role: Role,
+        home: str,
+        *,
+        now_s: int,
+        account: str = "",
+        by: str = "",
+        permissions: Iterable[Permission] = ALL_PERMISSIONS,
+    ) -> str:
         """Create an invitation, and return its code, with which one person makes an account within two weeks.
 
         With `account`, the code resets that account's password instead, and its earlier codes end. The code
-        ends with the account `by`, which gets to see it.
+        ends with the account `by`, which gets to see it. `permissions` count only for a new staff account.
         """
         with self._database.writing() as connection:
             first = _FOR_A_HOME & invitations.c.home.not_in(_HOMES_WITH_ACCOUNTS)  # tells who was invited
@@ -169,7 +184,8 @@ class Accounts:
                 )
                 oldest = own.order_by(invitations.c.until_s.desc()).offset(MOST_GUEST_LINKS - 1)
                 connection.execute(delete(invitations).where(invitations.c.digest.in_(oldest)))
-            return _invite(connection, AccountInvitation(role=role, home=home, account=account), now_s, by)
+            invitation = AccountInvitation(role=role, home=home, account=account)
+            return _invite(connection, invitation, now_s, by, as_stored(permissions))
 
     def invite_once(self, home: str, *, now_s: int, again_before_s: int = 0, by: str = "") -> str | None:
         """Return a code for a home's first account; None if it has one, or was invited.
@@ -254,22 +270,40 @@ class Accounts:
         hashed = generate_password_hash(password)
         with self._database.writing() as connection:
             same = invitations.c.digest == _digest(code)
-            invited_by = connection.execute(select(invitations.c.invited_by).where(same)).scalar()
+            link = connection.execute(select(invitations).where(same)).mappings().first()
             known = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
-            if invited_by is None or (returns and not known):
+            if link is None or (returns and not known):
                 raise ended
             if known and not returns:
                 raise AccountError("This name is taken. Choose another one.")
             sessions = known["sessions"] + 1 if known else secrets.randbits(30)  # the name may be an old one
-            account = Account(name=name, role=invitation.role, home=invitation.home, sessions=sessions)
             connection.execute(delete(invitations).where(same))
             if known:
-                invited_by = known["invited_by"]
-                connection.execute(delete(invitations).where(_own_links(account)))
+                connection.execute(delete(invitations).where(_own_links(_account(known))))
             connection.execute(delete(accounts).where(accounts.c.name == name))
             self.passkeys.forget(connection, name)
-            row = {"name": name, "role": account.role.value, "home": account.home, "sessions": sessions}
-            connection.execute(insert(accounts), row | {"password": hashed, "invited_by": invited_by})
+            row = {"name": name, "role": invitation.role.value, "home": invitation.home, "sessions": sessions}
+            kept = {column: (known or link)[column] for column in ("invited_by", "permissions")}
+            connection.execute(insert(accounts), row | kept | {"password": hashed})
+            return _account(connection.execute(_ACCOUNT, {"name": name}).mappings().one())
+
+    def set_permissions(self, name: str, permissions: Iterable[Permission]) -> Account:
+        """Replace the permissions of a staff account, and return the account as it was before.
+
+        Raises
+        ------
+        AccountError : there is no such staff account, or no administrator would stay
+        """
+        permissions = tuple(permissions)
+        with self._database.writing() as connection:
+            asked = {"name": name if name.isprintable() else ""}
+            row = connection.execute(_ACCOUNT, asked).mappings().first()
+            if row is None or (account := _account(row)).role is not Role.STAFF:
+                raise AccountError("There is no such account. It may have been removed already.")
+            if Permission.ADMINISTRATION not in permissions:
+                _keep_an_administrator(connection, account)
+            own = update(accounts).where(accounts.c.name == name)
+            connection.execute(own.values(permissions=as_stored(permissions)))
         return account
 
     def account(self, name: str) -> Account | None:
@@ -340,7 +374,7 @@ class Accounts:
 
         Raises
         ------
-        AccountError : there is no such account, or fewer than `fewest_staff` staff accounts would stay
+        AccountError : there is no such account, or too few staff or no administrator would stay
         """
         with self._database.writing() as connection:
             # In a name of full length, trailing spaces count; see `stored_name`.
@@ -355,6 +389,8 @@ class Accounts:
             peers = connection.execute(select(func.count()).where(*same)).scalar_one()
             if account.role is Role.STAFF and peers < fewest_staff:
                 raise AccountError("Too few staff would stay. Ask the operator to remove this account.")
+            if peers:  # the only staff account may go, because the operator can invite a new one
+                _keep_an_administrator(connection, account)
             is_last = account.role is Role.HOME and not peers
             asked = select(accounts.c.name).where(_guests(accounts, account.home)).order_by(accounts.c.name)
             guests = list(
@@ -445,6 +481,16 @@ _FOR_A_HOME: Final = (invitations.c.role == Role.HOME.value) & (invitations.c.ac
 _LINKS: Final = select(invitations).order_by(invitations.c.home, invitations.c.until_s, invitations.c.digest)
 
 
+def _keep_an_administrator(connection: Connection, leaving: Account) -> None:
+    """Raise `AccountError` if `leaving` is the last account with the permission to administer."""
+    if Permission.ADMINISTRATION not in leaving.permissions:
+        return
+    others = select(accounts).where(accounts.c.role == Role.STAFF.value, accounts.c.name != leaving.name)
+    staff = map(_account, connection.execute(others).mappings())
+    if not any(Permission.ADMINISTRATION in each.permissions for each in staff):
+        raise AccountError("This is the last administrator. Give another account that permission first.")
+
+
 def _guests(table: Table, home: str) -> ColumnElement[bool]:
     return (table.c.role == Role.GUEST.value) & (table.c.home == home)
 
@@ -469,10 +515,12 @@ def _link(row: Row[Any]) -> OpenLink:
     )
 
 
-def _invite(connection: Connection, invitation: AccountInvitation, now_s: int, by: str) -> str:
+def _invite(
+    connection: Connection, invitation: AccountInvitation, now_s: int, by: str, permissions: str | None = None
+) -> str:
     code = secrets.token_urlsafe(16)
     row = msgspec.to_builtins(invitation) | {"digest": _digest(code), "until_s": now_s + INVITED_S}
-    connection.execute(insert(invitations), row | {"invited_by": by})
+    connection.execute(insert(invitations), row | {"invited_by": by, "permissions": permissions})
     return code
 
 
@@ -492,6 +540,7 @@ def _account(row: RowMapping) -> Account:
         home=row["home"],
         sessions=row["sessions"],
         needs_code=row["code_key"] is not None,
+        permissions=from_stored(row["permissions"]) if row["role"] == Role.STAFF else (),
     )
 
 

@@ -11,9 +11,8 @@ from market.households.consent import Purpose
 from market.office.homes import FoundHome, HomeState, find_homes
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
-from market.portal.context import the_account, the_portal
-from market.portal.people.access import guests_too, look_at, require_office
-from market.portal.people.accounts import Role
+from market.portal.context import the_portal
+from market.portal.people.access import guests_too, look_at, require_office, sees_customer
 from market.portal.people.visits import Visit
 
 bp = Blueprint("homes", __name__)
@@ -79,7 +78,7 @@ def homes() -> PageResponse[HomesPage]:
         today=portal.today(),
         search=asked.get("q", "")[:200],
         state=asked.get("state", type=HomeState),
-        with_people=the_account().role is Role.STAFF,
+        with_people=sees_customer(),
     )
     is_paged = "page" in asked or not request.path.endswith(".json")
     size = PAGE_SIZE if is_paged else len(found.homes) + 1

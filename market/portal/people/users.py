@@ -1,11 +1,14 @@
-"""List the portal's users, and log removals of access; shared by the console and the commands."""
+"""List the portal's users, and log changes of their access; shared by the console and the commands."""
 
 import time
+from collections.abc import Sequence
 
 import msgspec
 
 from market.office.cells import spelled_out
+from market.office.change_log import log_action
 from market.portal.people.accounts import Account, Accounts, OpenLink, Removal, Role
+from market.portal.people.permissions import Permission
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
@@ -17,6 +20,7 @@ class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     role: Role
     home: str
+    permissions: tuple[Permission, ...] = ()
 
 
 class Users(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,7 +39,7 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
     everybody, links = accounts.everybody(), accounts.open_links(now_s=now_s)
     return Users(
         users=[
-            PortalUser(name=e.name, role=e.role, home=e.home)
+            PortalUser(name=e.name, role=e.role, home=e.home, permissions=e.permissions)
             for e in everybody
             if fits(e.name, e.role, e.home)
         ],
@@ -56,6 +60,14 @@ def log_removal(records: Records, by: ChangeAuthor, removal: Removal) -> None:
 def log_withdrawal(records: Records, by: ChangeAuthor, link: OpenLink) -> None:
     """Write a withdrawn link into the log of changes."""
     _log(records, by, link.home, FieldChange("link", f"{link.account or link.link_id} ({link.role})", ""))
+
+
+def log_permissions(records: Records, by: ChangeAuthor, before: Account, after: Sequence[Permission]) -> None:
+    """Write a staff account's new permissions into the log of changes, unless they are the same."""
+    if tuple(after) != before.permissions:
+        user = {"user": f"{spelled_out(before.name)} ({before.role})"}
+        old, new = {"permissions": ", ".join(before.permissions)}, {"permissions": ", ".join(after)}
+        log_action(records, by, ChangeSubject.PERMISSIONS, "", old, user | new)
 
 
 def _log(records: Records, by: ChangeAuthor, home: str, ended: FieldChange) -> None:

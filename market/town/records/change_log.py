@@ -53,6 +53,7 @@ class ChangeSubject(StrEnum):
     MAIL = "mail"
     MAIL_SETTINGS = "mail-settings"
     GRID = "grid"
+    PERMISSIONS = "permissions"
     SHARING = "sharing"
     """Used only to store the sharing key's last seen content. Its changes are logged under `TARIFF`."""
 

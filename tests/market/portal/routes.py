@@ -229,6 +229,7 @@ TABLE = {
         POST /office/tariff
         POST /office/grid-fee
         GET /office/users[.json]
+        GET,POST /office/users/permissions
         POST /office/users/remove
         POST /office/users/withdraw
     """,

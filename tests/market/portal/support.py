@@ -22,9 +22,9 @@ def put_days(portal, first, days, **sums):
         portal.records.put_community_day(start_s, structs.replace(billed, **sums))
 
 
-def signed_in(app, portal, role, home="", name=None):
+def signed_in(app, portal, role, home="", name=None, **invitation):
     name = name or role.value
-    portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), name, PASSWORD, now_s=0)
+    portal.accounts.accept(portal.accounts.invite(role, home, now_s=0, **invitation), name, PASSWORD, now_s=0)
     browser = app.test_client()
     first = browser.post("/sign-in", data={"name": name, "password": PASSWORD}).location
     assert first == ("/today" if home else "/console")
