@@ -5,7 +5,7 @@ journal, and last counts that on the ledger. After a crash, the next change or t
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date
@@ -103,7 +103,7 @@ class BankDesk:
     """The bank operations of one day; `client` is the settlement agent, and `by` the clerk's account.
 
     Its methods raise `BillingError` for a refusal, and `ClientError` if the ledger is down. Then nothing
-    is booked. A preview needs no ledger.
+    is booked. A preview needs no ledger. `before_writing` is awaited under the lock, and may refuse a change.
     """
 
     town: Town
@@ -111,6 +111,7 @@ class BankDesk:
     client: LedgerClient
     today: date
     by: str = ""
+    before_writing: Callable[[], Awaitable[None]] | None = None
 
     @property
     def folder(self) -> Path:
@@ -213,6 +214,8 @@ class BankDesk:
             books = Receivables(self.folder)
             await posting.learn(books, self.client, self.today)
             try:
+                if self.before_writing is not None:
+                    await self.before_writing()
                 yield books
             finally:
                 note_written(self.folder)

@@ -12,7 +12,7 @@ from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
 from market.town.folder import Town
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
+from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, FieldChange, LoggedChange
 from wattloom.databases import DatabaseUnusable, read_once
 
 _STAFF: Final = select(func.count()).select_from(table("accounts")).where(column("role") == "staff")
@@ -79,7 +79,7 @@ def approve(records: Records, numbers: Collection[int], by: ChangeAuthor) -> lis
         for number in sorted(set(numbers)):
             if (entry := waiting.get(number)) is None:
                 raise BillingError(f"change {number}: waits for no approval; look at the list again")
-            if entry.by == by:
+            if by.way is ChangeWay.TOKEN or by.is_same_person(entry.by):
                 raise BillingError(f"change {number}: is your own; ask a colleague to approve it")
             log.mark_approved(entry)
             approvals.append(

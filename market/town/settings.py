@@ -133,12 +133,15 @@ class AccountsSettings(_Section, frozen=True, kw_only=True):
     set_off : Whether a customer's credits pay the customer's other open invoices before money is paid out.
     second_person : Whether payouts to a new IBAN wait until a second person approves it. This applies once
         there are two staff accounts.
+    approval_above : Credits, write-offs, refunds and corrected prices above this amount wait until a second
+        person approves them. It is in whole units of the currency. If it is not set, none of them waits.
     printed_reference : Whether new invoices ask customers to quote the printed invoice number in a transfer,
         and the texts of bank files are in the customer's language. Otherwise the reference is `invoice-17`.
     """
 
     set_off: bool = False
     second_person: bool = False
+    approval_above: Annotated[int, Meta(ge=0, le=1_000_000)] | None = None
     printed_reference: bool = False
 
 
@@ -402,6 +405,7 @@ invoice_period = "month"      # or "quarter" or "year"; see docs/how-to/utility/
 set_off = true                # a customer's credits pay other open invoices before any money goes out
 second_person = true          # with two staff accounts, payouts to a new IBAN wait for a colleague's approval
 printed_reference = true      # customers quote the printed invoice number in their transfers
+# approval_above = 100        # larger credits, write-offs, refunds and corrections wait for a second person
 
 [trading]
 coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share

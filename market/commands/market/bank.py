@@ -194,12 +194,14 @@ def refund(
 
 def at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
     """Run `act` with the market's `BankDesk` for today; exit with an error if the ledger fails."""
+    from market.office.approvals import GuardedBankDesk  # loads slowly
+
     town = Town(folder)
     endpoint = endpoint_of(town)
     try:
         with closing(town.records()) as records:
             today = bank_today(town, records, endpoint.clock)
-            return as_bank(town, endpoint, lambda client: act(BankDesk(town, records, client, today)))
+            return as_bank(town, endpoint, lambda client: act(GuardedBankDesk(town, records, client, today)))
     except ClientError as error:
         fail(f"nothing is changed, because the ledger fails: {error}; see that the market runs", exit_code=1)
 

@@ -74,7 +74,7 @@ def _show(town: Town, found: ChangesList) -> None:
         (
             each.number,
             f"{local_time(each.at_s, town.settings.zone):%Y-%m-%d %H:%M}",
-            printable(f"{each.by.way} {spelled_out(each.by.name)}".strip()),
+            printable(f"{each.by.way} {spelled_out(each.by.name)} {each.by.token or ''}".strip()),
             f"{each.subject} {each.home}".strip(),
             *map(printable, (field.column, field.before, field.after)),
         )

@@ -137,12 +137,12 @@ def reissue(folder: Folder, invoice: Number, write: Write = False, as_json: AsJs
 
 @contextmanager
 def _desk(folder: Path) -> Iterator["DocumentDesk"]:
-    from market.office.invoice_runs.single_documents import DocumentDesk
+    from market.office.approvals import GuardedDocumentDesk
     from market.office.today import bank_today
 
     town = Town(folder)
     with closing(town.records()) as records:
-        yield DocumentDesk(town, records, bank_today(town, records, time.time))
+        yield GuardedDocumentDesk(town, records, bank_today(town, records, time.time))
 
 
 def _show(desk: "DocumentDesk", new: Sequence["IssuedInvoice"], *, write: bool, as_json: bool) -> None:

@@ -14,6 +14,7 @@ HELP: Final = "Run a community's energy market and its web portal, or simulate o
 
 _COMMANDS_IN: Final = {
     "accounts": "account join-accounts deposit",
+    "approvals": "approvals",
     "backup": "backup backup-key verify-backup restore resume-invoices renew-keys replace-key",
     "bank": "statement assign set-aside arrears mark-paid write-off collect-again refund",
     "bank_files": "bank-files bookkeeping",
@@ -74,7 +75,7 @@ PANELS: Final[Panels] = {
         "refund",
         "mark-paid",
     ),
-    "Customers' accounts": ("account", "write-off", "join-accounts", "deposit"),
+    "Customers' accounts": ("account", "write-off", "join-accounts", "deposit", "approvals"),
     "Letters to customers": ("remind", "mail"),
     "Backups and keys": (
         *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),

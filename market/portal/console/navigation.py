@@ -36,6 +36,7 @@ def _sections() -> dict[str, list[Entry]]:
     town = the_portal().town
     is_utility = not town.mode.has_treasurer
     has_network = is_utility or bool(town.settings.ledger.gateways)
+    has_approvals = town.settings.accounts.approval_above is not None
     of_homes = ("office.customer", "office.moves", "office.importing", "office.invitations", "office.users")
     of_bank = ("office.bank_files", "office.letters", "office.accounts")
     of_prices = ("office.price_correction",)
@@ -58,6 +59,7 @@ def _sections() -> dict[str, list[Entry]]:
             Entry("office.tariff.show", gettext("Tariff"), also=of_prices, when=is_utility),
             Entry("office.prices.show", gettext("Prices"), also=of_prices, when=not is_utility),
             Entry("office.grid_fee.show", gettext("Grid fee"), when=not town.mode.supplies_grid_energy),
+            Entry("office.approvals.show", gettext("Approvals"), when=has_approvals),
         ],
         gettext("Ledger"): [
             Entry("console.explorer.show", gettext("Explorer")),

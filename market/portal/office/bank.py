@@ -19,6 +19,7 @@ from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.ranges import name_invoices
+from market.office.approvals import GuardedBankDesk
 from market.office.bank import BankDesk, BookingResult
 from market.office.bank_files import as_bank
 from market.portal.answers import PageResponse, show
@@ -173,7 +174,9 @@ def at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
     """Do something at the bank desk of today."""
     portal = the_portal()
     town, today, by = portal.town, portal.today(), the_account().name
-    return as_bank(town, portal.ledger(), lambda bank: act(BankDesk(town, portal.records, bank, today, by)))
+    return as_bank(
+        town, portal.ledger(), lambda bank: act(GuardedBankDesk(town, portal.records, bank, today, by))
+    )
 
 
 def _is_confirmed() -> bool:

@@ -14,6 +14,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
+from market.portal.office.approvals import request_kinds
 from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
 from market.portal.office.importing import separator
@@ -45,7 +46,7 @@ def changes() -> PageResponse[ChangesList]:
         found,
         home=home,
         most=SHOWN,
-        me=the_author(),
+        own={each.number for each in found.unapproved if each.by.is_same_person(the_author())},
         subjects=_subjects(),
         ways=_ways(),
         erased=erased,
@@ -92,6 +93,10 @@ def logged_text(column: str, text: str) -> str:
             words = {each.value: role_name(each) for each in Role}
         case "permissions":
             words = {each.value: name for each, (name, _) in permission_words().items()}
+        case "request":
+            words = request_kinds()
+        case "decision":
+            words = {"approved": gettext("approved"), "rejected": gettext("rejected")}
         case "user" | "link":  # a name, and its role in brackets
             words = {f"({each})": f"({role_name(each)})" for each in Role}
         case "owes_vat" | "agent_orders" | "taken_back" | "joining_fee_paid" | "payouts_in_chf":
@@ -170,6 +175,8 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.MAIL: gettext("Document by e-mail"),
         ChangeSubject.MAIL_SETTINGS: gettext("E-mail settings"),
         ChangeSubject.PERMISSIONS: gettext("Permissions changed"),
+        ChangeSubject.REQUEST: gettext("Approval requested"),
+        ChangeSubject.DECISION: gettext("Request decided"),
         ChangeSubject.GRID: gettext("For the grid operator"),
     }
 
@@ -202,5 +209,6 @@ def _ways() -> dict[ChangeWay, str]:
         ChangeWay.PORTAL: gettext("in the portal"),
         ChangeWay.COMMAND: gettext("by command"),
         ChangeWay.FILE: gettext("by file"),
+        ChangeWay.TOKEN: gettext("with the API token"),
         ChangeWay.LINK: gettext("by an invitation's link"),
     }

@@ -11,6 +11,7 @@ from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.numbering import InvoicesBusy
 from market.billing.invoicing.terms import PERIOD_MONTHS
+from market.office.approvals import GuardedDocumentDesk
 from market.office.invoice_list import Listed, listed_of
 from market.office.invoice_runs.single_documents import (
     MOST_TEXT,
@@ -110,7 +111,7 @@ def document_kind(kind: DocumentKind) -> str:
 
 def _desk() -> DocumentDesk:
     portal = the_portal()
-    return DocumentDesk(portal.town, portal.records, portal.today(), the_account().name)
+    return GuardedDocumentDesk(portal.town, portal.records, portal.today(), the_account().name)
 
 
 def _figures(name: str) -> HomeDocumentsPage:

@@ -197,6 +197,8 @@ def column_name(column: str) -> str:
         "paid_by": gettext("Paid by"),
         "month": gettext("Month"),
         "role": gettext("Role"),
+        "request": gettext("Request"),
+        "decision": gettext("Decision"),
         "permissions": gettext("Permissions"),
         "lost_account": gettext("The link resets the account"),
         "agent": gettext("Key of the agent"),

@@ -7,6 +7,7 @@ from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import RequestEntityTooLarge
 
 from market.billing.bills.key import BillingError
+from market.office.approvals import ApprovalNeeded
 from market.office.customers import customers_in_file, homes_customers
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
@@ -14,6 +15,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.office import (
     accounts,
+    approvals,
     bank,
     bank_files,
     certified_meters,
@@ -67,10 +69,12 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     accounts.bp,
     users.bp,
     changes.bp,
+    approvals.bp,
 )
 
 bp = Blueprint("office", __name__, template_folder="templates")
 bp.before_request(require_office)
+bp.register_error_handler(ApprovalNeeded, approvals.show_request)
 for page in PAGES:
     bp.register_blueprint(page)
 

@@ -19,6 +19,7 @@ from market.office.price_corrections import (
 )
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
+from market.portal.office.approvals import approval_desk
 from market.portal.office.price_words import faults_of
 from market.tariffs.errors import TariffError
 from market.town.price_corrections import read_corrections
@@ -54,6 +55,8 @@ def correct() -> ResponseReturnValue:
     town, records, today = portal.town, portal.records, portal.today()
     words: dict[str, object] = {"figures": _page(), "cells": cells, "faults": {}}
     try:
+        if digest is not None:
+            approval_desk().hold_correction(cells, digest)
         if digest is not None and save_correction(
             town, records, cells, today, digest=digest, by=the_author()
         ):

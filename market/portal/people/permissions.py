@@ -64,6 +64,7 @@ NEEDED: Final[dict[str, Need]] = {
     "homes": NO_PERMISSION,
     "office.accounts": CUSTOMER_DATA,
     "office.accounts.regroup": PAYMENTS,
+    "office.approvals": one_of(Permission.BILLING, Permission.PAYMENTS, Permission.PRICES),
     "office.bank": PAYMENTS,
     "office.bank_files": PAYMENTS,
     "office.bank_files.bookkeeping": BOOKKEEPING,

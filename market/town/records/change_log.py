@@ -7,9 +7,9 @@ from typing import Final
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import Connection, Table, func, insert, select, update
+from sqlalchemy import Connection, Table, delete, func, insert, select, update
 
-from market.town.records.tables import change_log, change_notices, put_rows, seen_in_files
+from market.town.records.tables import approval_requests, change_log, change_notices, put_rows, seen_in_files
 
 _encode, _decode = msgspec.json.encode, msgspec.json.decode
 
@@ -22,6 +22,8 @@ class ChangeWay(StrEnum):
     FILE = "file"
     LINK = "link"
     """By whoever holds a home's invitation."""
+    TOKEN = "token"  # noqa: S105 - no secret
+    """Through the HTTP API."""
 
 
 class ChangeSubject(StrEnum):
@@ -54,15 +56,28 @@ class ChangeSubject(StrEnum):
     MAIL_SETTINGS = "mail-settings"
     GRID = "grid"
     PERMISSIONS = "permissions"
+    REQUEST = "request"
+    DECISION = "decision"
     SHARING = "sharing"
     """Used only to store the sharing key's last seen content. Its changes are logged under `TARIFF`."""
 
 
 class ChangeAuthor(msgspec.Struct, frozen=True):
-    """Who made a change; `name` is that of a portal account, of a user of the machine, or of the file."""
+    """Who made a change; `name` is that of a portal account, of a user of the machine, or of the file.
+
+    Fields
+    ------
+    token : the label of the API token that was used; `name` is then the account that made the token
+    """
 
     way: ChangeWay
     name: str = ""
+    token: str | msgspec.UnsetType = msgspec.UNSET
+
+    def is_same_person(self, other: "ChangeAuthor") -> bool:
+        """Tell whether two authors are one person. A token counts as the account that made it."""
+        ways = {ChangeWay.PORTAL if each.way is ChangeWay.TOKEN else each.way for each in (self, other)}
+        return len(ways) == 1 and self.name == other.name
 
 
 class FieldChange(msgspec.Struct, frozen=True):
@@ -120,7 +135,7 @@ class ChangeNotice(msgspec.Struct, frozen=True, kw_only=True):
 ERASED: Final = "*"
 """The placeholder for a text that was removed when its home was erased."""
 
-KEPT_COLUMNS: Final = frozenset({"document", "invoices", "amount", "way", "role"})
+KEPT_COLUMNS: Final = frozenset({"document", "invoices", "amount", "way", "role", "request"})
 """The fields that survive an erasure. They hold no personal data, or no more than the invoices, which are
 also kept.
 """
@@ -208,6 +223,20 @@ class ChangeLog:
         """Change the state of a notice."""
         own = update(change_notices).where(change_notices.c.number == notice.number)
         self._connection.execute(own.values(state=state.value))
+
+    def requests(self) -> list[bytes]:
+        """Return the encoded requests that wait for approval, the oldest first."""
+        asked = select(approval_requests.c.request).order_by(approval_requests.c.number)
+        return list(self._connection.scalars(asked))
+
+    def add_request(self, number: int, home: str, request: bytes) -> None:
+        """Store a request under the number of its entry."""
+        put_rows(self._connection, approval_requests, [{"number": number, "home": home, "request": request}])
+
+    def remove_request(self, number: int) -> bool:
+        """Remove a request, and tell whether it was still there."""
+        own = delete(approval_requests).where(approval_requests.c.number == number)
+        return self._connection.execute(own).rowcount > 0
 
     def _next(self, table: Table) -> int:
         return int(self._connection.execute(select(func.max(table.c.number))).scalar() or 0) + 1

@@ -169,6 +169,13 @@ change_notices = Table(
     Column("state", String(16), nullable=False),
     Column("notice", LargeBinary, nullable=False),
 )
+approval_requests = Table(
+    "approval_requests",
+    metadata,
+    Column("number", BigInteger, primary_key=True, autoincrement=False),  # of its entry in the change log
+    Column("home", String(64), nullable=False),  # empty if it concerns several
+    Column("request", LargeBinary, nullable=False),
+)
 certified_meters = Table(
     "certified_meters",
     metadata,

@@ -17,8 +17,9 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.town.folder import Town
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY, issue, returned, sample_invoice
-from tests.market.billing.bank.statements import detail, document, entry
+from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger
 from tests.market.service.town import FIRST, make_town, opened, start_s
 
@@ -52,6 +53,8 @@ def open_office(stack, folder, monkeypatch):
     monkeypatch.setattr(
         "market.commands.market.bank.bank_today", lambda *_: FIRST
     )  # no service has set a day
+    monkeypatch.setattr("market.commands.market.approvals.endpoint_of", lambda _: portal.ledger())
+    monkeypatch.setattr("market.commands.market.approvals.bank_today", lambda *_: FIRST)
     monkeypatch.setattr("market.office.bank_files.PATIENCE_S", 30.0)
     return SimpleNamespace(town=town, portal=portal, app=create_app(portal))
 
@@ -80,3 +83,16 @@ def run(office, command, *arguments):
     with ThreadPoolExecutor(1) as thread:
         words = [command, str(office.town.path), *map(str, arguments)]
         return thread.submit(CliRunner().invoke, commands, words).result()
+
+
+def overpay(browser, cents):
+    """Book the debits of both invoices, and a further transfer for ann's, which makes a refund due."""
+    confirmed(browser, "statement", file=upload(COLLECTED, transfer(cents, "thanks", day="2024-05-27")))
+    movement = hidden_fields(browser.get("/office/bank"))["movement"]
+    confirmed(browser, "assign", movement=movement, invoice="1")
+
+
+def require_approval(town, *, above):
+    file = town.path / "market.toml"
+    file.write_text(file.read_text().replace("\n[accounts]", f"\n[accounts]\napproval_above = {above}\n#"))
+    town.settings = Town(town.path).settings

@@ -159,6 +159,9 @@ TABLE = {
         GET /office/accounts[.json]
         GET /office/accounts/<name>[.json]
         POST /office/accounts/<name>
+        GET /office/approvals[.json]
+        GET /office/approvals/<int:number>[.json]
+        POST /office/approvals/<int:number>
         GET /office/bank[.json]
         POST /office/bank/assign
         POST /office/bank/collect-again

@@ -19,6 +19,7 @@ from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
 
 WORDS = {"gettext": None, "_": None, "AccountError": None, "CellProblem": None, "DocumentRefused": None}
+WORDS |= {"ApprovalRefused": None}
 VALUE = r"%\(\w+\)s"
 READERS = [("**.py", "python"), ("**.html", "jinja2")]
 

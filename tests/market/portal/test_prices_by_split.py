@@ -19,6 +19,7 @@ from tests.market.data.splits.samples import VIENNA, community, point_id
 from tests.market.office.austrian_quarter import TARIFF, change
 from tests.market.office.official import INSTALLED_S, import_members, import_values, make_community
 from tests.market.office.support import MONTHLY, run
+from tests.market.portal.bank_office import require_approval
 from tests.market.portal.price_forms import (
     cell_of,
     confirm,
@@ -29,6 +30,7 @@ from tests.market.portal.price_forms import (
     preview_correction,
     rows_of,
 )
+from tests.market.portal.support import signed_in
 
 DAYS = {1: (30, 31), 2: (30, 31), 3: (31,), 4: (30, 31)}
 """Each member's days in January 2025. Member 4 is the producer."""
@@ -212,3 +214,19 @@ def test_a_member_whose_tariff_is_missing_leads_to_the_form_that_adds_it(town, p
         staff.get("/office/prices")
         url, _ = price_remedy(held.reasons[0])
     assert prefilled(staff.get(url))["new_tariff"] == "Groß & klein"
+
+
+def test_a_corrected_price_above_the_limit_waits_for_a_second_person(town, staff, app, portal):
+    import_values(town, VALUES)
+    enter(staff, first="2025-01-01", energy_cents="10")
+    invoice(town)
+    billed = invoiced_cents(town)
+    require_approval(town, above=0)
+    request = confirm(staff, preview_correction(staff, "Energy", "30", "2025-01-01")).location
+    assert (request.startswith("/office/approvals/"), invoice(town, preview_run).invoices) == (True, [])
+    colleague = signed_in(app, portal, Role.STAFF, name="dora")
+    shown = colleague.get(f"{request}.json").json["preview"]["lines"]
+    assert colleague.post(request, data={"decision": "approved"}).status_code == 303
+    invoice(town)
+    homes, corrected = homes_of(portal), invoiced_cents(town)
+    assert {homes[n]: corrected[n] - billed[n] for n in (1, 2, 3)} == {e["home"]: e["cents"] for e in shown}

@@ -1,0 +1,86 @@
+"""`wattloom market approvals`: the requests that wait for a second person."""
+
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from market.office.cells import printable
+from market.office.change_log import command_user
+from market.office.today import bank_today
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
+from market.units import money
+from network.client import ClientError
+from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
+
+if TYPE_CHECKING:
+    from market.office.approval_actions import Preview
+    from market.office.approvals import ApprovalRequest
+
+
+def approvals(
+    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    number: Annotated[
+        int | None, typer.Argument(help="Request to show in full, such as 17. Default: list all.")
+    ] = None,
+    approve: Annotated[
+        bool, typer.Option("--approve", help="Carry out this request of a colleague.")
+    ] = False,
+    reject: Annotated[bool, typer.Option("--reject", help="End this request without effect.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show, approve or reject credits, write-offs, refunds and corrected prices above the market's limit.
+
+    The limit is `approval_above` under [accounts] in market.toml.
+    """
+    from market.office.approvals import ApprovalDesk, waiting_requests  # loads slowly
+
+    if (approve and reject) or (number is None and (approve or reject)):
+        fail("name one request by its number, with either --approve or --reject")
+    town = Town(folder)
+    with closing(town.records()) as records:
+        waiting = waiting_requests(records)
+        if number is None:
+            return show_json(waiting) if as_json else _list(waiting)
+        if (request := next((each for each in waiting if each.number == number), None)) is None:
+            fail(f"{number}: no such request waits; see `wattloom market approvals {folder}`")
+        ledger = endpoint_of(town)
+        today, now_s = bank_today(town, records, ledger.clock), int(ledger.clock())
+        desk = ApprovalDesk(town, records, lambda: ledger, today, now_s, command_user())
+        if reject:
+            desk.reject(request)
+            return tell(f"request {number} is rejected")
+        try:
+            preview = desk.preview(request)
+            if approve:
+                desk.approve(request)
+        except ClientError as error:
+            fail(f"the ledger fails: {error}; see that the market runs", exit_code=1)
+    if as_json:
+        return show_json(preview)
+    _list([request])
+    _show(preview)
+    return tell(f"request {number} is carried out" if approve else "nothing is booked without --approve")
+
+
+def _list(waiting: "list[ApprovalRequest]") -> None:
+    from market.office.approval_actions import kind_of
+
+    rows = [
+        (e.number, kind_of(e.action), money(e.cents), printable(f"{e.by.way} {e.by.name}")) for e in waiting
+    ]
+    if rows:
+        show_table(("request", "kind", "amount", "made by"), rows)
+    else:
+        typer.echo("nothing waits for a second person")
+
+
+def _show(preview: "Preview") -> None:
+    rows = [(each.home, each.invoice or "", each.iban, money(each.cents)) for each in preview.lines]
+    show_table(("home", "invoice", "IBAN", "amount"), rows)
+    if preview.note:
+        typer.echo(printable(preview.note))
+    if preview.is_sample:
+        warn("this preview covers only some customers; the correction applies to all")

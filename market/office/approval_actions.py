@@ -1,0 +1,154 @@
+"""The actions that may need a second person's approval. Each can preview itself, and carry itself out."""
+
+import hashlib
+from collections.abc import Iterable
+from datetime import date
+from decimal import Decimal
+
+import msgspec
+
+from market.billing.invoicing.issued import IssuedInvoice
+from market.office.bank import BankDesk
+from market.office.correction_effect import CorrectionEffect
+from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.price_corrections import CorrectionPlan
+
+
+class PreviewLine(msgspec.Struct, frozen=True, kw_only=True):
+    """What an action does to one customer, and the account to which any money goes."""
+
+    home: str
+    invoice: int | None = None
+    iban: str = ""
+    cents: int
+
+
+class Preview(msgspec.Struct, frozen=True, kw_only=True):
+    """All that the second person approves.
+
+    Fields
+    ------
+    note : the clerk's reason, or the corrected price with its days
+    is_sample : whether the lines cover only some of the customers concerned
+    """
+
+    lines: list[PreviewLine]
+    note: str = ""
+    is_sample: bool = False
+
+    @property
+    def cents(self) -> int:
+        """The amount that is compared with the limit. Gains and losses of customers do not cancel out."""
+        return sum(abs(each.cents) for each in self.lines)
+
+    @property
+    def digest(self) -> str:
+        """A hash that changes with any line."""
+        return hashlib.sha256(msgspec.json.encode(self)).hexdigest()
+
+
+class _Action(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind"):
+    """The arguments of an action, as they are stored while it waits."""
+
+
+class Refund(_Action, frozen=True, kw_only=True, tag="refund"):
+    """A bank file that refunds invoices."""
+
+    invoices: list[int]
+    anyway: bool
+
+    async def run(self, desk: BankDesk, *, write: bool) -> Preview:
+        """Return what the action does; with `write`, do it."""
+        found = await desk.order(self.invoices, is_debit=False, anyway=self.anyway, write=write)
+        lines = [PreviewLine(home=e.home, invoice=e.number, iban=e.iban, cents=e.cents) for e in found.orders]
+        return Preview(lines=lines)
+
+
+class WriteOff(_Action, frozen=True, kw_only=True, tag="write-off"):
+    """A write-off of the open amounts of invoices."""
+
+    invoices: list[int]
+    note: str
+
+    async def run(self, desk: BankDesk, *, write: bool) -> Preview:
+        """Return what the action does; with `write`, do it."""
+        found = await desk.write_off(self.invoices, self.note, book=write)
+        waived = (each for each in found.items if each.written_off_cents)
+        lines = [PreviewLine(home=e.home, invoice=e.number, cents=e.written_off_cents) for e in waived]
+        return Preview(lines=lines, note=self.note)
+
+
+class MarkPaid(_Action, frozen=True, kw_only=True, tag="mark-paid"):
+    """Closing invoices without the bank, which would otherwise be a way to write them off alone."""
+
+    invoices: list[int]
+    note: str
+
+    async def run(self, desk: BankDesk, *, write: bool) -> Preview:
+        """Return what the action does; with `write`, do it."""
+        found = await desk.settle(self.invoices, self.note, book=write)
+        homes = {each.number: each.home for each in found.items}
+        shares = (share for each in found.lines for share in each.shares.items())
+        lines = [PreviewLine(home=homes[number], invoice=number, cents=cents) for number, cents in shares]
+        return Preview(lines=lines, note=self.note)
+
+
+class Credit(_Action, frozen=True, kw_only=True, tag="credit"):
+    """A credit note; the fields are the arguments of `DocumentDesk.charge`."""
+
+    home: str
+    text: str
+    net_cents: int
+    vat_percent: Decimal | None
+    day: date
+    invoice: int | None
+
+    def run(self, desk: DocumentDesk, *, write: bool) -> Preview:
+        """Return what the action does; with `write`, do it."""
+        new = desk.charge(**msgspec.structs.asdict(self), write=write)
+        return _preview_of(new, self.invoice, note=self.text)
+
+
+class Cancellation(_Action, frozen=True, kw_only=True, tag="cancellation"):
+    """The cancellation of a charge or an instalment, which credits its amount."""
+
+    invoice: int
+
+    def run(self, desk: DocumentDesk, *, write: bool) -> Preview:
+        """Return what the action does; with `write`, do it."""
+        return _preview_of(desk.cancel(self.invoice, write=write), self.invoice)
+
+
+class CorrectedPrice(_Action, frozen=True, kw_only=True, tag="corrected-price"):
+    """The correction of a billed price; `cells` are those of `plan_correction`."""
+
+    cells: dict[str, str]
+
+
+BankAction = Refund | WriteOff | MarkPaid
+DocumentAction = Credit | Cancellation
+Action = BankAction | DocumentAction | CorrectedPrice
+
+
+def kind_of(action: Action) -> str:
+    """Return the name of an action's kind, such as `refund`."""
+    return str(action.__struct_config__.tag)
+
+
+def correction_preview(plan: CorrectionPlan, effect: CorrectionEffect) -> Preview:
+    """Return the preview of a corrected price, with the difference for each customer."""
+    it = plan.correction
+    price = " ".join(filter(None, (it.tariff, it.key.part, it.key.name, it.key.times, it.key.field)))
+    wrong = ", ".join(map(str, plan.wrong))
+    return Preview(
+        lines=[PreviewLine(home=e.home, cents=e.after_cents - e.before_cents) for e in effect.changed],
+        note=f"{price}: {wrong} → {it.price}, {it.valid_from} \N{EN DASH} {it.valid_until}",
+        is_sample=effect.computed < effect.homes,
+    )
+
+
+def _preview_of(new: Iterable[IssuedInvoice], invoice: int | None, note: str = "") -> Preview:
+    lines = [
+        PreviewLine(home=e.home, invoice=invoice, iban=e.customer.iban, cents=e.asked_cents) for e in new
+    ]
+    return Preview(lines=lines, note=note)

@@ -1,0 +1,111 @@
+"""The page Approvals: credits, write-offs, refunds and corrected prices that wait for a second person."""
+
+from typing import Final
+
+import msgspec
+from flask import Blueprint, abort, redirect, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.billing.bills.key import BillingError
+from market.office.approval_actions import BankAction, DocumentAction, Preview, kind_of
+from market.office.approvals import ApprovalDesk, ApprovalNeeded, ApprovalRequest, waiting_requests
+from market.portal.answers import PageResponse, show
+from market.portal.console.words import ConsoleError
+from market.portal.context import the_account, the_author, the_portal
+from market.portal.language import gettext
+from market.portal.people import permissions
+from market.portal.people.access import PermissionMissing
+
+bp = Blueprint("approvals", __name__)
+
+SHOWN: Final = 200
+"""Rows of each table on the page; the JSON has all."""
+
+
+class Approvals(msgspec.Struct, frozen=True, kw_only=True):
+    """The requests that the account's permissions cover, the oldest first."""
+
+    requests: list[ApprovalRequest]
+
+
+class ApprovalPage(msgspec.Struct, frozen=True, kw_only=True):
+    """A request with its preview, or with the `problem` that prevents its approval."""
+
+    request: ApprovalRequest
+    preview: Preview | None = None
+    problem: str = ""
+
+
+@bp.get("/office/approvals", endpoint="show")
+@bp.get("/office/approvals.json", endpoint="as_json")
+def approvals() -> PageResponse[Approvals]:
+    """List the requests that wait for a second person."""
+    held = the_account().permissions
+    found = [each for each in waiting_requests(the_portal().records) if _need(each).is_met_by(held)]
+    return show("approvals.html", Approvals(requests=found), shown=SHOWN, kind_of=kind_of)
+
+
+@bp.get("/office/approvals/<int:number>", endpoint="review")
+@bp.get("/office/approvals/<int:number>.json", endpoint="review_as_json")
+def review(number: int) -> PageResponse[ApprovalPage]:
+    """Show what a request would do."""
+    waiting = _waiting(number)
+    try:
+        figures = ApprovalPage(request=waiting, preview=approval_desk().preview(waiting))
+    except BillingError as error:
+        figures = ApprovalPage(request=waiting, problem=gettext(str(error)))
+    is_own = the_author().is_same_person(waiting.by)
+    return show("approval.html", figures, shown=SHOWN, kind=kind_of(waiting.action), is_own=is_own)
+
+
+@bp.post("/office/approvals/<int:number>")
+def decide(number: int) -> ResponseReturnValue:
+    """Carry out a request if `decision` is `approved`, or end it if that is `rejected`."""
+    waiting, desk, decision = _waiting(number), approval_desk(), request.form.get("decision", "")
+    act = {"approved": desk.approve, "rejected": desk.reject}.get(decision) or abort(400)
+    try:
+        act(waiting)
+    except BillingError as error:
+        raise ConsoleError(gettext(str(error)), 409) from None
+    return redirect(url_for(".show", done=decision, kind=kind_of(waiting.action)), 303)
+
+
+def show_request(needed: ApprovalNeeded) -> ResponseReturnValue:
+    """Lead a clerk whose action needs approval to the new request."""
+    return redirect(url_for("office.approvals.review", number=needed.number), 303)
+
+
+def approval_desk() -> ApprovalDesk:
+    """Return the desk at which the signed-in account asks for approvals, and gives them."""
+    portal = the_portal()
+    town, now_s = portal.town, int(portal.now_s())
+    return ApprovalDesk(town, portal.records, portal.ledger, portal.today(), now_s, the_author())
+
+
+@bp.app_template_global()
+def request_kinds() -> dict[str, str]:
+    """Return the display name of each kind of request."""
+    return {
+        "refund": gettext("Refund"),
+        "write-off": gettext("Write off"),
+        "mark-paid": gettext("Mark as paid"),
+        "credit": gettext("Other credit"),
+        "cancellation": gettext("Cancellation"),
+        "corrected-price": gettext("Corrected price"),
+    }
+
+
+def _waiting(number: int) -> ApprovalRequest:
+    found = next((each for each in waiting_requests(the_portal().records) if each.number == number), None)
+    if found is None:
+        raise ConsoleError(gettext("This request has been approved or rejected already."), 404)
+    if not _need(found).is_met_by(the_account().permissions):
+        raise PermissionMissing(_need(found))
+    return found
+
+
+def _need(waiting: ApprovalRequest) -> permissions.Need:
+    """Return the permission to decide on a request, which is the one that it takes to make it."""
+    if isinstance(waiting.action, BankAction):
+        return permissions.PAYMENTS
+    return permissions.BILLING if isinstance(waiting.action, DocumentAction) else permissions.PRICES
