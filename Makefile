@@ -33,6 +33,7 @@ engine: $(STAMP)  ## find CometBFT, or build it into the user's cache (needs Go 
 services:  ## install the servers and programs that tests run against, such as PostgreSQL and nginx
 	@bash tools/install_services.sh
 	@bash tools/install_home_assistant.sh
+	@bash tools/install_oidc_provider.sh
 
 test: $(STAMP)  ## the usual tests, some minutes
 	$(BIN)/python tools/run_tests.py $(PYTEST_ARGS)
@@ -40,8 +41,9 @@ test: $(STAMP)  ## the usual tests, some minutes
 test-long: $(STAMP)  ## the slow tests: running networks and agents, tutorials, crashes; up to an hour
 	$(BIN)/python tools/run_tests.py --long $(PYTEST_ARGS)
 
-soak: engine services  ## longer forms of those tests, which run for hours; the real OpenADR server; as root, systemd and the images
+soak: engine services  ## longer forms of those tests, which run for hours; the real OpenADR server and Keycloak; as root, systemd and the images
 	@bash tools/install_openadr_server.sh
+	@bash tools/install_oidc_provider.sh keycloak
 	@bash tools/install_containers.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
 

@@ -14,6 +14,7 @@ from identity import files
 from market.portal import description, health
 from market.portal.console import pages as console
 from market.portal.context import Portal
+from market.portal.cookies import name_cookies
 from market.portal.home import (
     agent_api,
     agent_place,
@@ -31,7 +32,7 @@ from market.portal.money import page as money
 from market.portal.notices import page as notices
 from market.portal.office import pages as office
 from market.portal.official_split import in_place_of, is_offered, leave_out_agents, leave_out_trading
-from market.portal.people import access, account, homes, sign_in, unsent
+from market.portal.people import access, account, homes, sign_in, sign_on, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.tariff_changes import follow_tariff
 from market.portal.today import page as today
@@ -70,6 +71,7 @@ PAGES: Final = (
     account.bp,
     notices.bp,
     sign_in.bp,
+    sign_on.bp,
     unsent.bp,
     description.bp,
     health.bp,
@@ -89,13 +91,14 @@ SESSION_DAYS: Final = 30
 SECRET_BYTES: Final = 32
 
 
-def create_app(portal: Portal, *, url: str = "") -> Flask:
+def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Flask:
     """Build the portal's Flask application for one town.
 
     Parameters
     ----------
     url : how people reach it; other hosts are refused, and with https cookies never travel without.
         Empty: by any name
+    port : on which it listens; without a `url`, this tells its cookies from another market's
     """
     app = Flask(__name__)
     parts = urlsplit(url)
@@ -106,15 +109,19 @@ def create_app(portal: Portal, *, url: str = "") -> Flask:
         MAX_CONTENT_LENGTH=LONGEST_FORM,
         PERMANENT_SESSION_LIFETIME=timedelta(days=SESSION_DAYS),
         SESSION_REFRESH_EACH_REQUEST=False,  # `access` renews the cookie once a day
-        SESSION_COOKIE_NAME="__Host-session" if is_secure else "session",
         SESSION_COOKIE_SAMESITE="Lax",
         SESSION_COOKIE_SECURE=is_secure,
     )
+    name_cookies(app, is_secure=is_secure, port=parts.port if url else port)
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
     app.jinja_env.globals["navigation"] = NAVIGATION
     portal.attach(app)
     wording.speak(app)
     access.protect(app)
+    sign_on.connect_provider(app, portal.town)
+    app.jinja_env.globals.update(
+        legal=portal.town.settings.legal, has_sign_on=bool(portal.town.settings.sign_on)
+    )
     app.jinja_env.globals.update(mode=portal.town.mode, is_offered=is_offered, in_place_of=in_place_of)
     app.jinja_env.globals["has_key"] = bool(portal.town.settings.sharing)
     if portal.town.settings.is_official:

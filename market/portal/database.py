@@ -36,6 +36,7 @@ accounts = Table(
     Column("code_step", BigInteger, nullable=False, server_default="0"),  # of the last code used
     Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # as in `invitations`
     Column("permissions", String(200), nullable=True),  # of staff, separated by spaces; null: all
+    Column("subject", String(64), nullable=True, index=True),  # hash of an OpenID identity; null: it is local
 )
 subscriptions = Table(
     "subscriptions",

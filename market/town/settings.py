@@ -17,6 +17,7 @@ from market.data.tables.moments import DateOrder
 from market.devices.settings import BrokerSettings, DevicesSettings
 from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from market.meter.addresses import Address, ServiceAddress
+from market.town.portal_settings import LegalSettings, SignOnSettings, StaffSettings
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
@@ -325,6 +326,9 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     readings: ReadingsSettings = ReadingsSettings()
     meters: MetersSettings = MetersSettings()
     monitoring: MonitoringSettings = MonitoringSettings()
+    staff: StaffSettings = StaffSettings()
+    sign_on: SignOnSettings | None = None
+    legal: LegalSettings = LegalSettings()
     mail: MailSettings | None = None
     mqtt: BrokerSettings | None = None
     transformer: DevicesSettings | None = None
@@ -447,6 +451,15 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # identity_port = 9470        # the --metrics-port of your identity service: its checks join the market's
 # hold_node_port = 9490       # the same of your hold node
 # block_age_s = 30            # a ledger that has owed a block for longer has stalled
+
+# [staff]                     # see docs/how-to/utility/staff.md, also for single sign-on
+# second_factor = true        # staff must set up one-time codes
+# session_hours = 10          # and must sign in again after this time
+
+# [legal]                     # links at the foot of each page
+# imprint = "https://example.org/imprint"
+# privacy = "https://example.org/privacy"
+# accessibility = "https://example.org/accessibility"
 
 # [mail]                      # lets people choose notices in the portal; see docs/how-to/utility/portal.md
 # host = "smtp.example.org"   # on port 587, with STARTTLS

@@ -88,6 +88,7 @@ def _type(kind: inspect.Type) -> str:
     names: dict[type, str] = {
         inspect.BoolType: "boolean",
         inspect.DateType: "date",
+        inspect.DictType: "table",
         inspect.IntType: "integer",
         inspect.StrType: "string",
         inspect.StructType: "table",

@@ -145,6 +145,8 @@ def invite(
         account = accounts.account(accounts.listed_name(lost))
         if account is None:
             fail(f"--lost {lost}: there is no such account")
+        if not account.is_local:
+            fail(f"--lost {lost}: signs in through your provider; reset the password there")
         lost, home, becomes = account.name, account.home, account.role
     elif becomes in OFFICE:
         if home:
@@ -264,7 +266,7 @@ def _server(
         now_s=last_s if is_replayed else time.time,
         ledger=ledger or (lambda: endpoint_of(town)),
     )
-    app = create_app(pages, url=origin)
+    app = create_app(pages, url=origin, port=port)
     app.config[RENEWS_FORMS] = ledger is not None
     if demo is not None:
         demo.attach(app)

@@ -210,5 +210,6 @@ def _ways() -> dict[ChangeWay, str]:
         ChangeWay.COMMAND: gettext("by command"),
         ChangeWay.FILE: gettext("by file"),
         ChangeWay.TOKEN: gettext("with the API token"),
+        ChangeWay.SIGN_ON: gettext("by single sign-on"),
         ChangeWay.LINK: gettext("by an invitation's link"),
     }

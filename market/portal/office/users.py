@@ -42,8 +42,11 @@ def users() -> PageResponse[Users]:
     portal = the_portal()
     end_misaddressed(portal.town, portal.records, portal.accounts)
     found = users_of(portal.accounts, request.args.get("q", "")[:140], now_s=int(time.time()))
-    has_colleagues = sum(each.role is Role.STAFF for each in portal.accounts.of_home("")) > 1
-    return show("users.html", found, shown=SHOWN, has_colleagues=has_colleagues)
+    staff = [each for each in portal.accounts.of_home("") if each.role is Role.STAFF]
+    lacks_fallback = not any(e.is_local and Permission.ADMINISTRATION in e.permissions for e in staff)
+    return show(
+        "users.html", found, shown=SHOWN, has_colleagues=len(staff) > 1, lacks_fallback=lacks_fallback
+    )
 
 
 @bp.post("/office/users/remove")
@@ -95,7 +98,7 @@ def set_permissions() -> ResponseReturnValue:
         if (account := portal.accounts.account(name)) is None or account.role is not Role.STAFF:
             abort(404)
         return _permissions_form(account, gettext(str(error))), 409
-    log_permissions(portal.records, the_author(), before, chosen)
+    log_permissions(portal.records, the_author(), name, before.permissions, chosen)
     if name == the_account().name and Permission.ADMINISTRATION not in chosen:
         return redirect(url_for("account.show"), 303)
     return redirect(url_for(".show", q=Role.STAFF, done="permissions"), 303)

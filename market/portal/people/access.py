@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from flask import Flask, abort, current_app, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
@@ -14,12 +14,18 @@ from market.portal.context import the_account, the_portal
 from market.portal.cross_site import READING, keep_other_sites_out
 from market.portal.language import gettext
 from market.portal.people.accounts import OFFICE, Account, Role
-from market.portal.people.passwords import remember_device
+from market.portal.people.passwords import is_confirmed_by_provider, remember_device
 from market.portal.people.permissions import ALL_RIGHTS, CUSTOMER_DATA, Need, need_of
 from market.portal.people.unsent import clear_session, keep_form
 from wattloom import DAY_S
 
 View = TypeVar("View", bound=Callable[..., ResponseReturnValue])
+
+SIGN_ON_HOURS: Final = 8
+"""The default length of a session through the provider, which is asked about the person only at sign-in."""
+
+BEFORE_CODES: Final = frozenset({"account.offer_codes", "account.ask_for_codes", "sign_in.sign_out"})
+"""The endpoints that an account may use while it lacks compulsory one-time codes."""
 
 
 class PermissionMissing(Forbidden):
@@ -46,7 +52,7 @@ def protect(app: Flask) -> None:
     """Install the cross-site check, the sign-in and role check, and security headers on the application."""
     keep_other_sites_out(app)
     app.before_request(_require_account)
-    for helper in (sees_customer, may_open, link_or_text):
+    for helper in (sees_customer, may_open, link_or_text, is_confirmed_by_provider, needs_second_factor):
         app.add_template_global(helper)
 
 
@@ -55,6 +61,8 @@ def start_session(account: Account) -> None:
     clear_session()
     session.permanent = True
     session["account"], session["number"] = account.name, account.sessions
+    if account.role in OFFICE:
+        session["since_s"] = int(time.time())
     remember_device(account.name)
 
 
@@ -117,7 +125,23 @@ def current_account() -> Account | None:
     account = the_portal().accounts.account(name) if name else None
     if account is None or account.sessions != session.get("number"):
         return None
-    return replace(account, home=session.get("home", "")) if account.role in OFFICE else account
+    if account.role not in OFFICE:
+        return account
+    return None if _has_expired(account) else replace(account, home=session.get("home", ""))
+
+
+def needs_second_factor(account: Account) -> bool:
+    """Tell whether the market's settings make one-time codes compulsory for an account."""
+    return account.role in OFFICE and account.is_local and the_portal().town.settings.staff.second_factor
+
+
+def _has_expired(account: Account) -> bool:
+    """Tell whether the session of a staff member or auditor is older than the market's settings allow."""
+    settings = the_portal().town.settings
+    if not account.is_local and settings.sign_on is None:
+        return True
+    hours = settings.staff.session_hours or (None if account.is_local else SIGN_ON_HOURS)
+    return hours is not None and time.time() - session.get("since_s", 0) > 3_600 * hours
 
 
 def _require_account() -> ResponseReturnValue | None:
@@ -135,6 +159,10 @@ def _require_account() -> ResponseReturnValue | None:
         if request.method not in READING or request.path.endswith(".json"):
             abort(401)
         return redirect(url_for("sign_in.form", next=request.full_path.rstrip("?")), code=303)
+    if needs_second_factor(g.account) and not g.account.needs_code and request.endpoint not in BEFORE_CODES:
+        if request.method not in READING or request.path.endswith(".json"):
+            abort(403)
+        return redirect(url_for("account.offer_codes"), code=303)
     if request.method not in READING and not _may_change(g.account) and not hasattr(view, "is_for_guests"):
         abort(403)
     if request.method not in READING and not {"office", "console"}.isdisjoint(request.blueprints):

@@ -13,7 +13,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people import codes
-from market.portal.people.access import guests_too, start_session
+from market.portal.people.access import guests_too, needs_second_factor, start_session
 from market.portal.people.accounts import Account, AccountError, Role
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.passkeys import Passkey
@@ -33,6 +33,13 @@ class AccountPage(msgspec.Struct, frozen=True, kw_only=True):
     link: str = ""
     problem: str = ""
     done: str = ""
+
+
+@bp.before_request
+def _require_local_account() -> None:
+    """Refuse passwords and passkeys to an account of the provider, because they would outlive its groups."""
+    if not the_account().is_local and request.endpoint not in ("account.show", "account.as_json"):
+        abort(403)
 
 
 @bp.get("/account", endpoint="show")
@@ -82,7 +89,9 @@ def ask_for_codes() -> ResponseReturnValue:
 @bp.post("/account/codes/stop")
 @guests_too
 def stop_codes() -> ResponseReturnValue:
-    """Turn one-time codes off."""
+    """Turn one-time codes off, unless they are compulsory."""
+    if needs_second_factor(the_account()):
+        abort(403)
     require_password()
     the_portal().accounts.ask_for_codes(the_account().name, None)
     _stay_signed_in()

@@ -7,8 +7,9 @@ AccountError  something that a person typed cannot be used; the sentence is for 
 
 import hashlib
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
+from itertools import chain, count
 from typing import Any, Final
 
 import msgspec
@@ -49,7 +50,7 @@ MOST_GUEST_LINKS: Final = 100
 home cannot fill the database.
 """
 SECRETS: Final = frozenset(
-    {"password", "sessions", "code_key", "digest", "visitor", "invited_by", "permissions"}
+    {"password", "sessions", "code_key", "digest", "visitor", "invited_by", "permissions", "subject"}
 )
 """Columns left out of every export, because they hold secrets or concern staff."""
 
@@ -84,6 +85,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     sessions : the number that open sessions carry
     needs_code : whether a password alone does not do
     permissions : empty for all but staff
+    is_local : False if it signs in through the market's OpenID Connect provider, and has no password
     """
 
     name: str
@@ -92,6 +94,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     sessions: int
     needs_code: bool = False
     permissions: tuple[Permission, ...] = ()
+    is_local: bool = True
 
 
 class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
@@ -272,7 +275,7 @@ class Accounts:
             same = invitations.c.digest == _digest(code)
             link = connection.execute(select(invitations).where(same)).mappings().first()
             known = connection.execute(_ACCOUNT, {"name": name}).mappings().first()
-            if link is None or (returns and not known):
+            if link is None or (returns and (not known or known["subject"])):
                 raise ended
             if known and not returns:
                 raise AccountError("This name is taken. Choose another one.")
@@ -287,12 +290,34 @@ class Accounts:
             connection.execute(insert(accounts), row | kept | {"password": hashed})
             return _account(connection.execute(_ACCOUNT, {"name": name}).mappings().one())
 
+    def sign_on(
+        self, subject: str, name: str, permissions: Sequence[Permission]
+    ) -> tuple[Account | None, Account | None]:
+        """Give a provider's user these permissions, and return the account as it was and as it is.
+
+        A new user gets an account under `name`, with a number if that is taken. A user without permissions
+        gets no account, and is signed out of an existing one.
+        """
+        own = accounts.c.subject == subject
+        with self._database.writing() as connection:
+            before = connection.execute(select(accounts).where(own)).mappings().first()
+            stored = {"permissions": as_stored(permissions)}
+            if before is not None:
+                sessions = before["sessions"] + (0 if permissions else 1)
+                connection.execute(update(accounts).where(own).values(sessions=sessions, **stored))
+            elif permissions:
+                row = {"name": _free_name(connection, name), "role": Role.STAFF.value, "home": ""}
+                secret = {"password": _NOBODY, "sessions": secrets.randbits(30), "subject": subject}
+                connection.execute(insert(accounts), row | secret | stored)
+            after = connection.execute(select(accounts).where(own)).mappings().first()
+        return _account(before) if before else None, _account(after) if after else None
+
     def set_permissions(self, name: str, permissions: Iterable[Permission]) -> Account:
         """Replace the permissions of a staff account, and return the account as it was before.
 
         Raises
         ------
-        AccountError : there is no such staff account, or no administrator would stay
+        AccountError : there is no such local staff account, or no administrator would stay
         """
         permissions = tuple(permissions)
         with self._database.writing() as connection:
@@ -300,6 +325,8 @@ class Accounts:
             row = connection.execute(_ACCOUNT, asked).mappings().first()
             if row is None or (account := _account(row)).role is not Role.STAFF:
                 raise AccountError("There is no such account. It may have been removed already.")
+            if not account.is_local:
+                raise AccountError("This account gets its permissions from its groups at each sign-in.")
             if Permission.ADMINISTRATION not in permissions:
                 _keep_an_administrator(connection, account)
             own = update(accounts).where(accounts.c.name == name)
@@ -482,13 +509,23 @@ _LINKS: Final = select(invitations).order_by(invitations.c.home, invitations.c.u
 
 
 def _keep_an_administrator(connection: Connection, leaving: Account) -> None:
-    """Raise `AccountError` if `leaving` is the last account with the permission to administer."""
-    if Permission.ADMINISTRATION not in leaving.permissions:
+    """Raise `AccountError` if `leaving` is the last administrator who can sign in without a provider."""
+    if not _is_local_administrator(leaving):
         return
     others = select(accounts).where(accounts.c.role == Role.STAFF.value, accounts.c.name != leaving.name)
-    staff = map(_account, connection.execute(others).mappings())
-    if not any(Permission.ADMINISTRATION in each.permissions for each in staff):
-        raise AccountError("This is the last administrator. Give another account that permission first.")
+    if not any(_is_local_administrator(_account(each)) for each in connection.execute(others).mappings()):
+        raise AccountError("This is the last administrator with a password. Appoint another one first.")
+
+
+def _is_local_administrator(account: Account) -> bool:
+    return account.is_local and Permission.ADMINISTRATION in account.permissions
+
+
+def _free_name(connection: Connection, wanted: str) -> str:
+    """Return a name for a new account, which is as near to `wanted` as the existing accounts allow."""
+    name = plain_name("".join(filter(str.isprintable, wanted)))[: LONGEST_NAME - 10].rstrip() or "staff"
+    names = chain([name], (f"{name} ({number})" for number in count(2)))
+    return next(each for each in names if not connection.execute(_ACCOUNT, {"name": each}).first())
 
 
 def _guests(table: Table, home: str) -> ColumnElement[bool]:
@@ -541,6 +578,7 @@ def _account(row: RowMapping) -> Account:
         sessions=row["sessions"],
         needs_code=row["code_key"] is not None,
         permissions=from_stored(row["permissions"]) if row["role"] == Role.STAFF else (),
+        is_local=row["subject"] is None,
     )
 
 

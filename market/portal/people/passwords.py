@@ -5,17 +5,24 @@ Source: OWASP, "Slow Down Online Guessing Attacks with Device Cookies".
 """
 
 import hmac
+import time
 from typing import Final
 
-from flask import Response, abort, after_this_request, current_app, request
+from flask import Response, abort, after_this_request, current_app, request, session
 from werkzeug.exceptions import Forbidden
 
 from market.portal.context import the_account, the_portal
+from market.portal.cookies import cookie_name, cookie_value
 from market.portal.people.throttle import network_of
 from wattloom import DAY_S
 
 DEVICE_COOKIE: Final = "device"
 KNOWN_S: Final = 365 * DAY_S
+
+AUTHENTICATED_S: Final = "authenticated_s"
+"""The session's key for the time at which the OpenID Connect provider last checked the person."""
+CONFIRMED_FOR_S: Final = 600
+"""How long that check counts in place of a password."""
 
 
 class WrongPassword(Forbidden):
@@ -51,7 +58,12 @@ def remember_device(name: str) -> None:
     def mark(response: Response) -> Response:
         is_secure = current_app.config["SESSION_COOKIE_SECURE"]
         response.set_cookie(
-            DEVICE_COOKIE, _mark(name), KNOWN_S, secure=is_secure, httponly=True, samesite="Strict"
+            cookie_name(DEVICE_COOKIE),
+            _mark(name),
+            KNOWN_S,
+            secure=is_secure,
+            httponly=True,
+            samesite="Strict",
         )
         return response
 
@@ -65,8 +77,20 @@ def count_guess() -> str:
     return key if the_portal().guesses.allows(key) else abort(429)
 
 
+def is_confirmed_by_provider() -> bool:
+    """Tell whether the OpenID Connect provider has checked the person within the last minutes."""
+    return bool(time.time() - session.get(AUTHENTICATED_S, 0) < CONFIRMED_FOR_S)
+
+
 def require_password() -> None:
-    """Raise `WrongPassword` unless the form has the account's password; a cookie alone could be stolen."""
+    """Raise `WrongPassword` unless the form has the account's password; a cookie alone could be stolen.
+
+    An account of the provider needs a recent check by the provider instead.
+    """
+    if not the_account().is_local:
+        if not is_confirmed_by_provider():
+            raise WrongPassword
+        return
     key = count_guess()
     if the_portal().accounts.sign_in(the_account().name, request.form.get("password", "")) is None:
         raise WrongPassword
@@ -78,7 +102,7 @@ def _network() -> str:
 
 
 def _is_known(name: str) -> bool:
-    return hmac.compare_digest(request.cookies.get(DEVICE_COOKIE, "").encode(), _mark(name).encode())
+    return hmac.compare_digest(cookie_value(DEVICE_COOKIE).encode(), _mark(name).encode())
 
 
 def _mark(name: str) -> str:

@@ -5,20 +5,9 @@ To add a staff page, add a line to `NEEDED`. A page that is missing there needs 
 """
 
 from collections.abc import Collection, Iterable
-from enum import StrEnum
 from typing import Final, NamedTuple
 
-
-class Permission(StrEnum):
-    """A kind of work that a staff account or an API token may do."""
-
-    CUSTOMERS = "customers"
-    READINGS = "readings"
-    BILLING = "billing"
-    PAYMENTS = "payments"
-    PRICES = "prices"
-    GRID = "grid"
-    ADMINISTRATION = "administration"
+from market.town.portal_settings import Permission as Permission
 
 
 class Need(NamedTuple):

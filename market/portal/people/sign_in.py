@@ -169,12 +169,16 @@ def _waiting() -> str | None:
     return account.name if account is not None and account.sessions == session.get("number") else None
 
 
-def _next() -> str:
-    """Return the URL to open after sign-in: `next` if it is a local path, else the start page."""
+def wanted_page() -> str:
+    """Return the request's `next` if it is a path of this portal, or else an empty string."""
     wanted = request.args.get("next", "")
     is_plain = wanted.isprintable() and "\\" not in wanted  # browsers drop tabs, and turn \ into /
-    ours = is_plain and wanted.startswith("/") and not wanted.startswith("//")
-    if ours:
+    return wanted if is_plain and wanted.startswith("/") and not wanted.startswith("//") else ""
+
+
+def _next() -> str:
+    """Return the URL to open after sign-in: `next` if it is a local path, else the start page."""
+    if wanted := wanted_page():
         return wanted
     account = current_account()
     return url_for("today.start") if account is None else first_page(account)

@@ -21,6 +21,7 @@ class PortalUser(msgspec.Struct, frozen=True, kw_only=True):
     role: Role
     home: str
     permissions: tuple[Permission, ...] = ()
+    is_local: bool = True
 
 
 class Users(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,7 +40,7 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
     everybody, links = accounts.everybody(), accounts.open_links(now_s=now_s)
     return Users(
         users=[
-            PortalUser(name=e.name, role=e.role, home=e.home, permissions=e.permissions)
+            PortalUser(name=e.name, role=e.role, home=e.home, permissions=e.permissions, is_local=e.is_local)
             for e in everybody
             if fits(e.name, e.role, e.home)
         ],
@@ -62,12 +63,15 @@ def log_withdrawal(records: Records, by: ChangeAuthor, link: OpenLink) -> None:
     _log(records, by, link.home, FieldChange("link", f"{link.account or link.link_id} ({link.role})", ""))
 
 
-def log_permissions(records: Records, by: ChangeAuthor, before: Account, after: Sequence[Permission]) -> None:
+def log_permissions(
+    records: Records, by: ChangeAuthor, name: str, before: Sequence[Permission], after: Sequence[Permission]
+) -> None:
     """Write a staff account's new permissions into the log of changes, unless they are the same."""
-    if tuple(after) != before.permissions:
-        user = {"user": f"{spelled_out(before.name)} ({before.role})"}
-        old, new = {"permissions": ", ".join(before.permissions)}, {"permissions": ", ".join(after)}
-        log_action(records, by, ChangeSubject.PERMISSIONS, "", old, user | new)
+    if after != before:
+        old, new = {"permissions": ", ".join(before)}, {"permissions": ", ".join(after)}
+        log_action(
+            records, by, ChangeSubject.PERMISSIONS, "", old, new | {"user": f"{spelled_out(name)} (staff)"}
+        )
 
 
 def _log(records: Records, by: ChangeAuthor, home: str, ended: FieldChange) -> None:

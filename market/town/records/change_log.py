@@ -22,6 +22,8 @@ class ChangeWay(StrEnum):
     FILE = "file"
     LINK = "link"
     """By whoever holds a home's invitation."""
+    SIGN_ON = "sign-on"
+    """By a person's groups at the OpenID Connect provider."""
     TOKEN = "token"  # noqa: S105 - no secret
     """Through the HTTP API."""
 

@@ -15,6 +15,8 @@ TABLE = {
         GET /static/<path:filename>
         GET /sign-in
         GET,POST /sign-in/code
+        GET /sign-in/oidc
+        GET /sign-in/oidc/back
         POST /sign-in/passkey/begin
     """,
     (): """

@@ -1,0 +1,152 @@
+"""Single sign-on for staff, by OpenID Connect's authorization code flow with PKCE.
+
+Authlib checks the state, and the ID token's signature, issuer, audience, nonce and lifetime. An account is
+identified by the token's issuer and subject, and never by a name or an e-mail address.
+"""
+
+import hashlib
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+from flask import Blueprint, Flask, abort, current_app, redirect, render_template, request, session, url_for
+from flask.typing import ResponseReturnValue
+
+from identity import files
+from identity.errors import IdentityError
+from market.office.cells import spelled_out
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from market.portal.people.access import first_page, public, start_session
+from market.portal.people.passwords import AUTHENTICATED_S
+from market.portal.people.permissions import Permission, in_order
+from market.portal.people.sign_in import wanted_page
+from market.portal.people.throttle import Throttle, network_of
+from market.portal.people.users import log_permissions
+from market.town.folder import Town
+from market.town.portal_settings import SignOnSettings
+from market.town.records.change_log import ChangeAuthor, ChangeWay
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+bp = Blueprint("sign_on", __name__)
+
+PROVIDER, ATTEMPTS = "sign_on.provider", "sign_on.attempts"
+"""Keys of the application's extensions."""
+NEXT: Final = "after_sign_on"
+LONGEST_NEXT: Final = 500
+"""The longest path that the session's cookie keeps during the visit to the provider."""
+TIMEOUT_S: Final = 10
+
+
+class SignOnFailed(Exception):
+    """Nobody is signed in; `problem` is for the person, and the portal's log has the cause."""
+
+    def __init__(self, problem: str, status: int) -> None:
+        super().__init__(problem)
+        self.problem, self.status = problem, status
+
+
+def connect_provider(app: Flask, town: Town) -> None:
+    """Register the market's provider, if it has one. It is first contacted when somebody signs in."""
+    if (settings := town.settings.sign_on) is None:
+        return
+    try:
+        from authlib.integrations.flask_client import OAuth  # the extra `billing` lacks it
+    except ImportError:
+        raise WattloomError("[sign_on] in market.toml needs Authlib; install wattloom[portal]") from None
+    try:
+        secret = files.read_private(town.path / settings.client_secret_file).decode().strip()
+    except (OSError, UnicodeError, IdentityError) as error:
+        raise WattloomError(f"{error}; see client_secret_file under [sign_on] in market.toml") from error
+    app.extensions[ATTEMPTS] = Throttle(most=300, within_s=300)  # a whole office may share one address
+    app.extensions[PROVIDER] = OAuth(app).register(
+        "staff",
+        client_id=settings.client_id,
+        client_secret=secret,
+        server_metadata_url=f"{settings.issuer.rstrip('/')}/.well-known/openid-configuration",
+        client_kwargs={
+            "scope": settings.scopes,
+            "code_challenge_method": "S256",
+            "default_timeout": TIMEOUT_S,
+        },
+    )
+
+
+@bp.get("/sign-in/oidc")
+@public
+def start() -> ResponseReturnValue:
+    """Lead to the provider. With `again`, it must check the person anew, even if it knows the browser.
+
+    This is a link, because the portal's `form-action` policy would stop a form's redirect to the provider.
+    """
+    settings, wanted = _settings(), wanted_page()
+    session[NEXT] = wanted if len(wanted) <= LONGEST_NEXT else ""
+    again = {"prompt": "login", "max_age": "0"} if "again" in request.args else {}
+    with _provider() as provider:
+        if (issuer := provider.load_server_metadata().get("issuer")) != settings.issuer:
+            raise ValueError(f"the provider calls itself {issuer}; write that as issuer under [sign_on]")
+        answer: ResponseReturnValue = provider.authorize_redirect(url_for(".finish", _external=True), **again)
+    return answer
+
+
+@bp.get("/sign-in/oidc/back")
+@public
+def finish() -> ResponseReturnValue:
+    """Sign in the person whom the provider has checked, with the permissions of that person's groups."""
+    settings, portal = _settings(), the_portal()
+    with _provider() as provider:
+        claims = provider.authorize_access_token()["userinfo"]
+    permissions = _permissions(settings, claims)
+    subject = hashlib.sha256(f"{settings.issuer} {claims['sub']}".encode()).hexdigest()
+    name = str(claims.get("preferred_username") or claims.get("email") or claims["sub"])
+    portal.records.require_writable()  # otherwise new permissions would not be logged
+    before, account = portal.accounts.sign_on(subject, name, permissions)
+    if account is not None:
+        held = before.permissions if before else ()
+        log_permissions(portal.records, ChangeAuthor(ChangeWay.SIGN_ON), account.name, held, permissions)
+    if account is None or not permissions:
+        groups = str(claims.get(settings.groups_claim))[:500]
+        log.warning("single sign-on gives no permission", user=spelled_out(name), groups=groups)
+        raise SignOnFailed(gettext("None of your groups may use this portal. Ask an administrator."), 403)
+    wanted = session.get(NEXT)
+    start_session(account)
+    session[AUTHENTICATED_S] = min(int(claims.get("auth_time") or 0), int(time.time()))
+    return redirect(wanted or first_page(account), code=303)
+
+
+@bp.errorhandler(SignOnFailed)
+def _explain(failure: SignOnFailed) -> ResponseReturnValue:
+    return render_template("sign_in.html", problem=failure.problem), failure.status
+
+
+def _settings() -> SignOnSettings:
+    settings = the_portal().town.settings.sign_on or abort(404)
+    if not current_app.extensions[ATTEMPTS].allows(network_of(request.remote_addr or "")):
+        abort(429)
+    return settings
+
+
+@contextmanager
+def _provider() -> Iterator[Any]:
+    """Yield Authlib's client, and turn its errors into `SignOnFailed`."""
+    from authlib.common.errors import AuthlibBaseError
+    from joserfc.errors import JoseError
+
+    try:
+        yield current_app.extensions[PROVIDER]
+    except (AuthlibBaseError, JoseError) as error:
+        log.warning("single sign-on is refused", reason=str(error)[:500])
+        raise SignOnFailed(gettext("The company's sign-on has not confirmed you. Try again."), 401) from None
+    except (OSError, KeyError, ValueError) as error:  # OSError includes the errors of `requests`
+        log.error("single sign-on fails", reason=f"{type(error).__name__}: {error}"[:500])
+        problem = gettext("The company's sign-on does not work now. The portal's log has the cause.")
+        raise SignOnFailed(problem, 502) from None
+
+
+def _permissions(settings: SignOnSettings, claims: Mapping[str, object]) -> tuple[Permission, ...]:
+    """Return the permissions of all groups in an ID token. Some providers send a single group as a string."""
+    claim = claims.get(settings.groups_claim)
+    groups = claim if isinstance(claim, list) else [claim]
+    return in_order(each for group, given in settings.groups.items() if group in groups for each in given)
