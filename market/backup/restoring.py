@@ -227,7 +227,7 @@ def _users_to_check(town: Town) -> list[str]:
 
 
 def _end_access(town: Town) -> list[str]:
-    """End all sessions, pairings and recovery links, and return notes for the operator.
+    """End all sessions, pairings, API tokens and recovery links, and return notes for the operator.
 
     Otherwise the restore would revive those that ended after the backup. Invitations stay valid, because they
     may still be in the post, and because accounts created with them since the backup are lost. The notes list
@@ -240,9 +240,12 @@ def _end_access(town: Town) -> list[str]:
     now_s = int(time.time())  # links expire by the machine's clock
     with closing(Accounts(town.accounts_url)) as accounts:
         ended, kept = accounts.withdraw_recovery_links(now_s=now_s), accounts.open_links(now_s=now_s)
+        for token in (tokens := accounts.tokens.all()):
+            accounts.tokens.revoke(token)
     for_console = ", ".join(each.link_id for each in kept if not each.home)
     notes = (
         (ended, f"recovery links that have ended: {ended}; make those that are still needed again"),
+        (tokens, f"API tokens that have ended: {len(tokens)}; make those that are still needed again"),
         (kept, f"open invitations: {len(kept)}; withdraw again those that were withdrawn after the backup"),
         (
             for_console,

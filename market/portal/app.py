@@ -12,6 +12,8 @@ from werkzeug.exceptions import HTTPException, SecurityError
 
 from identity import files
 from market.portal import description, health
+from market.portal.api import guard as api
+from market.portal.api.operations import PREFIX
 from market.portal.console import pages as console
 from market.portal.context import Portal
 from market.portal.cookies import name_cookies
@@ -74,6 +76,7 @@ PAGES: Final = (
     sign_on.bp,
     unsent.bp,
     description.bp,
+    api.bp,
     health.bp,
 )
 
@@ -152,6 +155,8 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
     # An HTML page needs links, which cannot be built for an untrusted host.
     if isinstance(error, SecurityError):
         return "This portal has another name: see its --url.\n", code, {"Content-Type": "text/plain"}
+    if request.path.startswith(f"{PREFIX}/"):  # no route fits, so the API's own handler was not asked
+        return api.explain(error)
     is_agents_fault = request.blueprint == agent_api.bp.name and code >= HTTPStatus.INTERNAL_SERVER_ERROR
     # Agents need JSON, because they would mistake an HTML error page for an incompatible release.
     if request.path.endswith(".json") or is_agents_fault:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, tzinfo
 from functools import cached_property, lru_cache
-from typing import cast
+from typing import Final, cast
 
 from flask import Flask, abort, current_app, g
 from sqlalchemy.exc import SQLAlchemyError
@@ -26,6 +26,8 @@ from market.town.read_model_lag import lag_of
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeWay
 from wattloom.supervision import Supervisor
+
+API_REQUESTS_PER_MINUTE: Final = 600
 
 
 @dataclass(frozen=True, eq=False)
@@ -103,6 +105,11 @@ class Portal:
         return Throttle(most=12, within_s=60)
 
     @cached_property
+    def api_requests(self) -> Throttle:
+        """The rate limit on each API token."""
+        return Throttle(most=API_REQUESTS_PER_MINUTE, within_s=60)
+
+    @cached_property
     def live_reports(self) -> LiveReports:
         """The channel to the service's live balance."""
         return LiveReports(self.records)
@@ -145,7 +152,9 @@ def the_account() -> Account:
 
 
 def the_author() -> ChangeAuthor:
-    """Return the signed-in account as an author for the change log."""
+    """Return the signed-in account, or the request's API token, as an author for the change log."""
+    if "token_label" in g:
+        return ChangeAuthor(ChangeWay.TOKEN, the_account().name, g.token_label)
     return ChangeAuthor(ChangeWay.PORTAL, the_account().name)
 
 

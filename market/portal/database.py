@@ -71,6 +71,15 @@ invitations = Table(
     Column("invited_by", String(LONGEST_NAME), nullable=False, server_default=""),  # who has seen the link
     Column("permissions", String(200), nullable=True),  # as in `accounts`
 )
+api_tokens = Table(
+    "api_tokens",
+    metadata,
+    Column("digest", String(64), primary_key=True),
+    Column("account", String(LONGEST_NAME), ForeignKey(accounts.c.name, ondelete="CASCADE"), nullable=False),
+    Column("label", String(60), nullable=False),
+    Column("permissions", String(200), nullable=False),  # separated by spaces
+    Column("until_s", BigInteger, nullable=False),
+)
 passkeys = Table(
     "passkeys",
     metadata,

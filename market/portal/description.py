@@ -2,7 +2,7 @@
 
 import inspect
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from importlib.metadata import version
 from typing import Any, Final, get_args, get_origin
 
@@ -28,18 +28,13 @@ def openapi() -> Response:
 def describe(app: Flask) -> dict[str, Any]:
     """Build the OpenAPI 3.1 document of the application's JSON routes."""
     rules = list(_rules_with_figures(app))
-    schemas, shared = msgspec.json.schema_components(
-        [record for _, _, record in rules], ref_template="#/components/schemas/{name}"
-    )
-    for schema in shared.values():
-        if "description" in schema:
-            schema["description"] = inspect.cleandoc(schema["description"])
+    schemas, shared = schemas_of([record for _, _, record in rules])
     return {
         "openapi": "3.1.0",
         "info": {"title": "Wattloom portal", "version": version("wattloom")},
         "security": [{"session": []}],
         "paths": {
-            re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", rule.rule): {"get": _operation(rule, view, schema)}
+            path_of(rule): {"get": _operation(rule, view, schema)}
             for (rule, view, _), schema in zip(rules, schemas, strict=True)
         },
         "components": {
@@ -55,6 +50,20 @@ def describe(app: Flask) -> dict[str, Any]:
             },
         },
     }
+
+
+def schemas_of(records: Iterable[type]) -> tuple[tuple[dict[str, Any], ...], dict[str, Any]]:
+    """Return a reference to each record's schema, and the components to which they refer."""
+    schemas, shared = msgspec.json.schema_components(records, ref_template="#/components/schemas/{name}")
+    for schema in shared.values():
+        if "description" in schema:
+            schema["description"] = inspect.cleandoc(schema["description"])
+    return schemas, shared
+
+
+def path_of(rule: Rule) -> str:
+    """Return a route's path in OpenAPI's notation."""
+    return re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", rule.rule)
 
 
 def _rules_with_figures(app: Flask) -> Iterator[tuple[Rule, Callable[..., Any], type[msgspec.Struct]]]:

@@ -5,12 +5,16 @@ import socket
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Final, cast
 from weakref import WeakValueDictionary
 
 import uvicorn
 from flask import Flask
+from sqlalchemy.exc import SQLAlchemyError
 
+from market.portal.api.guard import token_of
+from market.portal.api.operations import PREFIX
 from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.context import Portal
 from market.portal.formats import EXTENSION
@@ -30,6 +34,7 @@ THREADS: Final = 8
 TODAY: Final = frozenset({"/today", "/today.json"})
 LIVE: Final = "/live"
 OFFICE_PAGES, READINGS = "/office/", "/office/readings"
+METER_FILES: Final = f"{PREFIX}/meter-files"
 MOST_LISTENERS: Final = 5_000
 LISTENERS_OF_HOME: Final = 100
 """Maximum number of open pages with live updates, for all residents and guests of one home together, or for
@@ -101,7 +106,9 @@ class PortalServer:
         return self._turns.setdefault(visitor, asyncio.Semaphore(THREADS))
 
     async def _may_upload(self, scope: Message) -> bool:
-        """Tell whether a request is a staff member's POST to the office, which may carry a large upload."""
+        """Tell whether a request is a POST by staff or with a token, which may carry a large upload."""
+        if scope["method"] == "POST" and scope["path"] == METER_FILES:
+            return await asyncio.to_thread(self._has_token, scope["headers"])
         if scope["method"] != "POST" or not scope["path"].startswith(OFFICE_PAGES):
             return False
         account = await asyncio.to_thread(self._account, scope["headers"])
@@ -162,6 +169,11 @@ class PortalServer:
             gone.cancel()
             del self._listeners[queue]
             self._untold.pop(queue, None)
+
+    def _has_token(self, headers: Iterable[tuple[bytes, bytes]]) -> bool:
+        with self._app.app_context(), suppress(SQLAlchemyError):  # the API reports a database that is down
+            return token_of(dict(headers).get(b"authorization", b"").decode("latin-1")) is not None
+        return False
 
     def _account(self, headers: Iterable[tuple[bytes, bytes]]) -> Account | None:
         cookies = "; ".join(value.decode("latin-1") for name, value in headers if name == b"cookie")

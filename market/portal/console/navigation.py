@@ -73,6 +73,7 @@ def _sections() -> dict[str, list[Entry]]:
         gettext("Settings"): [
             Entry("office.community.show", gettext("Community")),
             Entry("office.mail_settings.show", gettext("E-mail"), when=town.mode.has_treasurer),
+            Entry("office.tokens.show", gettext("API tokens"), when=is_utility),
             Entry("account.show", gettext("Account")),
         ],
     }

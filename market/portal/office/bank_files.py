@@ -100,6 +100,11 @@ def _export() -> Export:
     month = request.args.get(
         "month", f"{the_portal().today().replace(day=1) - timedelta(days=1):%Y-%m}"
     ).strip()
+    return export_of(month)
+
+
+def export_of(month: str) -> Export:
+    """Return the export of a month such as 2026-05; raise `ConsoleError` for another text."""
     if not re.fullmatch(r"[12]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
         raise ConsoleError(gettext("Write the month as 2026-05."))
     return export_month(the_portal().town, the_portal().ledger(), date.fromisoformat(f"{month}-01"))

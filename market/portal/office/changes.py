@@ -177,6 +177,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.PERMISSIONS: gettext("Permissions changed"),
         ChangeSubject.REQUEST: gettext("Approval requested"),
         ChangeSubject.DECISION: gettext("Request decided"),
+        ChangeSubject.TOKEN: gettext("API token"),
         ChangeSubject.GRID: gettext("For the grid operator"),
     }
 

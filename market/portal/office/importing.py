@@ -77,7 +77,15 @@ def export() -> Response:
 
 
 def preview_or_apply(table: HomeTable) -> ImportResult:
-    """Return the changes that a table makes; apply them if the form confirms a preview.
+    """Return the changes that a table makes; apply them if the form confirms a preview."""
+    digest, skips = request.form.get("digest"), "skip_bad_rows" in request.form
+    return import_table(table, apply=digest is not None, digest=digest, skip_bad_rows=skips)
+
+
+def import_table(
+    table: HomeTable, *, apply: bool, digest: str | None = None, skip_bad_rows: bool = False
+) -> ImportResult:
+    """Call `import_homes` as the request's author.
 
     Meter files that have waited for these changes are then read again, and `g.files_read` has their names.
     """
@@ -88,9 +96,9 @@ def preview_or_apply(table: HomeTable) -> ImportResult:
         table,
         today=portal.today(),
         now_s=market_now_s(portal.town, portal.records),
-        apply="digest" in request.form,
-        skip_bad_rows="skip_bad_rows" in request.form,
-        digest=request.form.get("digest"),
+        apply=apply,
+        skip_bad_rows=skip_bad_rows,
+        digest=digest,
         say=gettext,
         by=the_author(),
     )
@@ -197,6 +205,7 @@ def column_name(column: str) -> str:
         "paid_by": gettext("Paid by"),
         "month": gettext("Month"),
         "role": gettext("Role"),
+        "token": gettext("API token"),
         "request": gettext("Request"),
         "decision": gettext("Decision"),
         "permissions": gettext("Permissions"),

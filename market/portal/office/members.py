@@ -62,7 +62,7 @@ def add_home() -> ResponseReturnValue:
         if giver := form.get("from_home"):
             customer = new_customer_cells(typed_cells(()))
             return handover_rows(giver, _chosen_periods(giver), form.get("until", ""), customer)
-        return [new_customer_cells(typed_cells(_home_fields()))]
+        return [new_customer_cells(typed_cells(home_fields()))]
 
     result = _preview_or_apply(rows)
     # The import takes a row with a known meter or person for a change, which this form must not offer.
@@ -137,12 +137,13 @@ def _chosen_periods(name: str) -> list[MeteringPoint]:
     return point_choices(_points_page(name).points).get(request.form.get("point", ""), [])
 
 
-def _home_fields() -> Sequence[str]:
+def home_fields() -> Sequence[str]:
+    """Return the columns of a new home in this kind of market."""
     return POINT_FIELDS if the_portal().town.mode.has_metering_points else HOME_COLUMNS[1:]
 
 
 def _new_home_page() -> NewHomePage:
-    return NewHomePage(columns=[*_home_fields(), *customer_columns(the_portal().town)])
+    return NewHomePage(columns=[*home_fields(), *customer_columns(the_portal().town)])
 
 
 def _points_page(name: str) -> PointsPage:

@@ -37,6 +37,7 @@ from market.portal.office import (
     remedies,
     split,
     tariff,
+    tokens,
     users,
 )
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
@@ -68,6 +69,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     mail_settings.bp,
     accounts.bp,
     users.bp,
+    tokens.bp,
     changes.bp,
     approvals.bp,
 )

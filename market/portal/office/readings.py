@@ -11,8 +11,9 @@ from market.office.change_log import log_action, log_readings, log_upload
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.split import import_split
-from market.portal.office.uploads import LARGEST_MB, uploaded
+from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
+from market.town.readings.file_import import ImportedFile
 from market.town.readings.inbox import (
     FileNote,
     dismiss_note,
@@ -65,18 +66,24 @@ def readings() -> PageResponse[ReadingsPage]:
 @bp.post("/office/readings")
 def take() -> ResponseReturnValue:
     """Import a meter file."""
-    if (portal := the_portal()).town.settings.is_official:
+    if the_portal().town.settings.is_official:
         return import_split()
-    upload = uploaded()
+    taken = import_upload(upload := uploaded())
+    page = render_template(
+        "readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken
+    )
+    return page, 200 if taken.is_taken else 422
+
+
+def import_upload(upload: Upload) -> ImportedFile:
+    """Import a meter file, and log that the request's author has handed it in."""
+    portal = the_portal()
     announce = partial(log_upload, portal.records, the_author(), len(upload.data))
     taken = hand_in(portal.town, portal.records, upload.name, upload.data, announce=announce)
     is_kept = any(map(waits_for_change, taken.left_out))
     if taken.understood or is_kept:
         log_readings(portal.records, the_author(), upload.name, taken.homes, len(taken.days))
-    page = render_template(
-        "readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken
-    )
-    return page, 200 if taken.is_taken else 422
+    return taken
 
 
 @bp.post("/office/readings/dismiss")

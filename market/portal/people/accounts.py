@@ -30,12 +30,13 @@ from werkzeug.security import check_password_hash, generate_password_hash
 
 from market import inventory
 from market.office.cells import spelled_out
-from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
+from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, api_tokens, invitations, metadata
 from market.portal.money.stated_prices import PriceBook
 from market.portal.notices.subscriptions import Subscriptions
 from market.portal.people import codes
 from market.portal.people.passkeys import Passkeys
 from market.portal.people.permissions import ALL_PERMISSIONS, Permission, as_stored, from_stored
+from market.portal.people.tokens import ApiTokens
 from market.portal.people.visits import Visits
 from market.portal.trading.placed import PlacedOrders
 from market.town.folder import Town
@@ -147,6 +148,7 @@ class Accounts:
         self.orders: Final = PlacedOrders(self._database)
         self.passkeys: Final = Passkeys(self._database)
         self.prices: Final = PriceBook(self._database)
+        self.tokens: Final = ApiTokens(self._database)
         self.visits: Final = Visits(self._database)
 
     @classmethod
@@ -567,6 +569,7 @@ def _rows_of_home(home: str) -> list[tuple[Table, ColumnElement[bool]]]:
     return [
         (table, table.c.home == home if "home" in table.c else table.c.account.in_(names))
         for table in sorted(metadata.tables.values(), key=lambda each: each is accounts)
+        if table is not api_tokens  # only staff have them
     ]
 
 

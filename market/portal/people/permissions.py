@@ -1,4 +1,4 @@
-"""The permissions of staff accounts, and the permission that each page of the console needs.
+"""The permissions of staff accounts, and the permission that each page of the console and the API needs.
 
 To add a staff page, add a line to `NEEDED`. A page that is missing there needs all permissions, and fails
 `test_permissions.py`. Templates ask `may_open(endpoint)` before they show a link or a form.
@@ -44,6 +44,14 @@ CUSTOMER_DATA: Final = one_of(Permission.CUSTOMERS, Permission.BILLING, Permissi
 """For reading customers' names, addresses, bank accounts and invoices."""
 
 NEEDED: Final[dict[str, Need]] = {
+    "api.billing.list_invoices": BILLING,
+    "api.billing.read_bookkeeping": BOOKKEEPING,
+    "api.billing.read_bookkeeping_table": BOOKKEEPING,
+    "api.billing.read_invoice_pdf": CUSTOMER_DATA,
+    "api.customers": CUSTOMERS,
+    "api.customers.list_customers": CUSTOMER_DATA,
+    "api.customers.read_customer": CUSTOMER_DATA,
+    "api.meter_files": READINGS,
     "console": NO_PERMISSION,
     "console.grid.announce": GRID,
     "console.grid.call": GRID,
@@ -86,6 +94,7 @@ NEEDED: Final[dict[str, Need]] = {
     "office.readings.show": NO_PERMISSION,
     "office.split.show": NO_PERMISSION,
     "office.tariff": PRICES,
+    "office.tokens": ADMINISTRATION,
     "office.users": ADMINISTRATION,
 }
 """The need of each blueprint, and of the endpoints that differ from their blueprint."""

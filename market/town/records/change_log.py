@@ -60,6 +60,7 @@ class ChangeSubject(StrEnum):
     PERMISSIONS = "permissions"
     REQUEST = "request"
     DECISION = "decision"
+    TOKEN = "token"  # noqa: S105 - no secret
     SHARING = "sharing"
     """Used only to store the sharing key's last seen content. Its changes are logged under `TARIFF`."""
 

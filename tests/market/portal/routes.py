@@ -5,13 +5,15 @@ A route that is missing here fails that test. `[.json]` stands for a page and it
 
 STRANGER, GUEST, RESIDENT, AUDITOR, STAFF = "stranger", "guest", "home", "auditor", "staff"
 AGENT, CODE, LINK = "an agent's key", "a pairing code", "an invitation link"
+TOKEN = "an API token"
 ACCOUNTS = (GUEST, RESIDENT, AUDITOR, STAFF)
-EVERYBODY = (STRANGER, *ACCOUNTS, AGENT, CODE, LINK)
+EVERYBODY = (STRANGER, *ACCOUNTS, AGENT, CODE, LINK, TOKEN)
 
 TABLE = {
     EVERYBODY: """
         GET /healthz
         GET /openapi.json
+        GET /api/v1/openapi.json
         GET /static/<path:filename>
         GET /sign-in
         GET,POST /sign-in/code
@@ -22,6 +24,15 @@ TABLE = {
     (): """
         POST /sign-in/passkey
     """,  # nobody here has a passkey: see test_browser.py
+    (TOKEN,): """
+        GET /api/v1/bookkeeping/<month>
+        GET /api/v1/bookkeeping/<month>/<table>.csv
+        GET,POST /api/v1/customers
+        GET,PATCH /api/v1/customers/<home>
+        GET /api/v1/invoices
+        GET /api/v1/invoices/<int:number>.pdf
+        POST /api/v1/meter-files
+    """,
     (LINK,): """
         GET,POST /welcome/<code>
     """,
@@ -233,6 +244,9 @@ TABLE = {
         GET /office/tariff[.json]
         POST /office/tariff
         POST /office/grid-fee
+        GET /office/tokens[.json]
+        POST /office/tokens
+        POST /office/tokens/revoke
         GET /office/users[.json]
         GET,POST /office/users/permissions
         POST /office/users/remove

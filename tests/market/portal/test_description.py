@@ -16,7 +16,7 @@ def test_every_page_has_its_figures_as_json_and_all_json_is_described(app, brows
         if address.endswith(".json"):
             told.add(address)
     described = set(browser.get("/openapi.json").json["paths"])
-    assert described == shown == told - {"/openapi.json"}
+    assert described == shown == told - {"/openapi.json", "/api/v1/openapi.json"}
 
 
 def test_figures_are_as_described(sign_in, portal):

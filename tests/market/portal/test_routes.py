@@ -24,6 +24,7 @@ from market.portal.app import PAGES, create_app
 from market.portal.context import Portal
 from market.portal.home import mandates
 from market.portal.people.accounts import OFFICE, Accounts, Role
+from market.portal.people.permissions import Permission
 from market.portal.people.throttle import Throttle
 from market.read_model.views import Views
 from market.service.views import open_views
@@ -32,7 +33,7 @@ from tests.market.billing.bank.office import CUSTOMERS, UTILITY, issue, sample_i
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, copy_of, with_ledger
 from tests.market.portal.key_forms import KNOWN, revoke
 from tests.market.portal.paired_computer import Computer, code_of
-from tests.market.portal.routes import AGENT, CODE, EVERYBODY, LINK, ROWS, STRANGER
+from tests.market.portal.routes import AGENT, CODE, EVERYBODY, LINK, ROWS, STRANGER, TOKEN
 
 HOME, WITH_AGENT, LEAVING = "home0001", "home0002", "home0003"
 CUSTOMER = msgspec.structs.replace(
@@ -61,6 +62,7 @@ class Caller:
     name: str = ""
     computer: Computer | None = None
     code: str = "none"
+    token: str = "none"
 
 
 class Site:
@@ -76,6 +78,7 @@ class Site:
         day = portal.local(portal.views.bills(portal.town.party(HOME), 0, 2**40)[0].slot_start_s).date()
         self._values = {"day": day, "month": f"{day:%Y-%m}", "period": day, "name": HOME, "table": "sums"}
         self._values |= {"number": 1, "height": 2, "place": 0, "filename": "icon.svg", "trade_id": "0"}
+        self._values |= {"home": HOME}
 
     def _watched(self, view):
         @wraps(view)
@@ -129,7 +132,7 @@ class Site:
         else:
             name = "newcomer" if path.startswith("/welcome/") else caller.name
             form = {"name": name} | KNOWN | FORMS.get(route, {}) if method == "POST" else None
-            headers = {"Cookie": f"session={caller.cookie}"}
+            headers = {"Cookie": f"session={caller.cookie}", "Authorization": f"Bearer {caller.token}"}
             answer = self._client.open(path, method=method, data=form, headers=headers, buffered=True)
         assert answer.status_code != 500, route
         if not self._is_entered:
@@ -187,6 +190,9 @@ def caller_as(site, role):
         return site.agent(WITH_AGENT)[1]
     if role == CODE:
         return Caller(code=code_of(site.person(Role.HOME)[0]))
+    if role == TOKEN:
+        owner = site.person(Role.STAFF)[1].name
+        return Caller(token=site.accounts.tokens.issue(owner, "all", Permission, until_s=2**40))
     if role == LINK:
         return Caller(code=site.link(Role.GUEST))
     return Caller() if role == STRANGER else site.person(Role(role))[1]
@@ -217,7 +223,7 @@ def test_each_route_admits_whom_the_table_names_and_auditors_get_no_personal_dat
             "GET /money/account",
             "POST /home/data.zip",
         }
-    elif role != Role.GUEST:
+    elif role not in (Role.GUEST, TOKEN):
         assert not personal
     if role == Role.AUDITOR:
         assert "/money/invoice/" not in answers["GET /money"].text

@@ -37,14 +37,15 @@ def clerk(app, portal):
 
 def staff_rules(app):
     rules = app.url_map.iter_rules()
-    return [each for each in rules if each.endpoint.split(".")[0] in ("office", "console", "homes")]
+    own = (each for each in rules if each.endpoint.split(".")[0] in ("office", "console", "homes", "api"))
+    return [each for each in own if each.endpoint != "api.description.openapi"]
 
 
 def test_every_staff_route_names_its_permission_and_every_change_needs_one(app):
     rules = staff_rules(app)
     assert len(rules) > 150
     assert [each.endpoint for each in rules if need_of(each.endpoint) is None] == [], "add them to NEEDED"
-    open_forms = [e.endpoint for e in rules if "POST" in e.methods and need_of(e.endpoint).is_met_by(())]
+    open_forms = [e.endpoint for e in rules if "GET" not in e.methods and need_of(e.endpoint).is_met_by(())]
     assert open_forms == ["homes.choose"]
     assert [name for name in NEEDED if not any(f"{e.endpoint}.".startswith(f"{name}.") for e in rules)] == []
 

@@ -1,0 +1,180 @@
+"""Customers. Their fields are the columns of the file of homes, and pass the same checks as an import."""
+
+from collections.abc import Iterable, Sequence
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Annotated, Final
+
+import msgspec
+from flask import Blueprint, Response, url_for
+from msgspec import UNSET, Meta, UnsetType
+
+from market.households.household import Household
+from market.office.cells import CellProblem
+from market.office.customer_cells import cells_of
+from market.office.customers import homes_customers
+from market.office.home_cells import home_cells
+from market.office.importing import HOME_COLUMNS, ImportResult, Remark, customer_columns, one_row
+from market.office.member_cells import MEMBER_COLUMNS
+from market.office.member_forms import form_table, new_customer_cells
+from market.office.second_person import waiting_for_approval
+from market.portal.api.operations import ApiError, FieldProblem, PageSize, as_json, operation
+from market.portal.context import the_portal
+from market.portal.home.visits import CUSTOMER, note_visits
+from market.portal.language import gettext
+from market.portal.office.importing import import_table
+from market.portal.office.members import home_fields
+from market.town.records.points import MeteringPoint
+
+bp = Blueprint("customers", __name__)
+
+Cell = Annotated[str, Meta(max_length=400)]
+OF_CUSTOMER: Final = tuple(dict.fromkeys((*cells_of(None), *MEMBER_COLUMNS)))
+
+
+def _record_of(name: str, required: Sequence[str], optional: Iterable[str]) -> type[msgspec.Struct]:
+    fields = [(each, Cell | UnsetType, UNSET) for each in optional if each not in required]
+    return msgspec.defstruct(
+        name, [*((each, Cell) for each in required), *fields], forbid_unknown_fields=True
+    )
+
+
+if TYPE_CHECKING:
+    NewCustomer = CustomerChange = msgspec.Struct
+else:
+    NewCustomer = _record_of("NewCustomer", ("name", "meter"), (*HOME_COLUMNS[1:], "direction", *OF_CUSTOMER))
+    CustomerChange = _record_of("CustomerChange", (), ("connection_kw", *OF_CUSTOMER))
+
+
+class CustomerRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """A home and its customer.
+
+    Fields
+    ------
+    home : its name on the ledger, which identifies it
+    fields : the columns of `wattloom market export-homes`; a blank one is an empty string
+    metering_points : only under the official split
+    iban_awaits_approval : whether payouts wait until a second person approves the IBAN in the console
+    warnings : what to check in the request that has just been carried out
+    """
+
+    home: str
+    fields: dict[str, str]
+    metering_points: list[MeteringPoint]
+    iban_awaits_approval: bool
+    warnings: Sequence[FieldProblem] = ()
+
+
+class CustomerQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The query for a page of customers."""
+
+    after: Annotated[str, Meta(max_length=64, description="`next_after` of the previous page.")] = ""
+    limit: PageSize = 100
+
+
+class CustomerList(msgspec.Struct, frozen=True, kw_only=True):
+    """A page of customers; `next_after` is null on the last page."""
+
+    customers: list[CustomerRecord]
+    next_after: str | None
+
+
+@operation(bp, "GET", "/customers", CustomerList)
+def list_customers(query: CustomerQuery) -> Response:
+    """List the customers in the order of their homes' names."""
+    homes = sorted(
+        (e for e in the_portal().records.households() if e.home > query.after), key=lambda e: e.home
+    )
+    shown = _records_of(homes[: query.limit])
+    return as_json(
+        CustomerList(customers=shown, next_after=shown[-1].home if len(homes) > len(shown) else None)
+    )
+
+
+@operation(bp, "GET", "/customers/<home>", CustomerRecord)
+def read_customer(home: str) -> Response:
+    """Return one customer."""
+    return _answer(home)
+
+
+@operation(bp, "POST", "/customers", CustomerRecord, (HTTPStatus.CREATED, HTTPStatus.OK))
+def create_customer(body: NewCustomer) -> Response:
+    """Add a home with its customer.
+
+    Sending the same customer again gives 200 and changes nothing. If the meter already belongs to a customer
+    with other details, the status is 409.
+    """
+    town = the_portal().town
+    try:
+        cells = new_customer_cells(_cells(body, (*home_fields(), *customer_columns(town))))
+    except CellProblem as problem:
+        raise _refusal([Remark(0, problem.column, problem.said(gettext))]) from None
+    table = form_table([cells], by_point=town.mode.has_metering_points)
+    preview = _checked(import_table(table, apply=False))
+    if preview.changed:
+        sentence = f"{preview.changed[0].home} already has this meter, or this name and address."
+        raise ApiError(HTTPStatus.CONFLICT, sentence)
+    if not preview.new:
+        return _answer(preview.unchanged[0])
+    if not (result := _checked(import_table(table, apply=True, digest=preview.digest))).is_applied:
+        raise ApiError(HTTPStatus.CONFLICT, "Another change came between. Send the request again.")
+    answer = _answer(home := result.new[0].home, result.warnings, HTTPStatus.CREATED)
+    answer.location = url_for(".read_customer", home=home)
+    return answer
+
+
+@operation(bp, "PATCH", "/customers/<home>", CustomerRecord)
+def change_customer(home: str, body: CustomerChange) -> Response:
+    """Change the given fields of a customer; an empty string clears one. Enter moves in the console."""
+    town = the_portal().town
+    of_home = () if town.mode.has_metering_points else ("connection_kw",)
+    table = one_row(_household(home).home, _cells(body, (*of_home, *customer_columns(town))))
+    return _answer(home, _checked(import_table(table, apply=True)).warnings)
+
+
+def _cells(body: msgspec.Struct, allowed: Sequence[str]) -> dict[str, str]:
+    cells: dict[str, str] = msgspec.to_builtins(body)
+    if foreign := [each for each in cells if each not in allowed]:
+        raise _refusal([Remark(0, each, "does not apply to this kind of market") for each in foreign])
+    return cells
+
+
+def _checked(result: ImportResult) -> ImportResult:
+    if result.faults:
+        raise _refusal(result.faults)
+    return result
+
+
+def _refusal(faults: Iterable[Remark]) -> ApiError:
+    return ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "Nothing was changed.", _field_problems(faults))
+
+
+def _field_problems(remarks: Iterable[Remark]) -> list[FieldProblem]:
+    return [FieldProblem(each.column, each.sentence) for each in remarks]
+
+
+def _household(home: str) -> Household:
+    if not home.isprintable() or (found := the_portal().records.household(home)) is None:
+        raise ApiError(HTTPStatus.NOT_FOUND, "There is no home of this name.")
+    return found
+
+
+def _answer(home: str, warnings: Iterable[Remark] = (), status: int = HTTPStatus.OK) -> Response:
+    [record] = _records_of([_household(home)])
+    return as_json(msgspec.structs.replace(record, warnings=_field_problems(warnings)), status)
+
+
+def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
+    """Return the records of some homes, which see this as a visit."""
+    portal = the_portal()
+    customers, points = homes_customers(portal.town, portal.records), portal.records.points()
+    unapproved = {each.home for each in waiting_for_approval(portal.town, portal.records, customers)}
+    note_visits((each.home for each in homes), CUSTOMER)
+    return [
+        CustomerRecord(
+            home=each.home,
+            fields=home_cells(each) | cells_of(customers.get(each.home)),
+            metering_points=points.get(each.home, []),
+            iban_awaits_approval=each.home in unapproved,
+        )
+        for each in homes
+    ]

@@ -1,0 +1,66 @@
+"""The upload of a meter file."""
+
+from datetime import date
+from http import HTTPStatus
+from typing import Annotated
+
+import msgspec
+from flask import Blueprint, Response, request
+from msgspec import Meta
+
+from market.portal.api.operations import ApiError, FieldProblem, as_json, operation
+from market.portal.context import the_portal
+from market.portal.office.readings import import_upload
+from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
+
+bp = Blueprint("meter_files", __name__)
+
+
+class MeterFileQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The query of an upload."""
+
+    name: Annotated[str, Meta(min_length=1, max_length=200, description="The file's name, such as may.csv.")]
+
+
+class MeterFileResult(msgspec.Struct, frozen=True, kw_only=True):
+    """What a meter file has changed.
+
+    Fields
+    ------
+    understood : the format that was detected
+    homes : how many homes have readings in the file
+    changed_days : the days whose readings differ from those before; empty if the same file is sent again
+    left_out : a sentence for each part that was not imported
+    warnings : a sentence for each part that was imported, but should be checked
+    """
+
+    understood: str
+    homes: int
+    changed_days: list[date]
+    left_out: list[str]
+    warnings: list[str]
+
+
+@bp.before_request
+def _allow_files() -> None:
+    request.max_content_length = LARGEST_MB << 20
+
+
+@operation(bp, "POST", "/meter-files", MeterFileResult)
+def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
+    """Import the meter file in the request's body, of at most 16 MB, in any format that the console takes.
+
+    The status is 422 if no reading was imported. With 200, `left_out` may still name parts of the file.
+    """
+    taken = import_upload(Upload(safe_name(query.name), body))
+    if not taken.is_taken:
+        reasons = [FieldProblem("", each) for each in (*taken.left_out, *taken.warnings)]
+        raise ApiError(HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", reasons)
+    result = MeterFileResult(
+        understood=taken.understood,
+        homes=len(taken.homes),
+        changed_days=[the_portal().local(start_s).date() for start_s in sorted(taken.days)],
+        left_out=taken.left_out,
+        warnings=taken.warnings,
+    )
+    return as_json(result)

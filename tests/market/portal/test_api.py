@@ -1,0 +1,168 @@
+"""The HTTP API, used with nothing but a token."""
+
+import re
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+import requests
+
+from market.portal.people.accounts import Role
+from market.portal.people.permissions import Permission
+from market.portal.people.throttle import Throttle
+from tests.market.billing.bank.office import CUSTOMERS
+from tests.market.portal.bank_office import open_office
+from tests.market.portal.browsers import running_portal
+from tests.market.portal.conftest import PASSWORD, QUICK_HASH
+from tests.market.portal.support import files_with, signed_in
+from tests.market.service.town import FIRST, write_readings
+
+pytestmark = pytest.mark.long
+
+NEW_IBAN = "AT611904300234573201"
+EVA = {"name": "Eva Neu", "meter": "AT9", "address": "Weg 9, 4020 Linz", "since": "2024-06-02"}
+
+
+@pytest.fixture
+def office(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    with ExitStack() as stack:
+        made = open_office(stack, tmp_path, monkeypatch)
+        made.boss = signed_in(made.app, made.portal, Role.STAFF, name="boss")
+        yield made
+
+
+def make_token(browser, *permissions, label="crm"):
+    form = {"label": label, "days": "30", "permission": list(permissions), "password": PASSWORD}
+    return re.search(r'id="secret">([^<]+)', browser.post("/office/tokens", data=form).text)[1]
+
+
+def caller(office, token):
+    client, headers = office.app.test_client(), {"Authorization": f"Bearer {token}"}
+    return lambda path, method="GET", **more: client.open(
+        f"/api/v1{path}", method=method, headers=headers, **more
+    )
+
+
+def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invoice(office, tmp_path):
+    token, day = (
+        make_token(office.boss, "readings", "billing"),
+        write_readings(tmp_path / "day.csv").read_bytes(),
+    )
+    with running_portal(office.portal, lambda: 0) as address, requests.Session() as script:
+        api, script.headers["Authorization"] = f"{address}/api/v1", f"Bearer {token}"
+
+        def upload(content, **more):
+            return script.post(f"{api}/meter-files?name=day.csv", data=content, **more)
+
+        first, again = upload(day).json(), upload(day + b"\n" * 100_000).json()  # longer than a form may be
+        assert (first["homes"], first["changed_days"], again["changed_days"]) == (2, [str(FIRST)], [])
+        refused = upload(b"no meter file")
+        assert (refused.status_code, "day.csv" in refused.json()["fields"][0]["message"]) == (422, True)
+        assert upload(b"0" * (17 << 20)).json()["status"] == 413
+
+        page = script.get(f"{api}/invoices?limit=1").json()
+        rest = script.get(f"{api}/invoices?after={page['next_after']}").json()
+        found = [(each["number"], each["asked_cents"]) for each in page["invoices"] + rest["invoices"]]
+        assert (found, rest["next_after"]) == ([(1, 2_600), (2, 1_300)], None)
+        stored = office.town.invoices / rest["invoices"][0]["file"]
+        assert script.get(f"{api}/invoices/2.pdf").content == stored.read_bytes()
+        assert script.get(f"{api}/bookkeeping/2024-05").json() == (
+            office.boss.get("/office/bookkeeping.json?month=2024-05").json
+        )
+        assert len(script.get(f"{api}/bookkeeping/2024-05/invoices.csv").text.splitlines()) > 2
+    read = office.boss.get("/office/homes/ann.json").json["last_reading"]
+    author = office.boss.get("/office/changes.json").json["changes"][0]["by"]
+    assert (read, author) == (str(FIRST), {"way": "token", "name": "boss", "token": "crm"})
+
+
+def test_customers_are_created_once_changed_and_listed_in_pages(office):
+    api = caller(office, make_token(office.boss, "customers"))
+    created, repeated = (api("/customers", "POST", json=EVA) for _ in range(2))
+    home = created.json["home"]
+    assert (created.status_code, repeated.status_code, repeated.json["home"]) == (201, 200, home)
+    assert created.location == f"/api/v1/customers/{home}"
+    assert api("/customers", "POST", json=EVA | {"name": "Somebody Else"}).status_code in (409, 422)
+    assert office.portal.records.customers()[home].address == ("Weg 9", "4020 Linz")
+
+    wrong = api(f"/customers/{home}", "PATCH", json={"email": "eva@example.org", "iban": "AT00"})
+    assert (wrong.status_code, [each["field"] for each in wrong.json["fields"]]) == (422, ["iban"])
+    assert api(f"/customers/{home}").json["fields"]["email"] == ""
+    for _ in range(2):
+        changed = api(f"/customers/{home}", "PATCH", json={"email": "eva@example.org"}).json["fields"]
+    assert (changed["email"], changed["name"]) == ("eva@example.org", "Eva Neu")
+    assert len(office.boss.get(f"/office/changes.json?home={home}").json["changes"]) == 2
+    assert api("/customers/nobody", "PATCH", json={"name": "N"}).status_code == 404
+
+    first = api("/customers?limit=2").json
+    second = api(f"/customers?after={first['next_after']}").json
+    assert [each["home"] for each in first["customers"] + second["customers"]] == ["ann", "bob", home]
+    assert first["customers"][0]["fields"]["name"] == CUSTOMERS["ann"].name
+
+
+def test_an_iban_from_a_token_waits_for_somebody_other_than_the_tokens_maker(office):
+    dora = signed_in(office.app, office.portal, Role.STAFF, name="dora")
+    api = caller(office, make_token(office.boss, "customers"))
+    mandate = {"mandate_reference": "M-2", "mandate_signed_on": "2024-05-01"}
+    assert api("/customers/ann", "PATCH", json={"iban": NEW_IBAN} | mandate).json["iban_awaits_approval"]
+    form = {"change": dora.get("/office/changes.json").json["unapproved"][0]["number"]}
+    assert "your own change" in office.boss.get("/office/changes").text
+    assert office.boss.post("/office/changes/approve", data=form).status_code == 422
+    assert dora.post("/office/changes/approve", data=form).status_code == 303
+    assert not api("/customers/ann").json["iban_awaits_approval"]
+
+
+def test_a_token_is_hashed_limited_and_ends(office):
+    boss, accounts = office.boss, office.portal.accounts
+    ida = signed_in(office.app, office.portal, Role.STAFF, name="ida")
+    api = caller(office, token := make_token(ida, "billing"))
+    assert files_with(office.town.path, token) == []
+    assert boss.get("/api/v1/invoices").status_code == 401, "a cookie is no token"
+    assert (api("/invoices").status_code, api("/customers", "POST", json=EVA).status_code) == (200, 403)
+    for answer, status in (
+        (api("/none"), 404),
+        (api("/invoices", "PUT"), 405),
+        (api("/invoices?limit=0"), 400),
+    ):
+        assert (answer.status_code, answer.json["status"], answer.json["fields"]) == (status, status, [])
+    with patch("time.time", return_value=time.time() + 31 * 86_400):
+        assert api("/invoices").status_code == 401
+    with patch.dict(vars(office.portal), api_requests=Throttle(most=1, within_s=3_600)):
+        assert [api("/invoices").headers.get("Retry-After") for _ in range(2)] == [None, "60"]
+
+    accounts.set_permissions("ida", [Permission.ADMINISTRATION])
+    assert api("/invoices").status_code == 403
+    more = {"label": "more", "days": "1", "permission": "billing", "password": PASSWORD}
+    assert ida.post("/office/tokens", data=more).status_code == 422
+    accounts.remove("ida", now_s=0)
+    signed_in(office.app, office.portal, Role.STAFF, name="ida")
+    assert api("/invoices").status_code == 401, "a new account of the same name does not revive it"
+
+    api = caller(office, make_token(boss, "billing"))
+    boss.post(
+        "/office/tokens/revoke", data={"token": boss.get("/office/tokens.json").json["tokens"][0]["token_id"]}
+    )
+    assert api("/invoices").status_code == 401
+
+
+@pytest.mark.parametrize("examples", [8, pytest.param(200, marks=pytest.mark.soak)])
+def test_generated_requests_get_only_the_answers_that_the_description_promises(office, tmp_path, examples):
+    token = make_token(office.boss, "customers", "readings", "billing")
+    vars(office.portal)["api_requests"] = Throttle(most=10**6, within_s=1)
+    # Without known values, nearly every request would end with 404.
+    (tmp_path / "schemathesis.toml").write_text(
+        '[parameters]\nhome = "ann"\nnumber = 1\nmonth = "2024-05"\ntable = "sums"\n'
+    )
+    checks = "not_a_server_error,response_schema_conformance,content_type_conformance,ignored_auth"
+    with running_portal(office.portal, lambda: 0) as address:
+        command = [Path(sys.executable).with_name("schemathesis"), "run", f"{address}/api/v1/openapi.json"]
+        command += ["--header", f"Authorization: Bearer {token}", "--checks", checks, "--phases", "fuzzing"]
+        command += ["--seed", "1", "--max-examples", str(examples), "--request-timeout", "300"]
+        command += ["--suppress-health-check", "all"]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "Tested: 9" in done.stdout
