@@ -23,7 +23,7 @@ from tests.market.service.town import FIRST, write_readings
 
 pytestmark = pytest.mark.long
 
-NEW_IBAN = "AT611904300234573201"
+NEW_IBAN = "DE02120300000000202051"
 EVA = {"name": "Eva Neu", "meter": "AT9", "address": "Weg 9, 4020 Linz", "since": "2024-06-02"}
 
 
@@ -67,7 +67,7 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
 
         page = script.get(f"{api}/invoices?limit=1").json()
         rest = script.get(f"{api}/invoices?after={page['next_after']}").json()
-        found = [(each["number"], each["asked_cents"]) for each in page["invoices"] + rest["invoices"]]
+        found = [(each["number"], each["due_cents"]) for each in page["invoices"] + rest["invoices"]]
         assert (found, rest["next_after"]) == ([(1, 2_600), (2, 1_300)], None)
         stored = office.town.invoices / rest["invoices"][0]["file"]
         assert script.get(f"{api}/invoices/2.pdf").content == stored.read_bytes()
