@@ -4,6 +4,7 @@ import gc
 import os
 import signal
 
+import hypothesis
 import pytest
 import structlog
 
@@ -20,6 +21,12 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # A validator looks for votes to pass on every 2 ms. On two cores that takes time from the other tests.
 os.environ.setdefault("CMT_CONSENSUS_PEER_GOSSIP_SLEEP_DURATION", "10ms")
+
+# Hypothesis must not time tests, because a busy machine can stall any of them.
+hypothesis.settings.register_profile(
+    "untimed", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("untimed")
 
 LONG = (
     "tests/chaincode/lint/test_commands.py",

@@ -62,6 +62,7 @@ def main(commit):
     store(stored, "office", making_markets.office, looks.office)
     store(stored, "dropped", making_markets.dropped, looks.dropped)
     store(stored, "home", making_markets.home, looks.home)
+    store(stored, "alone", making_markets.alone, looks.alone)
     with running_postgres() as postgres:
         town = partial(making.on_postgres, making.town, postgres, "records", "views", "accounts")
         store(stored, "town-postgres", town, looks.town)

@@ -3,10 +3,12 @@
 import hashlib
 import json
 from contextlib import closing, contextmanager
+from datetime import date
 from pathlib import Path
 
 import msgspec
 
+from market.at_home.alone.prices import HomePrices
 from market.at_home.folder import HomeFolder
 from market.billing.bank.items import open_items
 from market.billing.invoicing.documents import read_issued
@@ -152,6 +154,26 @@ def home():
         "bills": store.bills(),
     }
     status = json.loads(attempt("home status home --json").stdout)
+    return json.loads(msgspec.json.encode(stored)) | {"status": status}
+
+
+def alone():
+    folder = HomeFolder(Path("home"))
+    settings = folder.settings()
+    folder.align_history(settings)  # as the agent does when it starts
+    facts = folder.facts_for(settings)
+    store = folder.store(settings, facts)
+    status = json.loads(attempt("home status home --json").stdout)
+    spot = HomePrices(facts.tariff, store, folder.path)
+    slots = facts.calendar.slots_of(date.fromisoformat(status["savings"][-1]["day"]))
+    prices = facts.tariff.with_spot(spot).prices(slots)
+    stored = {
+        "settings": settings,
+        "key": folder.key.public_key.spki,
+        "readings": store.readings(0, 2**40, source=Source.LIVE),
+        "plans": store.plans(),
+        "prices": {"utility": prices.utility.tolist(), "feed_in": prices.feed_in.tolist()},
+    }
     return json.loads(msgspec.json.encode(stored)) | {"status": status}
 
 

@@ -3,28 +3,38 @@
 import asyncio
 import json
 import shutil
+import time
 from contextlib import closing
-from datetime import date
+from datetime import date, timedelta
 from pathlib import Path
 from unittest.mock import patch
 
+from msgspec.structs import replace
+
+from chaincode.api.context import MarketClock
 from chaincode.api.records import encode
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.archive_records import ArchivePhase
+from market.at_home.settings import PageSettings
+from market.at_home.store import FAST_CLOCK
 from market.backup import archive, taking
+from market.devices.settings import DevicesSettings
+from market.households.household import HomeBattery
 from market.service.duties.archive import archive_days
 from market.service.views import keeping_views
 from market.town.clock import ReplayClock
 from market.town.folder import Town
-from tests.market.at_home.harness import fast_town
+from tests.market.at_home.alone.price_source import running_price_source
+from tests.market.at_home.harness import AgentProgram, fast_town, install_simulated_link
+from tests.market.replay.days import JUNE
 from tests.market.service.duties.support import wait_for
 from tests.market.service.town import morning_after, opened, start_s
 from tests.market.town.support import prove
 from tests.releases import making
 from tests.releases.looks import raw_answer
 from tests.releases.shell import run, serving
-from wattloom.ports import free_address
+from wattloom.ports import LOOPBACK, free_address
 
 BILLED, ORDERED = date(2024, 6, 30), date(2024, 7, 4)
 
@@ -108,3 +118,34 @@ def home():
         agent.stop()
     shutil.move(agent.folder.path, "home")
     shutil.rmtree("street")
+
+
+def alone():
+    """The folder of an agent without a market that has fetched spot prices, steered and estimated savings."""
+    hours = [slot // 4 % 24 for slot in range(30 * 96)]
+    around = [int(JUNE.timestamp()), 900, [150] * len(hours), [400 * (9 <= hour < 15) for hour in hours]]
+    with running_price_source() as source:
+        tariff = {"time_zone": "Europe/Berlin", "cents_per_kwh": 18, "feed_in_cents_per_kwh": 8}
+        tariff |= {"periods": "22:00-06:00 12", "spot_source": source.url, "spot_vat_percent": 19}
+        run("home init home --alone", *(f"--set=tariff.{name}={each}" for name, each in tariff.items()))
+        Path("home/around.json").write_text(json.dumps(around))
+        agent = AgentProgram(Path("home").resolve(), [install_simulated_link(Path("plug-ins").resolve())])
+        settings = replace(
+            agent.folder.settings(),
+            battery=HomeBattery(capacity_kwh=10, power_kw=4, reserve_share=0.1),
+            devices=DevicesSettings(link="simulated"),
+            page=PageSettings(listen=f"{LOOPBACK}:0"),
+        )
+        agent.folder.put_settings(settings)
+        noon_s = int((JUNE + timedelta(hours=12)).timestamp())
+        clock = MarketClock(start_s=noon_s, speed=1_200, since_s=int(time.time()))
+        agent.folder.store(settings, agent.folder.facts_for(settings)).put_note(FAST_CLOCK, clock)
+        agent.start()
+        try:
+            agent.until(lambda: agent.status().savings, "an estimated day")
+            agent.until(lambda: any(each.is_steered for each in agent.status().savings), "a steered day")
+            agent.stop()
+        finally:
+            agent.kill()
+    shutil.rmtree("plug-ins")
+    agent.log.unlink()

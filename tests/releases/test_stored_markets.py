@@ -10,7 +10,13 @@ from market.at_home.store import HOME_STORE
 from tests.releases import looks
 from tests.releases.shell import RELEASES, run, unpack
 
-pytestmark = pytest.mark.parametrize("release", [each for each in RELEASES if each != "861bf0a"])
+WITHOUT_THESE_PARTS = {"861bf0a"}
+WITHOUT_AN_AGENT_ALONE = WITHOUT_THESE_PARTS | {"4b3a78b", "66c7cf1"}
+
+
+@pytest.fixture(params=[each for each in RELEASES if each not in WITHOUT_THESE_PARTS])
+def release(request):
+    return request.param
 
 
 @pytest.fixture
@@ -43,6 +49,14 @@ def test_an_agent_at_home_finds_its_settings_key_readings_plan_and_bills(opened)
     assert all(seen[each] for each in ("plans", "bills"))
     stored, new = (looks.columns(HOME_STORE.open(Path(file))) for file in ("home/home.db", "new.db"))
     assert stored == new != []
+
+
+@pytest.mark.parametrize("release", [each for each in RELEASES if each not in WITHOUT_AN_AGENT_ALONE])
+def test_an_agent_without_a_market_finds_its_tariff_prices_readings_and_savings(opened):
+    seen = opened("alone")
+    assert list(looks.differences(seen, looks.alone())) == []
+    assert seen["plans"]
+    assert any(each["is_steered"] for each in seen["status"]["savings"])
 
 
 def test_invoices_and_journal_open_as_accounts_and_no_file_changes(opened):

@@ -30,10 +30,7 @@ NOT_RUN = {
 FOLLOW_NEWEST_RULES = {"chaincode.api:Block", "chaincode.testing:MemoryLedger"}
 """Their default is the newest rules, as that of a new ledger."""
 
-NEW_NAMES = {
-    "market:read_model",  # the manual names the health check `market.read_model`
-    "network.client:Activity",  # a part of what `describe_node` returns
-}
+NEW_NAMES = set()
 """Python names that were made public on purpose since the last release."""
 
 
