@@ -123,6 +123,7 @@ class Debt(Record, frozen=True, kw_only=True):
 
 
 PAYMENTS, ENERGY, MISSED, PAID, CONFIRMED = "payments", "energy", "missed", "paid", "confirmed"
+SHARED, CORRECTED = "shared", "corrected"
 
 
 class DebtLine(Record, frozen=True, kw_only=True):
@@ -132,8 +133,9 @@ class DebtLine(Record, frozen=True, kw_only=True):
     ------
     contract : the contract whose call or timer changed the debt
     kind : `payments` between parties, `energy` at the members' price, `missed` sales; by bank
-        `paid` for a statement, or `confirmed` without one
-    energy_wh : for `energy` and `missed`, with the amount's sign
+        `paid` for a statement, or `confirmed` without one; in a joint community, `shared` energy at its
+        producers' price, and what `corrected` sums have changed
+    energy_wh : for `energy`, `missed` and `shared`, with the amount's sign
     amount_nano : the increase of the debt; a negative amount is a decrease
     """
 

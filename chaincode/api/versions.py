@@ -118,6 +118,9 @@ It forfeits the rest to its utility.
 
 # Rules 4 (not released yet)
 
+JOINT_COMMUNITIES: Final = 4
+"""Utilities can sign a charter, under which their homes plan and share energy as one community."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

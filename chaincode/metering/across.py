@@ -11,17 +11,9 @@ from chaincode.api import Context, Int64Array
 from chaincode.api.versions import MISSED_DELIVERIES_SETTLED
 from chaincode.metering import firm_trades, keys
 from chaincode.metering.by_meter import let_down_wh
-from chaincode.metering.kept import load_period
+from chaincode.metering.kept import load_period, newest_sums
 from chaincode.metering.let_down import settle_let_down
-from chaincode.metering.records import (
-    NOTHING,
-    Missed,
-    MissedDay,
-    Period,
-    PeriodRef,
-    Sums,
-    Versions,
-)
+from chaincode.metering.records import NOTHING, Missed, MissedDay, Period, PeriodRef, Sums
 
 
 def record_missed(ctx: Context, period: Period, sums: Sums) -> None:
@@ -66,7 +58,7 @@ def read_missed(ctx: Context, request: PeriodRef) -> Missed:
     ]
     purchases = firm_trades.flows([_added([each.purchases_wh for each in day]) for day in found], days, slots)
     sales = firm_trades.flows([_added([each.sales_wh for each in day]) for day in found], days, slots)
-    stated = _newest_sums(ctx, period)
+    stated = newest_sums(ctx, period)
     is_news = False
     if stated is not None and stated.across:
         now_wh = map(let_down_wh, stated.across.agreed_wh, purchases, sales)
@@ -76,10 +68,3 @@ def read_missed(ctx: Context, request: PeriodRef) -> Missed:
 
 def _added(rows: Sequence[Int64Array]) -> Int64Array:
     return Int64Array(map(sum, zip(*(row for row in rows if row), strict=True)))
-
-
-def _newest_sums(ctx: Context, period: Period) -> Sums | None:
-    versions = ctx.state.find(keys.versions(period.organisation, period.slot_start_s), Versions)
-    if versions is None:
-        return None
-    return ctx.state.get(keys.sums(period.organisation, period.slot_start_s, versions.sums), Sums)

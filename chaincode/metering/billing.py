@@ -23,6 +23,7 @@ from chaincode.metering.by_meter import (
     sum_up_agreed,
 )
 from chaincode.metering.firm_trades import Prepaid, Trade
+from chaincode.metering.joint_sharing import NO_SHARE, JointAllocation, JointShare
 from chaincode.metering.prices import FREE as FREE
 from chaincode.metering.prices import Prices as Prices
 from chaincode.metering.prices import prices_of as prices_of
@@ -114,6 +115,7 @@ class Billing:
         self.prices = prices_of(period, sums if period.by_meter else None)
         self._parts = _parts(period)
         self._allocation = sharing.Allocation(sums, period.sharing.rounds) if period.sharing else None
+        self._joint = JointAllocation(sums, sums.joint) if sums.joint else None
         self._shortages = [Shortage()] * period.slots
         if agreed := sums.agreed:
             rows = agreed.unmatched_wh, agreed.kept_wh, agreed.missed_wh, sharing.covered_nano_kwh(sums)
@@ -128,6 +130,12 @@ class Billing:
             return [0] * self.period.slots
         return self._allocation.shares(beyond, self._parts.get(home.party_id, 0))
 
+    def joint_shares(self, home: HomeEnergy) -> list[JointShare]:
+        """Return what a home shares with other utilities' homes in each slot, beyond its `shares`."""
+        if self._joint is None:
+            return [NO_SHARE] * self.period.slots
+        return self._joint.shares(self._to_share(home), self.shares(home))
+
     def costs_nano(self, home: HomeEnergy) -> list[int]:
         """Return a home's cost per slot in nano, beyond what it paid for trades (negative: it is paid)."""
         if not self.period.by_meter:
@@ -137,6 +145,20 @@ class Billing:
 
     def slots(self, home: HomeEnergy) -> list[SlotBill]:
         """Return a home's energy and money in each slot of a period that is billed by the meter."""
+        bills = self._within_utility(home)
+        if self._joint is None:
+            return bills
+        return [
+            bill._replace(
+                shared_nano_kwh=bill.shared_nano_kwh + joint.energy_nano_kwh,
+                rebate_nano=bill.rebate_nano + joint.rebate_nano,
+                total_nano=bill.total_nano - joint.rebate_nano,
+            )
+            for bill, joint in zip(bills, self.joint_shares(home), strict=True)
+        ]
+
+    def _within_utility(self, home: HomeEnergy) -> list[SlotBill]:
+        """Return a home's slots as they are without a joint community, which can only reduce them."""
         private: Sequence[Trade] = [NO_TRADE] * len(home.metered_wh)
         if any(home.private_wh) or any(home.private_nano):
             private = list(map(Trade, _private(home), purses_nano(home, self.prices)))

@@ -9,13 +9,16 @@ from itertools import islice
 from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
+from chaincode.api.versions import JOINT_COMMUNITIES
 from chaincode.metering import (
     across,
     archive,
+    charters,
     firm_trades,
     gain_caps,
     keys,
     late_periods,
+    matching,
     official_split,
     periods,
     readings,
@@ -242,12 +245,17 @@ metering.transaction(roles=[UTILITY], since=2)(archive.archive_period)
 metering.transaction(roles=[UTILITY], since=3)(late_periods.open_late_period)
 metering.transaction(roles=[UTILITY], since=3)(official_split.state_split)
 metering.transaction(roles=[UTILITY], since=3)(official_split.bill_split)
+metering.transaction(roles=[UTILITY], since=JOINT_COMMUNITIES)(charters.sign_charter)
+metering.transaction(roles=[UTILITY], since=JOINT_COMMUNITIES)(charters.leave_charter)
+metering.transaction(roles=[UTILITY], since=JOINT_COMMUNITIES)(matching.offer_rest)
 metering.timer(settlement.reconcile)
 metering.timer(settlement.reconcile_bills, since=2)
 metering.timer(settlement.pay_rest, since=3)
 metering.timer(firm_trades.free_earnings)
 metering.timer(archive.check_archive, since=2)
 metering.timer(archive.drop_archived, since=2)
+metering.timer(matching.match_rests, since=JOINT_COMMUNITIES)
+metering.timer(matching.drop_offer, since=JOINT_COMMUNITIES)
 metering.query()(read_period)
 metering.query()(list_periods)
 metering.query(since=3)(gain_caps.read_gain_cap)
@@ -266,3 +274,6 @@ metering.query(since=3)(late_periods.read_window)
 metering.query(since=3)(official_split.read_split)
 metering.query(roles=[HOME, UTILITY, AUDITOR], since=3)(official_split.read_split_bill)
 metering.query(roles=[UTILITY, AUDITOR], since=3)(official_split.list_split_bills)
+metering.query(since=JOINT_COMMUNITIES)(charters.list_charters)
+metering.query(since=JOINT_COMMUNITIES)(charters.read_community)
+metering.query(since=JOINT_COMMUNITIES)(matching.read_match)

@@ -5,7 +5,7 @@ from chaincode.api.versions import PERIODS_OPENED_LATE
 from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive, ArchivePhase
 from chaincode.metering.errors import Archived
-from chaincode.metering.records import Period
+from chaincode.metering.records import Period, Sums, Versions
 from chaincode.metering.split_records import LateWindow
 
 
@@ -27,6 +27,14 @@ def load_period(ctx: Context, organisation: str, slot_start_s: int) -> Period:
     """Return a period; raise `NotFound` or `Archived`."""
     require_kept(ctx, organisation, slot_start_s)
     return ctx.state.get(keys.period(organisation, slot_start_s), Period)
+
+
+def newest_sums(ctx: Context, period: Period) -> Sums | None:
+    """Return the latest version of a period's sums; None if it has none."""
+    versions = ctx.state.find(keys.versions(period.organisation, period.slot_start_s), Versions)
+    if versions is None:
+        return None
+    return ctx.state.get(keys.sums(period.organisation, period.slot_start_s, versions.sums), Sums)
 
 
 def closes_s(ctx: Context, period: Period) -> int:

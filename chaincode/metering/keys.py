@@ -121,3 +121,23 @@ def split_bill(party_id: str, slot_start_s: int) -> str:
 def corrected_split_bill(party_id: str, slot_start_s: int, version: int) -> str:
     """`corrected_split_bill/<party>/<start>/<version>`: a replaced bill, which only archive nodes keep."""
     return keys.join("corrected_split_bill", party_id, keys.number(slot_start_s), keys.number(version))
+
+
+def charter(charter_id: str) -> str:
+    """`charter/<hash of the terms>`."""
+    return keys.join("charter", charter_id)
+
+
+def chartered(organisation: str, start_s: int) -> str:
+    """`chartered/<organisation>/<start>`: the founded charter that holds for an organisation from then."""
+    return keys.join("chartered", organisation, keys.number(start_s))
+
+
+def offer(organisation: str, slot_start_s: int) -> str:
+    """`offer/<organisation>/<start>`."""
+    return keys.join("offer", organisation, keys.number(slot_start_s))
+
+
+def flow(slot_start_s: int, seller: str, buyer: str) -> str:
+    """`flow/<start>/<seller>/<buyer>`."""
+    return keys.join("flow", keys.number(slot_start_s), seller, buyer)

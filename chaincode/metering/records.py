@@ -12,7 +12,7 @@ from msgspec import UNSET, Meta, UnsetType
 from chaincode.api import Int64Array, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import MAX_INT, HexDigest, Name, PartyId, TimeS
-from chaincode.api.versions import since
+from chaincode.api.versions import JOINT_COMMUNITIES, since
 from chaincode.registry.records import Signature
 
 MAX_SLOTS = 2_980
@@ -306,6 +306,19 @@ class Missed(Record, frozen=True, kw_only=True):
     changes_bills: bool = False
 
 
+class JointSums(Record, frozen=True, kw_only=True):
+    """What a utility's homes share with other utilities' homes in each slot; see `joint_sharing`.
+
+    Fields
+    ------
+    energy_wh : what they get (positive) or give together
+    rebate_nano : the further rebate that they divide
+    """
+
+    energy_wh: Int64Array
+    rebate_nano: Int64Array
+
+
 class Sums(Record, frozen=True, kw_only=True):
     """The community's sums in each slot of a period, by which its surplus was shared.
 
@@ -316,6 +329,7 @@ class Sums(Record, frozen=True, kw_only=True):
     shortfall_wh : the total demand of all homes, where the community price needs it
     agreed : in a period by the meter, if some trades are unmatched
     across : in a period by the meter, if the homes' trades do not add up to zero
+    joint : in a joint community, once the day is matched; so never in the first version of the sums
     """
 
     surplus_wh: Int64Array
@@ -323,6 +337,7 @@ class Sums(Record, frozen=True, kw_only=True):
     shortfall_wh: Row = UNSET
     agreed: Annotated[AgreedSums | UnsetType, since(2)] = UNSET
     across: Annotated[AcrossSums | UnsetType, since(2)] = UNSET
+    joint: Annotated[JointSums | UnsetType, since(JOINT_COMMUNITIES)] = UNSET
 
 
 class HomeBill(Record, frozen=True, kw_only=True):

@@ -21,7 +21,7 @@ from chaincode.api.versions import (
     UNPAID_BILLS_RETRIED,
 )
 from chaincode.governance.rules import market_rules
-from chaincode.metering import across, firm_trades, keys
+from chaincode.metering import across, firm_trades, keys, matching
 from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.errors import AlreadyMeasured, AmountTooLarge, NothingDue
 from chaincode.metering.kept import closes_s, is_dropped, load_period, require_kept
@@ -72,7 +72,8 @@ def state_sums(ctx: Context, request: StateSums) -> Summed:
     NotFound : no such period
     Forbidden : the caller is not its utility
     NotYetDelivered, WindowClosed : it is too early or too late for bills
-    InvalidArgument : the sums have not one number per slot and round, or share more than there was
+    InvalidArgument : the sums have not one number per slot and round, share more than there was, or do not
+        agree with a joint community's match
     """
     # READ
     period = own_period(ctx, request.slot_start_s)
@@ -81,12 +82,14 @@ def state_sums(ctx: Context, request: StateSums) -> Summed:
     # CHECK
     check_time(ctx, period)
     _check_sums(period, request.sums)
+    matching.check_joint(ctx, period, request.sums)
     # WRITE
     version = before.sums + 1
     ctx.state.put(key, Versions(sums=version))
     ctx.state.put(keys.sums(period.organisation, period.slot_start_s, version), request.sums)
     if period.by_meter:
         across.record_missed(ctx, period, request.sums)
+        matching.correct_flows(ctx, period, request.sums)
     stated = Summed(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
     ctx.emit("summed", stated)
     return stated

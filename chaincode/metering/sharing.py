@@ -67,6 +67,11 @@ def covered_nano_kwh(sums: Sums) -> list[int]:
     return [abs(sold - taken) for sold, taken in zip(_sold(sums, given), given, strict=True)]
 
 
+def sold_nano_kwh(sums: Sums) -> list[int]:
+    """Return, per slot, the part of the homes' surplus that goes to neighbours."""
+    return _sold(sums, _given(sums))
+
+
 def _given(sums: Sums) -> list[int]:
     return [sum(each.given_nano_kwh[slot] for each in sums.rounds) for slot in range(len(sums.surplus_wh))]
 
@@ -92,7 +97,7 @@ class Allocation:
     def __init__(self, sums: Sums, rules: Sequence[Rule]) -> None:
         offers = enumerate(offers_wh(sums) if sums.rounds else ())
         self._rounds = [list(_rounds_of(sums, slot, offered_wh, rules)) for slot, offered_wh in offers]
-        self._spare_wh, self._sold = sums.surplus_wh.values, _sold(sums, _given(sums))
+        self._spare_wh, self._sold = sums.surplus_wh.values, sold_nano_kwh(sums)
 
     def shares(self, deviations_wh: Sequence[int], part: int) -> list[int]:
         """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh."""

@@ -26,6 +26,13 @@ print(json.dumps({subject: sorted(facts) for subject, facts in found.items()}))
 """
 """Prints results under the newest rules as in `surface/contracts.txt`, and events, which that list lacks."""
 
+ONLY_AFTER_CONSENT = ("metering:read_sums result.joint",)
+"""New fields that a utility's records get only after it has opted in with a later release.
+
+`joint` changes a bill, so an earlier release must stop at it and ask for an upgrade. Without the field, it
+would call a right bill wrong. Agents read only the first version of a day's sums, which never has it.
+"""
+
 
 def shapes_of(source, folder):
     printed = Installation(source, SharedClock(folder)).python("-c", SHAPES, source / "tools")
@@ -48,7 +55,8 @@ def unreadable(old, new):
 def test_results_and_events_of_the_last_release_gain_no_field_and_no_value(last_release, tmp_path):
     old = shapes_of(last_release, tmp_path)
     assert {"metering:read_bill result.amount_nano", "metering:period_changed event.slots"} <= old.keys()
-    changed = list(unreadable(old, shapes_of(ROOT, tmp_path)))
+    found = unreadable(old, shapes_of(ROOT, tmp_path))
+    changed = [each for each in found if not each.startswith(ONLY_AFTER_CONSENT)]
     assert changed == [], "give what is new a function, record or event of its own; see CONTRIBUTING.md"
 
 
