@@ -36,6 +36,12 @@ LINES: Final = {
         "Provision for energy that our homes sold in private",
     ),
     ("metering", "missed"): ("Not delivered by their homes", "Not delivered by our homes"),
+    ("metering", "shared"): ("Shared energy: bought by their homes", "Shared energy: bought by our homes"),
+    ("metering", "energy"): (
+        "Shared energy: received by their utility and procured by us",
+        "Shared energy: received by us and procured by their utility",
+    ),
+    ("metering", "corrected"): ("Shared energy: corrected readings", "Shared energy: corrected readings"),
     ("services", "payments"): ("Grid services: bought by them", "Grid services: bought by us"),
     ("accounts", "payments"): ("Transfers from their accounts", "Transfers from our accounts"),
     ("accounts", "paid"): ("Our payment by bank", "Their payment by bank"),

@@ -61,7 +61,7 @@ SERVICES: Final = "services"
 
 MOST_PERIODS: Final = 31
 
-NEWEST_FORMAT: Final = 3
+NEWEST_FORMAT: Final = 4
 
 ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
 
@@ -107,12 +107,12 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
 class BillProof(Record, frozen=True, kw_only=True):
     """The content of a proof file; `total_nano` and `invoice` are the amounts shown to the home, if any.
 
-    Only a file with `archived` rows has format 2, and only one with a capped gain format 3, so that earlier
-    releases check all others.
+    Only a file with `archived` rows has format 2, only one with a capped gain format 3, and only one with
+    energy from or to other utilities' homes format 4, so that earlier releases check all others.
     """
 
     kind: Literal["bill-proof"] = "bill-proof"
-    format: Literal[1, 2, 3] = 1
+    format: Literal[1, 2, 3, 4] = 1
     total_nano: int | None = None
     invoice: Invoiced | None = None
     periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MOST_PERIODS)]
@@ -183,13 +183,19 @@ def make_proof(
         if wanted.is_in(state):
             archived, is_capped = wanted.archived, any(each.gain_cap for each in statements)
             return BillProof(
-                format=3 if is_capped else 2 if archived else 1,
+                format=4 if _has_joint(state, archived) else 3 if is_capped else 2 if archived else 1,
                 periods=periods,
                 state=state,
                 archived=archived or UNSET,
             )
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
     raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
+
+
+def _has_joint(state: StateProof, archived: Sequence[ProvenRow]) -> bool:
+    """Tell whether any of the proven sums has energy that was shared with other utilities' homes."""
+    rows = [(each.key, each.value) for each in state.values] + [(e.row.key, e.row.value) for e in archived]
+    return any(decode(value.encode(), Sums).joint for key, value in rows if key.startswith("sums/"))
 
 
 @dataclass(slots=True)

@@ -38,6 +38,8 @@ class SlotBills:
     paid_nano, cost_nano : what trades have paid before delivery, and what the ledger's bill adds
     declared_wh, purses_nano : private trades whether or not they flowed, and what purses have paid for them
     has_private_price : 1 where `purses_nano` is known, else 0
+    joint_wh, joint_nano_per_wh : the part of `shared_wh` that is with other utilities' homes, and its mean
+        price without the fee
     """
 
     metered_wh: Ints
@@ -58,6 +60,14 @@ class SlotBills:
     declared_wh: Ints
     purses_nano: Ints
     has_private_price: Ints
+    joint_wh: Ints
+    joint_nano_per_wh: Ints
+
+    @property
+    def shared_nano(self) -> Ints:
+        """The price of `shared_wh`, without the fee."""
+        own_wh = self.shared_wh - self.joint_wh
+        return own_wh * self.inside_nano_per_wh + self.joint_wh * self.joint_nano_per_wh
 
     @property
     def neighbours_wh(self) -> Ints:
@@ -134,12 +144,13 @@ def _without_trades(billing: Billing, price_rows: Ints, home: HomeEnergy) -> Slo
     shortfall, surplus, inside, fee = price_rows
     metered, shared = (np.array(each, dtype=np.int64) for each in (home.metered_wh, billing.shares(home)))
     tariff, rebate = metered * np.where(metered > 0, shortfall, surplus), _rebate_nano(shared, price_rows)
-    nothing = np.zeros_like(metered)
+    joint, joint_rebate, joint_price = _joint(billing, price_rows, home)
+    shared_wh, rebate, nothing = whole_wh(shared + joint), rebate + joint_rebate, np.zeros_like(metered)
     return SlotBills(
         metered_wh=metered,
         agreed_wh=nothing,
         private_wh=nothing,
-        shared_wh=whole_wh(shared),
+        shared_wh=shared_wh,
         tariff_nano=tariff,
         rebate_nano=rebate,
         agreed_nano=nothing,
@@ -154,6 +165,8 @@ def _without_trades(billing: Billing, price_rows: Ints, home: HomeEnergy) -> Slo
         declared_wh=nothing,
         purses_nano=nothing,
         has_private_price=np.full_like(metered, bool(home.private_nano)),
+        joint_wh=_joint_wh(joint, shared + joint, shared_wh),
+        joint_nano_per_wh=joint_price,
     )
 
 
@@ -180,6 +193,7 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
         rebate = _rebate_nano(shared, price_rows)
         agreed_nano, shared_wh, cost = paid, whole_wh(shared), np.array(billing.costs_nano(home))
         unkept = undone = np.zeros_like(metered)
+    joint, _, joint_price = _joint(billing, price_rows, home)
     return SlotBills(
         metered_wh=metered,
         agreed_wh=agreed,
@@ -199,6 +213,28 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
         declared_wh=declared,
         purses_nano=np.array(home.private_nano or [0] * period.slots, dtype=np.int64),
         has_private_price=np.full_like(metered, bool(home.private_nano)),
+        joint_wh=_joint_wh(joint, shared, shared_wh),
+        joint_nano_per_wh=joint_price,
+    )
+
+
+def _joint(billing: Billing, price_rows: Ints, home: HomeEnergy) -> tuple[Ints, Ints, Ints]:
+    """Return a home's energy with other utilities' homes in 1e-9 kWh, its rebate, and its mean price."""
+    shortfall, surplus, inside, fee = price_rows
+    if not (joint := billing.sums.joint):
+        return np.zeros_like(inside), np.zeros_like(inside), inside
+    energy_nano_kwh, rebate_nano = np.array(billing.joint_shares(home), dtype=np.int64).T
+    all_wh = np.array(joint.energy_wh.values)
+    gain = np.array(joint.rebate_nano.values) // np.maximum(np.abs(all_wh), 1)
+    return energy_nano_kwh, rebate_nano, np.where(all_wh > 0, shortfall - fee - gain, surplus + gain)
+
+
+def _joint_wh(joint_nano_kwh: Ints, shared_nano_kwh: Ints, shared_wh: Ints) -> Ints:
+    """Round the joint part of shared energy so that it never exceeds the rounded whole."""
+    if not joint_nano_kwh.any():
+        return joint_nano_kwh
+    return np.where(
+        joint_nano_kwh == shared_nano_kwh, shared_wh, _within(whole_wh(joint_nano_kwh), shared_wh)
     )
 
 

@@ -11,11 +11,14 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
 
 from chaincode.api import Int64Array, NotFound, Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import PartyId, TimeS, organisation_of, split_party
 from chaincode.metering.billing import Billing, HomeEnergy, counted_as_missed, leave_out, sums_of
+from chaincode.metering.joint_records import JointMatch
+from chaincode.metering.joint_sharing import joint_sums, rest_wh
 from chaincode.metering.records import (
     Commitments,
     GainCap,
@@ -129,6 +132,16 @@ async def read_gain_cap(client: LedgerClient, ref: PeriodRef) -> GainCap | None:
     return None
 
 
+async def read_match(client: LedgerClient, ref: PeriodRef) -> JointMatch | None:
+    """Return what a joint community has made of a period's rest; None if the utility has offered none."""
+    try:
+        return await client.evaluate("metering:read_match", ref, whole(JointMatch))
+    except Refused as refusal:
+        if refusal.code not in (NotFound.code, UnknownFunction.code):
+            raise
+    return None
+
+
 @dataclass(frozen=True, slots=True)
 class BillCheck:
     """The result of comparing a home's bill with its statement.
@@ -203,20 +216,22 @@ def compare(
 
 
 async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[HomeEnergy]) -> Sums:
-    """Compute the community's sums, including the traded energy that other organisations have missed."""
+    """Compute the community's sums, with other organisations' missed trades and their shared energy."""
     sums = await asyncio.to_thread(sums_of, period, homes)
-    if not sums.across:
-        return sums
     ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
-    others = await client.evaluate("metering:read_missed", ref, whole(Missed))
-    return await asyncio.to_thread(sums_of, period, homes, others)
+    if sums.across:
+        others = await client.evaluate("metering:read_missed", ref, whole(Missed))
+        sums = await asyncio.to_thread(sums_of, period, homes, others)
+    match = await read_match(client, ref)
+    return sums if match is None else replace(sums, joint=joint_sums(match.flows, period.organisation, sums))
 
 
 async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[BillCheck]:
     """Check every bill of a period, and the sums behind them, with the statements of all its homes.
 
     Sums are checked if all statements fit the period. What is wrong with them stands in the check of every
-    home that was billed by them.
+    home that was billed by them. The rest that a utility offers to a joint community follows from its sums,
+    so an invented or hidden rest is found too.
     """
     checks = [await check_bill(client, each) for each in statements]
     period = await client.evaluate("metering:read_period", statements[0].period, whole(Period))
@@ -228,10 +243,23 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[B
         ref = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
         stated = await client.evaluate("metering:read_sums", ref, whole(Sums))
         if stated != recomputed:
-            reason = "the community's sums do not follow from its readings"
-            if stated.across and stated == sums_of(period, energy, counted_as_missed(stated)):
-                reason = "the sums do not count what other organisations have missed; settle the period again"
+            reason = _why_sums_differ(period, energy, stated, recomputed)
             for check in checks:
                 if check.bill is not None and check.bill.sums == version:
                     check.wrong.append(reason)
     return checks
+
+
+def _why_sums_differ(period: Period, homes: Sequence[HomeEnergy], stated: Sums, recomputed: Sums) -> str:
+    own = replace(stated, joint=UNSET)
+    if own == replace(recomputed, joint=UNSET):
+        return "the bills lack the energy shared with other utilities' homes; settle the period again"
+    if stated.across and own == sums_of(period, homes, counted_as_missed(stated)):
+        return "the sums do not count what other organisations have missed; settle the period again"
+    reason = "the community's sums do not follow from its readings"
+    if (stated.joint or recomputed.joint) and rest_wh(stated) != rest_wh(recomputed):
+        wrong_wh = sum(
+            abs(one - other) for one, other in zip(rest_wh(stated), rest_wh(recomputed), strict=True)
+        )
+        return f"{reason}, and the rest that other utilities' homes share is wrong by {wrong_wh} Wh"
+    return reason

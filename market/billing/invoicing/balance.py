@@ -5,6 +5,9 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from chaincode.metering.billing import counted_as_missed, sums_of
 from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer
@@ -82,7 +85,7 @@ def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[str]:
         yield f"{', '.join(late)} are billed by older sums than the others: settle again with all homes"
     homes = [each.statement.energy(each.trades) for each in billed]
     recomputed = sums_of(newest.period, homes, counted_as_missed(newest.sums))
-    if not late and recomputed != newest.sums:
+    if not late and recomputed != replace(newest.sums, joint=UNSET):  # the ledger has checked that part
         billed_kwh, told_kwh = (sum(each.surplus_wh) / WH_PER_KWH for each in (newest.sums, recomputed))
         yield (
             f"homes had {billed_kwh} kWh to spare on the ledger, and {told_kwh} by their statements: "

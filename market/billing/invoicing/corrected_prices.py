@@ -71,18 +71,23 @@ class CorrectedPrices:
         """Return a home's month by the corrected `tariff`; `month` is what `billed` makes by `before`."""
         starts_s = month.delivered.starts_s
         old, new, days = self.before.prices(starts_s), tariff.prices(starts_s), tariff.calendar(starts_s).day
-        shared_wh, old_gain = _shared(month, billed)
-        buys = shared_wh > 0
-        old_inside = np.where(buys, old.utility - old.neighbours - old_gain, old.feed_in + old_gain)
-        inside = self._inside_prices(old_inside, old.utility, new.utility, days)
-        worth = np.where(buys, new.utility - new.neighbours, new.feed_in)
-        gain = np.maximum(np.where(buys, worth - inside, inside - worth), 0)
-        inside = np.where(buys, worth - gain, worth + gain)
-        paid_nano = month.delivered.neighbours_nano + shared_wh * (inside - old_inside)
+        paid_nano, gained_nano = month.delivered.neighbours_nano, np.zeros_like(starts_s)
+        for is_joint in (False, True):
+            shared_wh, old_gain = _shared(month, billed, is_joint=is_joint)
+            buys = shared_wh > 0
+            old_inside = np.where(buys, old.utility - old.neighbours - old_gain, old.feed_in + old_gain)
+            # One utility's sharing key does not set the price between the homes of two.
+            inside = (
+                old_inside if is_joint else self._inside_prices(old_inside, old.utility, new.utility, days)
+            )
+            worth = np.where(buys, new.utility - new.neighbours, new.feed_in)
+            gain = np.maximum(np.where(buys, worth - inside, inside - worth), 0)
+            inside = np.where(buys, worth - gain, worth + gain)
+            paid_nano = paid_nano + shared_wh * (inside - old_inside)
+            gained_nano += np.abs(shared_wh) * (gain - old_gain)
         delivered = replace(month.delivered, neighbours_nano=paid_nano)
         kept = [line for line in month.invoice.income if line.name == OUTSIDE]
         invoice = make_invoice(tariff, delivered, [*kept, *lines_of(month.served)])
-        gained_nano = np.abs(shared_wh) * (gain - old_gain)
         figures = (
             msgspec.structs.replace(
                 each, rebate_nano=each.rebate_nano + int(gained_nano[days == each.day.toordinal()].sum())
@@ -108,8 +113,11 @@ class CorrectedPrices:
         return inside
 
 
-def _shared(month: HomeMonth, billed: Sequence[BilledPeriod]) -> tuple[Ints, Ints]:
-    """Return the Wh that a home has shared in each slot, and what each Wh has gained it, (T,) each."""
+def _shared(month: HomeMonth, billed: Sequence[BilledPeriod], *, is_joint: bool) -> tuple[Ints, Ints]:
+    """Return the Wh that a home has shared in each slot, and what each Wh has gained it, (T,) each.
+
+    They are those shared with other utilities' homes if `is_joint`, and otherwise with its own utility's.
+    """
     starts_s = month.delivered.starts_s
     shared_wh, gain = np.zeros_like(starts_s), np.zeros_like(starts_s)
     for each in billed:
@@ -117,9 +125,12 @@ def _shared(month: HomeMonth, billed: Sequence[BilledPeriod]) -> tuple[Ints, Int
             at
         ] != each.period.slot_start_s:
             continue  # the day is not the home's
+        if is_joint and not each.sums.joint:
+            continue
         slots = slot_bills(each.period, each.sums, each.statement.energy(each.trades))
-        own, inside = slice(at, at + each.period.slots), slots.inside_nano_per_wh
+        own = slice(at, at + each.period.slots)
+        inside = slots.joint_nano_per_wh if is_joint else slots.inside_nano_per_wh
         saved = slots.shortfall_nano_per_wh - slots.fee_nano_per_wh - inside
-        shared_wh[own] = slots.shared_wh
+        shared_wh[own] = slots.joint_wh if is_joint else slots.shared_wh - slots.joint_wh
         gain[own] = np.where(slots.shared_wh > 0, saved, inside - slots.surplus_nano_per_wh)
     return np.where(month.delivered.neighbours_wh == 0, 0, shared_wh), gain

@@ -77,6 +77,8 @@ class DayFigures(Record, frozen=True, kw_only=True):
     estimated : whether its readings are the utility's estimate
     late_prices_nano : what the invoice adds because the day's spot prices came late; unset on other days
     signed : set if the ledger has the signature of the home's meter for the day
+    from_other_utilities_wh, to_other_utilities_wh : the part of the energy from and to neighbours that was
+        shared with other utilities' homes; unset if there was none
     """
 
     day: date
@@ -91,6 +93,8 @@ class DayFigures(Record, frozen=True, kw_only=True):
     estimated: bool = False
     late_prices_nano: int | UnsetType = UNSET
     signed: bool | UnsetType = UNSET
+    from_other_utilities_wh: int | UnsetType = UNSET
+    to_other_utilities_wh: int | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -184,7 +188,7 @@ def delivered_of(
     `by_meter` tells for each slot whether its period is settled by the meter.
     """
     neighbours_wh = slots.neighbours_wh
-    neighbours_nano = slots.agreed_nano + slots.shared_wh * slots.inside_nano_per_wh
+    neighbours_nano = slots.agreed_nano + slots.shared_nano
     plain = Delivered(
         slot_start_s=int(starts[0]),
         slot_s=slot_s,
@@ -329,12 +333,19 @@ def _days_of(
         delivered.fed_in_wh,
         slots.total_nano,
         slots.rebate_nano,
+        np.maximum(slots.joint_wh, 0),
+        np.maximum(-slots.joint_wh, 0),
     )
     sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
-    for first, row in zip(firsts, sums, strict=True):
+    for first, (*row, from_others_wh, to_others_wh) in zip(firsts, sums, strict=True):
         day = date.fromordinal(int(days[first]))
         figures = dict(zip(DayFigures.__struct_fields__[1:], row, strict=False))
         start_s = int(starts_s[first])
         yield DayFigures(
-            day=day, estimated=start_s in estimated, signed=start_s in signed or UNSET, **figures
+            day=day,
+            estimated=start_s in estimated,
+            signed=start_s in signed or UNSET,
+            from_other_utilities_wh=from_others_wh or UNSET,
+            to_other_utilities_wh=to_others_wh or UNSET,
+            **figures,
         )

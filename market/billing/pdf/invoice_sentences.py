@@ -122,6 +122,7 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
             if issued.extras.months
             else words.say("This month includes your community rebate of %(amount)s.", amount=rebate)
         )
+    sentences += _joint_sentences(issued, words)
     if (earned_cents := to_cents(-issued.reconciliation.services_nano)) > 0:
         earned = words.money(earned_cents)
         sentences.append(words.say("You earned %(amount)s by services to the grid.", amount=earned))
@@ -147,6 +148,19 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     ):
         sentences.append(words.say("Each amount is rounded to cents by itself."))
     return sentences
+
+
+def _joint_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
+    if energy_wh := sum(each.from_other_utilities_wh or 0 for each in issued.days):
+        energy = words.kwh(energy_wh)
+        yield words.say(
+            "%(energy)s kWh of your shared energy came from homes of other utilities.", energy=energy
+        )
+    if energy_wh := sum(each.to_other_utilities_wh or 0 for each in issued.days):
+        energy = words.kwh(energy_wh)
+        yield words.say(
+            "%(energy)s kWh of your shared energy went to homes of other utilities.", energy=energy
+        )
 
 
 def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:

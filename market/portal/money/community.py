@@ -32,6 +32,7 @@ class SharedDay(msgspec.Struct, frozen=True, kw_only=True):
     ------
     spare_wh, shared_wh : what homes fed in that no trade took, and the part of it that neighbours used
     given_wh, received_wh : what the home itself shared with neighbours, and what they shared with it
+    to_other_utilities_wh, from_other_utilities_wh : the parts of those that were with other utilities' homes
     """
 
     day: date
@@ -40,6 +41,8 @@ class SharedDay(msgspec.Struct, frozen=True, kw_only=True):
     shared_wh: int
     given_wh: int
     received_wh: int
+    to_other_utilities_wh: int
+    from_other_utilities_wh: int
 
 
 class CommunityDays(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,6 +87,8 @@ def community() -> PageResponse[CommunityDays]:
                 shared_wh=used_by_neighbours_wh(basis.sums),
                 given_wh=-int(own.shared_wh.clip(max=0).sum()),
                 received_wh=int(own.shared_wh.clip(min=0).sum()),
+                to_other_utilities_wh=-int(own.joint_wh.clip(max=0).sum()),
+                from_other_utilities_wh=int(own.joint_wh.clip(min=0).sum()),
             )
         )
     figures = CommunityDays(first=calendar[0], last=calendar[-1], days=days, withheld=withheld)
@@ -97,12 +102,13 @@ def is_spread(parts_wh: Iterable[int]) -> bool:
 
 
 def used_by_neighbours_wh(sums: Sums) -> int:
-    """Return the surplus energy that neighbours used, through sharing or to cover a missed trade."""
+    """Return the surplus energy that any utility's homes used, through sharing or to cover a missed trade."""
     used_nano_kwh = sum(sum(each.given_nano_kwh) for each in sums.rounds)
     if sums.agreed:
         slots = zip(covered_nano_kwh(sums), sums.agreed.unmatched_wh, strict=True)
         used_nano_kwh += sum(covered for covered, unmatched_wh in slots if unmatched_wh > 0)
-    return used_nano_kwh // NANO_KWH_PER_WH
+    to_others_wh = sum(max(-wh, 0) for wh in sums.joint.energy_wh) if sums.joint else 0
+    return used_nano_kwh // NANO_KWH_PER_WH + to_others_wh
 
 
 @lru_cache(4 * DAYS)  # all homes ask about the same days; a correction makes another version of the sums

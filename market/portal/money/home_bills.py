@@ -83,6 +83,8 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     takes_part : False for a day that the home has lost by a move
     on_invoice : what the day adds to the invoice; None while the bill is being corrected
     private : its private trades, which purses have paid for beside the total; None if it has none
+    from_other_utilities_wh, to_other_utilities_wh : the part of the shared energy that came from, or went to,
+        the homes of other utilities in a joint community
     """
 
     day: date
@@ -100,6 +102,8 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     takes_part: bool = True
     on_invoice: InvoiceShare | None = None
     private: PrivateTotals | None = None
+    from_other_utilities_wh: int = 0
+    to_other_utilities_wh: int = 0
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -165,7 +169,9 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         figures, by_meter = _figures(portal, household.home, bill)
     except _NotKnown:
         slots, tariff_nano, rebate_nano, private = [], None, None, None
+        joint_wh = np.zeros(0, dtype=np.int64)
     else:
+        joint_wh = figures.joint_wh
         private = figures.private_slots(np.array(starts))
         slots = _slots(figures, starts, private, by_meter=by_meter)
         tariff_nano, rebate_nano = int(figures.tariff_nano.sum()), int(figures.rebate_nano.sum())
@@ -187,6 +193,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         takes_part=household.takes_part(day),
         on_invoice=share_of(portal, household, bill, vat_rates(portal, household, day), earned_nano),
         private=PrivateTotals.of(private) if private else None,
+        from_other_utilities_wh=int(joint_wh.clip(min=0).sum()),
+        to_other_utilities_wh=-int(joint_wh.clip(max=0).sum()),
     )
 
 
@@ -361,7 +369,7 @@ def _slots(
 def _ways(slots: SlotBills, *, by_meter: bool) -> dict[TradeKind, tuple[Ints, Ints]]:
     """Return energy and money by kind of trade; in each slot they add up to the reading and its cost."""
     fee = slots.fee_nano_per_wh * (slots.metered_wh > 0) * by_meter  # rules 1 leave it to the invoice
-    inside = slots.inside_nano_per_wh + slots.fee_nano_per_wh * (slots.shared_wh > 0)
+    shared_nano = slots.shared_nano + slots.fee_nano_per_wh * np.maximum(slots.shared_wh, 0)
     nothing = np.zeros_like(fee)
     ways = {
         TradeKind.AGREED: (
@@ -369,7 +377,7 @@ def _ways(slots: SlotBills, *, by_meter: bool) -> dict[TradeKind, tuple[Ints, In
             (slots.agreed_nano + slots.agreed_wh * fee) * (slots.agreed_wh != 0),
         ),
         TradeKind.PRIVATE: (slots.private_wh, slots.private_wh * fee),
-        TradeKind.SHARED: (slots.shared_wh, slots.shared_wh * inside),
+        TradeKind.SHARED: (slots.shared_wh, shared_nano),
         TradeKind.UTILITY: (slots.utility_wh, nothing),
         TradeKind.UNKEPT: (nothing, slots.unkept_nano),
         TradeKind.REVERSED: (nothing, slots.private_nano),

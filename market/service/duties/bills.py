@@ -97,7 +97,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     stored = market.records.billed_homes(market.slots_of(day).start).difference(homes.lost)
     sums_version, lacking = _standing_sums(homes.before, parties, stored)
     if lacking:
-        homes.warnings.append(f"the sums stay until the readings of {_some(lacking)} are back")
+        homes.warnings.append(f"the sums stay until the readings of {name_some(lacking)} are back")
     counted = trades_of_day(market, homes.declared, day, also_billed=parties)
     statements = _build_statements(market, day, period, homes, parties, counted)
     measured = await _commit_readings(market, homes, statements)
@@ -141,7 +141,7 @@ async def _select_homes(
     slots, warnings = market.slots_of(day), list[str]()
     known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
     if missing:
-        warnings.append(f"no readings of {_some(['/'.join(each.meters) for each in missing])}")
+        warnings.append(f"no readings of {name_some(['/'.join(each.meters) for each in missing])}")
     households, before = market.records.households(), await bills_on_ledger(market, day)
     declared = delivered_in(slots, private)
     absent = await _absent_but_billed(market, households, period, before, declared)
@@ -153,7 +153,7 @@ async def _select_homes(
     signed, lost = await commit_signed(market, day, known, before)
     if lost:
         known = {home: reading for home, reading in known.items() if home not in lost}
-        warnings.append(f"the records lack the signed readings of {_some(lost)}, whose bills stay")
+        warnings.append(f"the records lack the signed readings of {name_some(lost)}, whose bills stay")
     return _Selection(households, known, before, declared, absent, signed, lost, warnings)
 
 
@@ -163,10 +163,10 @@ async def _admit_homes(
     """Admit homes to the ledger; return those that are refused, and add the reasons to `warnings`."""
     refused = await admit_late(market, new, day)
     if closed := [home for home in refused if home not in market.without_key]:
-        warnings.append(f"the ledger has closed {_some(closed)} for good: add each under a new name")
+        warnings.append(f"the ledger has closed {name_some(closed)} for good: add each under a new name")
     if waiting := [home for home in refused if home in market.without_key]:
         market.records.make_due(market.slots_of(day).start)
-        warnings.append(f"billed later, because {UNREADABLE_KEY}: {_some(waiting)}")
+        warnings.append(f"billed later, because {UNREADABLE_KEY}: {name_some(waiting)}")
     return refused
 
 
@@ -219,7 +219,7 @@ async def _settle_bills(
         market.utility, statements, keep=keep, sums_version=sums_version, too_large=large.append
     )
     if large:
-        names = _some([split_party(each)[1] for each in large])
+        names = name_some([split_party(each)[1] for each in large])
         homes.warnings.append(
             f"check readings and private trades of these bills, too large for their connections: {names}"
         )
@@ -266,7 +266,7 @@ def _void_note(void: Collection[PrivateTrade]) -> str:
     if not buyers:
         return ""
     sellers = sorted({each.party_id for each in void if each.energy_wh < 0})
-    return f"; private purchases of {_some(buyers)} do not count, because {_some(sellers)} has left"
+    return f"; private purchases of {name_some(buyers)} do not count, because {name_some(sellers)} has left"
 
 
 async def _absent_but_billed(
@@ -295,7 +295,7 @@ async def _absent_but_billed(
     return [each.home for party_id, each in absent.items() if party_id in bills or party_id in traded]
 
 
-def _some(names: Sequence[str]) -> str:
+def name_some(names: Sequence[str]) -> str:
     """Join the first `MOST_NAMED` names with commas, and add the count of the rest."""
     more = len(names) - MOST_NAMED
     return ", ".join(names[:MOST_NAMED]) + (f" and {more:,} more" if more > 0 else "")

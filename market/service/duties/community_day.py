@@ -5,16 +5,18 @@ from collections.abc import Sequence
 from datetime import date
 
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.metering.billing import NO_TRADE, HomeEnergy, sums_of
+from chaincode.metering.joint_sharing import rebates_nano
 from chaincode.metering.prices import prices_of
-from chaincode.metering.records import Period, Rule
+from chaincode.metering.records import Period, PeriodRef, Rule
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from market.agents.balance_worth import balance_nano
 from market.agents.bounds import steerable
 from market.agents.saving import day_alone, days_of
 from market.billing.bills.billed import read_traded
-from market.billing.bills.statement import Statement
+from market.billing.bills.statement import Statement, read_match
 from market.homes.checks import FloatArray
 from market.households.consent import Purpose
 from market.households.household import Household
@@ -51,7 +53,18 @@ async def keep_community_day(
     by_name = {each.home: steerable(each)[0] if each.is_flexible else each for each in homes}
     billed = [(by_name[each.home], each) for each in statements]
     day = await asyncio.to_thread(_compare, market, period, billed, paid_nano)
+    if joint_nano := await _joint_rebate_nano(market, statements[0].period):
+        # Other utilities' homes are not simulated alone, so their whole effect counts as sharing.
+        day = replace(day, sharing_nano=day.sharing_nano - joint_nano)
     market.records.put_community_day(period.slot_start_s, day)
+
+
+async def _joint_rebate_nano(market: Market, ref: PeriodRef) -> int:
+    """Return the further rebate that a day's bills have from a joint community."""
+    match = await read_match(market.utility, ref) if market.settings.ledger.gateways else None
+    if match is None or match.changes_bills:
+        return 0
+    return sum(sum(rebates_nano(flow, ref.organisation)) for flow in match.flows)
 
 
 def _compare(

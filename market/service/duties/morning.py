@@ -20,6 +20,7 @@ from market.service.duties.community_day import is_coordinated
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
+from market.service.duties.joint_sharing import mark_matched_days_due, offer_complete_days
 from market.service.duties.private_trades import days_to_bill_again, declared_trades, still_paid
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
@@ -129,6 +130,10 @@ async def _mark_missed_trades_due(morning: Morning) -> None:
             market.records.make_due(period.slot_start_s)
 
 
+async def _mark_matched_days_due(morning: Morning) -> None:
+    await mark_matched_days_due(morning.market, morning.yesterday)
+
+
 async def _estimate_silent_meters(morning: Morning) -> None:
     """Estimate the readings that are overdue, also on days that were never opened."""
     market, today = morning.market, morning.today
@@ -200,6 +205,10 @@ def _was_in_time(morning: Morning, day: date) -> bool:
     return missed_s + MARGIN_S <= morning.market.slots_of(day).stop + CORRECT_S
 
 
+async def _offer_to_joint_community(morning: Morning) -> list[DutyResult]:
+    return await offer_complete_days(morning.market, morning.yesterday)
+
+
 async def _settle_grid_events(morning: Morning) -> list[DutyResult]:
     return await serve_grid(morning.market)
 
@@ -220,10 +229,12 @@ STEPS: Final[Sequence[Step]] = (
     _estimate_savings,
     _mark_private_trades_due,
     _mark_missed_trades_due,
+    _mark_matched_days_due,
     _estimate_silent_meters,
     _delete_unassigned_readings,
     _follow_invoice_periods,
     _bill_due_days,
+    _offer_to_joint_community,
     _settle_grid_events,
     _archive_closed_days,
 )
