@@ -51,6 +51,7 @@ class DemoState:
     ----------
     percent : how much of the past is replayed
     signed_day : a billed day for which the shown homes have signed readings
+    shared_day : a day whose bills include the energy that the two utilities' homes have shared
     statement_month : the first day of the month whose statement between the utilities the tour shows
     neighbour_code : the trading code of the simulated neighbour, once that home answers offers
     """
@@ -62,6 +63,7 @@ class DemoState:
     signed_day: date | None = None
     statement_month: date | None = None
     neighbour_code: str = ""
+    shared_day: date | None = None
 
     @property
     def offer_path(self) -> str:
@@ -142,6 +144,7 @@ def tour() -> PageResponse[TourPage]:
         other_portal=other_portal,
         steps=tour_steps(
             signed_day=state.signed_day,
+            shared_day=state.shared_day,
             statement_month=state.statement_month,
             offer_path=state.offer_path if is_local or g.account else "",
         ),

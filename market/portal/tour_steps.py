@@ -29,12 +29,14 @@ class TourStep(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""
 
 
-def tour_steps(*, signed_day: date | None, statement_month: date | None, offer_path: str) -> list[TourStep]:
+def tour_steps(
+    *, signed_day: date | None, shared_day: date | None, statement_month: date | None, offer_path: str
+) -> list[TourStep]:
     """Return the tour. A link or step is left out if the argument that it needs is empty."""
     return [
         *_market_steps(offer_path),
         *_billing_steps(signed_day),
-        *([_utilities_step(statement_month)] if statement_month else []),
+        *([_utilities_step(statement_month, shared_day)] if statement_month else []),
         *_ledger_steps(),
     ]
 
@@ -115,15 +117,20 @@ def _billing_steps(signed_day: date | None) -> list[TourStep]:
     ]
 
 
-def _utilities_step(month: date) -> TourStep:
+def _utilities_step(month: date, shared_day: date | None) -> TourStep:
+    bill = _family(gettext("Open a bill with shared energy"), f"/money/day/{shared_day}")
     return TourStep(
         name="utilities",
-        title=gettext("Two utilities on four validators"),
+        title=gettext("One community across two utilities"),
         text=gettext(
-            "The homes of both utilities trade with each other. The ledger adds these trades up, and once a "
-            "month one utility pays the other."
+            "The utilities have signed a charter, so their homes plan in one session and share their solar "
+            "power. Each utility keeps its readings and bills its own homes, and once a month one pays the "
+            "other."
         ),
         links=[
+            _staff(gettext("Read the charter"), "/console/charters"),
+            _staff(gettext("Watch the joint session"), "/console/session"),
+            *([bill] if shared_day else []),
             _staff(gettext("Open the utilities' statement"), f"/console/utilities?month={month:%Y-%m}"),
             _staff(gettext("Watch the validators"), "/console/network"),
         ],

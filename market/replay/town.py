@@ -91,7 +91,7 @@ def open_town(
     live_balance: bool = False,
     signed_meters: int = 0,
     join: Callable[[datetime], Membership] | None = None,
-    picked: slice = slice(None),
+    pick: Callable[[Sequence[MeasuredHome]], Sequence[MeasuredHome]] = list,
 ) -> Replayed:
     """Open the replay town at `path`, or create it from the measured homes in `data`.
 
@@ -100,7 +100,7 @@ def open_town(
     get certified meters.
 
     A new town that shares a network is given its place there by `join`, for the time at which it opens;
-    it has the homes `picked` from all.
+    `pick` chooses its homes from all.
 
     Raises
     ------
@@ -110,7 +110,7 @@ def open_town(
     if file is None:
         raise SettingsError(f"{data}: holds no homes.csv; make one with `wattloom readings convert`")
     whole = read_homes(file, days=LOAD_DAYS + 1 + days, leave_out_gaps=True)
-    homes = whole.homes[:most_homes][picked]
+    homes = pick(whole.homes[:most_homes])
     if len(homes) < 2:
         problem = f"fewer than two homes are complete from {whole.day} on"
         raise NotMeasured(file=file, problem=problem, remedy="ask for fewer days")

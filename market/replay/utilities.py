@@ -1,19 +1,21 @@
-"""Two simulated utilities on four validators. North hosts the order books, and east's homes trade there."""
+"""Two simulated utilities on four validators. They can found a community, and north hosts the order books."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import date, datetime
 from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
 from identity.certificates import Authority
 from identity.parsing import parse
+from market.communities.measurements import MeasuredHome
 from market.holds.folder import HoldFolder, HoldSettings
 from market.holds.ledger import LedgerTime
 from market.holds.server import HoldServer
+from market.office.charters import draft_charter, sign_charter
 from market.replay.grid import GridScript
 from market.replay.holds import NODE, serving_private_trades
 from market.replay.network import JumpingClock, make_network
@@ -27,6 +29,7 @@ from market.town.agenda import Event
 from market.town.folder import SETTINGS, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import Membership, membership
+from network.client import Client
 from network.consortium.governance import administrator
 from network.consortium.layout import NetworkFolder
 from wattloom.ports import free_address
@@ -45,11 +48,19 @@ NETWORK: Final = "network"
 
 
 def open_utilities(
-    path: Path, data: Path, *, days: int, most_homes: int, speed: int, tariffs: Mapping[str, Path] = TARIFFS
+    path: Path,
+    data: Path,
+    *,
+    days: int,
+    most_homes: int,
+    speed: int,
+    tariffs: Mapping[str, Path] = TARIFFS,
+    is_lopsided: bool = False,
 ) -> list[Replayed]:
     """Make a network and two towns in a new folder; the homes of `data` go to them by turns.
 
-    `speed` is the highest at which the clock will run. Raises as `open_town` does.
+    If `is_lopsided`, the first town gets the half of the homes with most solar power instead. `speed` is the
+    highest at which the clock will run. Raises as `open_town` does.
     """
 
     def join(name: str, opens: datetime) -> Membership:
@@ -58,6 +69,12 @@ def open_utilities(
             make_network(path / NETWORK, start=opens, speed=1, members=VALIDATORS, heartbeat_s=heartbeat_s)
         # Books close earlier for a higher pace. A stopped validator misses its turns, so blocks take longer.
         return replace(membership(path / NETWORK, name), pace=2 * speed)
+
+    def pick(number: int, homes: Sequence[MeasuredHome]) -> Sequence[MeasuredHome]:
+        if not is_lopsided:
+            return homes[number :: len(tariffs)]
+        by_sun, half = sorted(homes, key=lambda each: -each.pv_kwh.sum()), len(homes) // 2
+        return by_sun[half:] if number else by_sun[:half]
 
     return [
         open_town(
@@ -68,10 +85,24 @@ def open_utilities(
             most_homes=most_homes,
             live_balance=True,
             join=partial(join, name),
-            picked=slice(number, None, len(tariffs)),
+            pick=partial(pick, number),
         )
         for number, (name, tariff) in enumerate(tariffs.items())
     ]
+
+
+def found_community(towns: Sequence[Town], first_day: date) -> None:
+    """Let the utilities of a running network sign a charter, as their clerks would."""
+    names, charter = [each.settings.organisation for each in towns], None
+    for town in towns:
+        endpoint = endpoint_of(town)
+        with Client(
+            endpoint.addresses, ca_certificate=endpoint.ca_certificate, identity=town.member("utility")
+        ) as utility:
+            charter = charter or draft_charter(
+                utility, town, name="valley", partners=names, first_day=first_day
+            )
+            sign_charter(utility, town, charter)
 
 
 def certify_meters(homes: Mapping[Town, Sequence[str]], *, now_s: int) -> None:

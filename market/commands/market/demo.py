@@ -58,8 +58,8 @@ def demo(
     engine: Annotated[
         Literal["solo", "cometbft"],
         typer.Option(
-            help="Ledger engine: one utility with its own ledger (solo), or two utilities that share the "
-            "homes, on four validators on this machine (cometbft)."
+            help="Ledger engine: one utility with its own ledger (solo), or a joint community of two "
+            "utilities, on four validators on this machine (cometbft)."
         ),
     ] = "solo",
     past_days: Annotated[
@@ -144,6 +144,7 @@ def _run(
     from market.portal.tour import Phase
     from market.replay.network import running_network
     from market.replay.simulated_meters import admit_manufacturers
+    from market.replay.utilities import found_community
     from market.town.agenda import Duty
 
     addresses = [address, *(_beside(address) for _ in examples[1:])]
@@ -170,6 +171,7 @@ def _run(
             end_children_with_this_process()
             ending.enter_context(running_network(network, shown.show))
             admit_manufacturers(network, examples[0].town)
+            found_community([each.town for each in examples], examples[0].first)
         shown.begin("the home solver is loading, which takes about a minute the first time")
         compile_solvers()
         state.phase = Phase.REPLAYING

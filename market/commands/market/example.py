@@ -121,7 +121,7 @@ def open_two_examples(
     if speed > (fastest := fitting_speed(SLOT_S, homes)):
         raise SettingsError(f"--speed {speed}: four validators on one machine keep up with {fastest} at most")
     find_engine()
-    opening = partial(open_utilities, path, most_homes=homes, speed=speed)
+    opening = partial(open_utilities, path, most_homes=homes, speed=speed, is_lopsided=True)
     made = _longest(opening, data or _generated(path / "all", homes, past_days), past_days)
     return [_furnished(each, HOST) for each in made]
 

@@ -103,6 +103,8 @@ async def show(
                 await stack.enter_async_context(running(family.keep_ordering()))
         last_day = first.first + timedelta(days=state.past_days - 1)
         state.signed_day = last_day if has_identity_service(first.town) else None
+        # A day is matched after its bills, so the next morning's bills are the first to show the result.
+        state.shared_day = last_day - timedelta(days=1) if network is not None and has_story else None
         notes = [*_to_try(state, markets), *await _debts(markets[0])]
         if together.clock is not None:
             await together.clock.run_at(round(state.speed))
@@ -149,6 +151,9 @@ def _to_try(state: DemoState, markets: Sequence[Market]) -> Notes:
     notes = Notes()
     if state.signed_day is not None:
         notes.append((f"{example.NAME}'s meter has signed its readings", f"/money/day/{state.signed_day}"))
+    if state.shared_day is not None:
+        sentence = f"{example.NAME}'s home has shared energy with the other utility's homes"
+        notes.append((sentence, f"/money/day/{state.shared_day}"))
     if state.neighbour_code:
         whose = "" if len(markets) == 1 else f" of {markets[-1].settings.organisation}"
         notes.append((f"sell energy in private to a neighbour{whose}, who answers at once", state.offer_path))
@@ -163,7 +168,7 @@ async def _debts(market: Market) -> Notes:
         owes = f"{debtor} owes {creditor} {abs(debt.amount_nano) / NANO:.2f} {market.tariff.currency}"
         notes.append(
             (
-                f"the two utilities' homes have traded, so {owes} for all months so far; "
+                f"the two utilities' homes have shared and traded energy, so {owes} for all months so far; "
                 f"{example.STAFF} sees each month's statement",
                 "/console/utilities",
             )
