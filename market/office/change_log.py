@@ -19,6 +19,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from chaincode.metering.joint_records import Charter
 from identity.errors import IdentityError
 from identity.service.folder import MANUFACTURERS
 from market.billing.bills.key import BillingError
@@ -145,6 +146,12 @@ def log_statement(records: Records, by: ChangeAuthor, month: date, partner: str,
     """Log the booking of another utility's payment."""
     texts = {"paid_by": partner, "month": f"{month:%Y-%m}", "amount": money(cents)}
     log_action(records, by, ChangeSubject.STATEMENT, "", {}, texts)
+
+
+def log_charter(records: Records, by: ChangeAuthor, action: str, charter: Charter) -> None:
+    """Log that the utility has signed or left the charter of a joint community."""
+    texts = {"action": action, "name": charter.name, "charter": charter.charter_id}
+    log_action(records, by, ChangeSubject.CHARTER, "", {}, texts)
 
 
 def log_bank_work(

@@ -22,7 +22,7 @@ OF_AGENTS: Final = frozenset(
 
 LEFT_OUT: Final = OF_AGENTS | {
     *("bill_pdf", "history", "home", "consent"),
-    *("console.grid", "console.members", "console.savings", "console.utilities"),
+    *("console.charters", "console.grid", "console.members", "console.savings", "console.utilities"),
     *("office.moves", "office.meters", "office.tariff"),
 }
 """The pages that are left out under the official split: `OF_AGENTS`, and those for other utilities and daily

@@ -19,6 +19,7 @@ _COMMANDS_IN: Final = {
     "bank": "statement assign set-aside arrears mark-paid write-off collect-again refund",
     "bank_files": "bank-files bookkeeping",
     "changes": "changes",
+    "charters": "charters propose-charter sign-charter leave-charter",
     "customers": "import-homes export-homes homes customer invite-homes",
     "demo": "demo",
     "documents": "invoice-terms charge credit cancel reissue",
@@ -65,6 +66,7 @@ PANELS: Final[Panels] = {
     ),
     "Certified meters": ("trust-manufacturer", "enrol-meter", "meter-settings", "meters", "revoke-meter"),
     "Invoices and the bank": ("invoices", "bank-files", "bookkeeping", "utilities"),
+    "Joint communities": ("charters", "propose-charter", "sign-charter", "leave-charter"),
     "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
     "Money that comes back": (
         "statement",

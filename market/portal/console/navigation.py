@@ -35,7 +35,8 @@ class Navigation(NamedTuple):
 def _sections() -> dict[str, list[Entry]]:
     town = the_portal().town
     is_utility = not town.mode.has_treasurer
-    has_network = is_utility or bool(town.settings.ledger.gateways)
+    has_partners = bool(town.settings.ledger.gateways)
+    has_network = is_utility or has_partners
     has_approvals = town.settings.accounts.approval_above is not None
     of_homes = ("office.customer", "office.moves", "office.importing", "office.invitations", "office.users")
     of_bank = ("office.bank_files", "office.letters", "office.accounts")
@@ -45,6 +46,7 @@ def _sections() -> dict[str, list[Entry]]:
             Entry("console.overview.show", gettext("Overview")),
             Entry("book.show", gettext("Order book"), when=is_utility),
             Entry("console.session.show", gettext("ADMM session")),
+            Entry("console.charters.show", gettext("Joint community"), when=is_utility and has_partners),
             Entry("console.savings.show", gettext("Savings"), when=is_utility),
             Entry("console.grid.show", gettext("Grid"), when=is_utility),
         ],

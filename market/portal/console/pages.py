@@ -7,6 +7,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.console import (
     block_list,
+    charters,
     contracts,
     escrow,
     explorer,
@@ -37,6 +38,7 @@ PAGES: Final = (
     escrow.bp,
     members.bp,
     utilities.bp,
+    charters.bp,
     proposals.bp,
     grid.bp,
 )

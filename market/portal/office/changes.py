@@ -164,6 +164,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.TERMS: gettext("Invoice terms changed"),
         ChangeSubject.DEPOSIT: gettext("Deposit booked"),
         ChangeSubject.STATEMENT: gettext("Another utility's payment booked"),
+        ChangeSubject.CHARTER: gettext("Joint community"),
         ChangeSubject.POINTS: gettext("Metering points changed"),
         ChangeSubject.MANUFACTURERS: gettext("Trust in manufacturers changed"),
         ChangeSubject.GRID_OPERATOR: gettext("Key given to a grid operator"),
@@ -185,6 +186,8 @@ def _subjects() -> dict[ChangeSubject, str]:
 def _actions() -> dict[str, str]:
     return {
         "statement": gettext("Statement booked"),
+        "charter-signed": gettext("Charter signed"),
+        "charter-left": gettext("Charter left"),
         "assign": gettext("Movement assigned"),
         "set-aside": gettext("Movements set aside"),
         "mark-paid": gettext("Marked as paid"),

@@ -46,6 +46,7 @@ class ChangeSubject(StrEnum):
     TERMS = "terms"
     DEPOSIT = "deposit"
     STATEMENT = "statement"
+    CHARTER = "charter"
     POINTS = "points"
     MANUFACTURERS = "manufacturers"
     GRID_OPERATOR = "grid-operator"

@@ -152,6 +152,7 @@ TABLE = {
         GET /console/proposals.csv
         GET /console/savings[.json]
         GET /console/session[.json]
+        GET /console/charters[.json]
         GET /console/utilities[.json]
         GET /homes[.json]
         POST /homes
@@ -168,6 +169,9 @@ TABLE = {
         POST /console/grid/call
         POST /console/grid/cancel
         POST /console/grid/limit
+        POST /console/charters/new
+        POST /console/charters/<charter_id>/sign
+        POST /console/charters/<charter_id>/leave
         POST /console/utilities
         GET /office/accounts[.json]
         GET /office/accounts/<name>[.json]

@@ -2,8 +2,7 @@
 
 import asyncio
 import json
-import time
-from contextlib import AsyncExitStack, closing, contextmanager
+from contextlib import AsyncExitStack, closing
 from datetime import date, timedelta
 from fractions import Fraction
 from types import SimpleNamespace
@@ -18,9 +17,7 @@ from chaincode.api import Page
 from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Request, Side
 from market.commands.market import utilities
-from market.portal.app import create_app
-from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
+from market.portal.people.accounts import Role
 from market.read_model.views import Views
 from market.service.duties.opening import gather
 from market.service.duties.orders import place_orders
@@ -28,10 +25,10 @@ from market.service.duties.settlement_mode import with_gain_cap
 from market.service.views import keeping_views, open_views
 from network.client import Refused
 from tests import two_utilities as by_hand
-from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields, patient_portal
+from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, morning_after, start_s
-from tests.market.service.two_markets import endpoint_at, paid_nano, two_markets
+from tests.market.service.two_markets import endpoint_at, paid_nano, signed_in, two_markets
 from tests.two_utilities import Deal, Prices, cents
 from wattloom.cli import app
 
@@ -186,26 +183,6 @@ async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_jo
             assert await order(east, 20, Side.BUY, 20) == "FORBIDDEN"
             done = await place_orders(east, start_s(FIRST), {"ann": 100}, due_s=int(east.clock.seconds()))
     assert "only north caps gains on that day; east needs cap_gains = true" in done.note
-
-
-@contextmanager
-def signed_in(market, role=Role.STAFF):
-    """Yield a browser at a market's portal."""
-    town, name = market.town, f"{role}-{time.monotonic_ns()}"
-    with (
-        closing(open_views(town)) as views,
-        closing(Accounts(town.accounts_url)) as accounts,
-        patient_portal(),
-    ):
-        ledger = endpoint_at(town, market.clock)
-        portal = Portal(town, market.records, Views(views), accounts, market.clock.seconds, lambda: ledger)
-        with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
-            accounts.accept(
-                accounts.invite(role, "ann" * (role is Role.HOME), now_s=0), name, PASSWORD, now_s=0
-            )
-        browser = create_app(portal).test_client()
-        assert browser.post("/sign-in", data={"name": name, "password": PASSWORD}).status_code == 303
-        yield browser
 
 
 def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_fee(valley):

@@ -1,0 +1,183 @@
+"""The commands that list, propose, sign and leave the charters of joint communities."""
+
+import textwrap
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Annotated, NamedTuple
+
+import typer
+
+from chaincode.metering.joint_records import Charter
+from market.office import charters as office
+from market.office.change_log import command_user, log_charter
+from market.office.charter_words import charter_words, state_in_words
+from market.office.charters import DEFAULT_MOST_KW, SHORT_ID, CharterState
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
+from market.town.records import Records
+from network.client import Client, ClientError
+from wattloom.terminal import AsJson, fail, show_json, tell
+
+PATIENCE_S = 20.0
+LINE_WIDTH = 100
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+CharterId = Annotated[
+    str, typer.Argument(metavar="ID", help="ID of the charter, as `wattloom market charters` lists it.")
+]
+
+
+class _Desk(NamedTuple):
+    """A market's folder and records, and a client with its utility's key."""
+
+    town: Town
+    records: Records
+    utility: Client
+
+
+@contextmanager
+def _desk(folder: Path, *, write: bool = False) -> Iterator[_Desk]:
+    town = Town(folder)
+    endpoint = endpoint_of(town)
+    try:
+        with (
+            closing(town.records()) as records,
+            Client(
+                endpoint.addresses,
+                ca_certificate=endpoint.ca_certificate,
+                identity=town.member("utility"),
+                patience_s=PATIENCE_S,
+                clock=endpoint.clock,
+            ) as utility,
+        ):
+            if write:
+                records.require_writable()
+            yield _Desk(town, records, utility)
+    except ClientError as error:
+        fail(f"the ledger fails: {error}; try again once it runs, nothing is signed twice", exit_code=1)
+
+
+def charters(folder: Folder, as_json: AsJson = False) -> None:
+    """List the charters of joint communities that name your utility, and show the terms of the open ones."""
+    with _desk(folder) as desk:
+        found = office.read_charters(desk.utility, desk.town)
+        if as_json:
+            show_json(found)
+            return
+        if not found:
+            typer.echo("no charter names your utility; `wattloom market propose-charter` proposes one")
+        for each in found:
+            typer.echo(f"{each.short_id}  {each.terms.name}: {state_in_words(each)}")
+            if each.state not in (CharterState.EXPIRED, CharterState.ENDED):
+                _show_terms(desk, each.terms)
+
+
+def propose_charter(
+    folder: Folder,
+    name: Annotated[str, typer.Argument(help="Name of the community, such as valley.")],
+    partners: Annotated[
+        list[str],
+        typer.Option("--with", metavar="MEMBER", help="Another utility, such as east. Repeat it for each."),
+    ],
+    first_day: Annotated[
+        str, typer.Option(metavar="YYYY-MM-DD", help="First day. All members must sign before it begins.")
+    ],
+    energy_price: Annotated[
+        str,
+        typer.Option(
+            metavar="CENTS",
+            help="What the producers' utility owes the consumers' utility for a shared kWh, such as 6.5. "
+            "Default: the price that the ledger's members have voted for.",
+        ),
+    ] = "",
+    most_kw: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="[MEMBER=]KW",
+            help="Largest surplus or need that counts, for all members (200) or for one (east=200). "
+            f"Default: {DEFAULT_MOST_KW}.",
+        ),
+    ] = None,
+    write: Annotated[
+        bool, typer.Option("--write", help="Sign the charter. Default: only show its terms.")
+    ] = False,
+) -> None:
+    """Propose that the homes of your utility and of others plan and share energy as one community.
+
+    The charter takes its slots, time zone, currency and the time of its session from your settings.
+    """
+    day, price = office.parse_day(first_day), office.parse_price(energy_price)
+    limits_kw = office.parse_limits(most_kw or ())
+    with _desk(folder, write=write) as desk:
+        charter = office.draft_charter(
+            desk.utility,
+            desk.town,
+            name=name,
+            partners=partners,
+            first_day=day,
+            energy_cents_per_kwh=price,
+            most_kw=limits_kw,
+        )
+        _sign(desk, charter, write=write)
+
+
+def sign_charter(
+    folder: Folder,
+    charter_id: CharterId,
+    write: Annotated[
+        bool, typer.Option("--write", help="Sign the charter. Default: only show its terms.")
+    ] = False,
+) -> None:
+    """Sign a charter that another utility has proposed. It takes effect once all members have signed."""
+    with _desk(folder, write=write) as desk:
+        found = office.find_charter(office.read_charters(desk.utility, desk.town), charter_id)
+        _sign(desk, found.terms, write=write)
+
+
+def leave_charter(
+    folder: Folder,
+    charter_id: CharterId,
+    write: Annotated[
+        bool, typer.Option("--write", help="Leave. Default: only say from which day that would hold.")
+    ] = False,
+) -> None:
+    """Leave a joint community from the next day that is not planned, or withdraw a signature.
+
+    The other members need not agree. To come back, all of them must sign a new charter.
+    """
+    with _desk(folder, write=write) as desk:
+        found = office.find_charter(office.read_charters(desk.utility, desk.town), charter_id)
+        day = (office.leave_charter if write else office.first_day_without)(desk.utility, desk.town, found)
+        if write:
+            log_charter(desk.records, command_user(), "charter-left", found.terms)
+    if day is None:
+        typer.echo("your signature is withdrawn" if write else "this would withdraw your signature")
+    else:
+        typer.echo(f"your homes {'take' if write else 'would take'} no part from {day} on")
+    if not write:
+        tell("nothing has changed yet; add --write")
+
+
+def _sign(desk: _Desk, charter: Charter, *, write: bool) -> None:
+    short_id = charter.charter_id[:SHORT_ID]
+    typer.echo(f"{short_id}  {charter.name}")
+    _show_terms(desk, charter)
+    office.require_signable(desk.utility, desk.town, charter)
+    if not write:
+        tell("nothing is signed yet; add --write")
+        return
+    if office.sign_charter(desk.utility, desk.town, charter):
+        log_charter(desk.records, command_user(), "charter-signed", charter)
+    signed = office.find_charter(office.read_charters(desk.utility, desk.town), short_id)
+    typer.echo(state_in_words(signed))
+    if signed.state is CharterState.WAITING:
+        tell(f"the others sign in their consoles, or with `wattloom market sign-charter FOLDER {short_id}`")
+
+
+def _show_terms(desk: _Desk, charter: Charter) -> None:
+    today = desk.town.settings.calendar.day(desk.utility.describe().block_time_s)
+    words = charter_words(desk.town, desk.records, charter, today)
+    for mark, sentences in (("-", words.terms), ("!", [*words.warnings, words.misfit])):
+        for each in filter(None, sentences):
+            typer.echo(textwrap.fill(each, LINE_WIDTH, initial_indent=f"  {mark} ", subsequent_indent="    "))

@@ -1,0 +1,222 @@
+"""A joint community as clerks, families and an auditor see it: charters, bills, proofs and audits."""
+
+import asyncio
+import json
+from contextlib import AsyncExitStack
+from datetime import timedelta
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import pytest
+from msgspec.structs import replace
+from typer.testing import CliRunner
+
+from chaincode.api import Int64Array
+from market.billing.bills.proof import check_proof
+from market.billing.bills.statement import audit
+from market.commands.market import charters
+from market.households.household import Household
+from market.portal.people.accounts import Role
+from market.service.views import keeping_views
+from market.town.proofs import prove_bills
+from tests.market.portal.conftest import hidden_fields
+from tests.market.service import joint_homes
+from tests.market.service.town import FIRST, morning_after, start_s
+from tests.market.service.two_markets import endpoint_at, signed_in, two_markets
+from wattloom.cli import app
+
+pytestmark = pytest.mark.long
+
+NAMES, SECOND, THIRD = ("north", "east"), FIRST + timedelta(days=1), FIRST + timedelta(days=2)
+METERS = {name: joint_homes.meters_of(name, FIRST) for name in NAMES}
+
+
+async def open_markets(stack, path):
+    tariffs = [joint_homes.TARIFF.format(*joint_homes.CENTS[name]) for name in NAMES]
+    homes = [
+        [Household(home=home, meter=f"AT{at}") for at, home in enumerate(joint_homes.homes_of(name))]
+        for name in NAMES
+    ]
+    return await stack.enter_async_context(two_markets(path, tariffs, homes=homes))
+
+
+@pytest.fixture
+def valley(tmp_path):
+    """Both markets on the day before their first; `run` awaits a call of theirs."""
+    with asyncio.Runner() as runner:
+        stack = AsyncExitStack()
+        try:
+            north, east = runner.run(open_markets(stack, tmp_path))
+            with patch.object(charters, "endpoint_of", lambda town: endpoint_at(town, east.clock)):
+                yield SimpleNamespace(north=north, east=east, run=runner.run)
+        finally:
+            runner.run(stack.aclose())
+
+
+def command(name, market, *options):
+    return CliRunner().invoke(app, ["market", name, str(market.town.path), *map(str, options)])
+
+
+def propose(market, *options):
+    return command("propose-charter", market, "valley", "--with", "east", "--first-day", FIRST, *options)
+
+
+def listed(market):
+    return json.loads(command("charters", market, "--json").stdout)
+
+
+def words(result):
+    return " ".join(result.stdout.split())
+
+
+def found_community(valley):
+    propose(valley.north, "--write")
+    command("sign-charter", valley.east, listed(valley.east)[0]["charter_id"], "--write")
+
+
+def morning(valley, day):
+    """Let both markets bill; return their notes."""
+
+    async def bill(market):
+        note = await morning_after(market, day)
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
+        return note
+
+    return [valley.run(bill(each)) for each in (valley.north, valley.east)]
+
+
+def share_first_day(valley):
+    found_community(valley)
+    for market in (valley.north, valley.east):
+        joint_homes.deliver(market.town, FIRST, METERS[market.settings.organisation])
+    morning(valley, FIRST)
+    valley.run(valley.north.clock.wait_until(start_s(THIRD)))
+
+
+def test_commands_show_the_terms_before_they_sign_and_a_member_can_leave(valley):
+    north, east = valley.north, valley.east
+    preview = propose(north, "--energy-price", "6,5", "--most-kw", "east=20")
+    assert "owes the second 6.5 cents per kWh" in words(preview)
+    assert "east 20 kW, north 1000 kW" in words(preview)
+    assert "saving comes out of your margin" in words(preview)
+    assert "you give up 14.5 to 20.5 cents" in words(preview)
+    assert "too small" not in preview.stdout
+    assert listed(north) == []
+
+    assert "It waits for east" in propose(north, "--write").stdout
+    [charter] = listed(east)
+    short_id = charter["charter_id"][:12]
+    assert "too small to hide a single home" in words(command("sign-charter", east, short_id))
+    assert [listed(each)[0]["state"] for each in (north, east)] == ["waiting", "to-sign"]
+    for _ in range(2):
+        assert f"It begins on {FIRST}" in command("sign-charter", east, short_id, "--write").stdout
+
+    valley.run(east.clock.wait_until(start_s(FIRST) + 13 * 3_600))
+    assert f"would take no part from {THIRD} on" in command("leave-charter", east, short_id).stdout
+    assert listed(east)[0]["left_on"] == {}
+    command("leave-charter", east, short_id, "--write")
+    assert f"In force since {FIRST}. east takes no part from {THIRD} on" in command("charters", north).stdout
+    valley.run(east.clock.wait_until(start_s(THIRD)))
+    assert listed(north)[0]["state"] == "ended"
+    with east.records.change_log() as log:
+        logged = [each.fields[0].after for each in log.entries() if each.subject == "charter"]
+    assert sorted(logged) == ["charter-left", "charter-signed"]
+
+
+def test_mistakes_in_a_charter_are_refused_with_their_remedy_and_nothing_is_signed(valley):
+    for options, remedy in (
+        (("--with", "eats"), "eats is no member of this ledger"),
+        (("--with", "East"), "by their names on the ledger"),
+        (("--first-day", "2.6.2024"), "such as 2027-03-01"),
+        (("--first-day", "2024-06-01"), "must be after today"),
+        (("--energy-price", "six"), "in cents per kWh"),
+        (("--energy-price", "999999"), "between 0 and"),
+        (("--most-kw", "west=5"), "west, which is no member"),
+        (("--most-kw", "0"), "between 1 and 100000 kW"),
+    ):
+        refused = propose(valley.north, *options, "--write")
+        assert (refused.exit_code, remedy in refused.stderr) == (2, True), refused.output
+    assert listed(valley.north) == []
+    propose(valley.north, "--write")
+    assert "copy its 12 characters" in command("sign-charter", valley.east, "0", "--write").stderr
+    settings = valley.east.town.path / "market.toml"
+    settings.write_text(settings.read_text().replace("slot_minutes = 60", "slot_minutes = 30"))
+    refused = command("sign-charter", valley.east, listed(valley.north)[0]["charter_id"], "--write")
+    assert "slot_minutes is 60 and yours is 30" in refused.stderr
+    assert listed(valley.north)[0]["signed"] == ["north"]
+
+
+def test_the_console_signs_exactly_the_previewed_terms_and_only_for_staff(valley):
+    form = {
+        "name": "valley",
+        "partners": "east",
+        "first_day": str(FIRST),
+        "energy_price": "",
+        "most_kw": "50",
+    }
+    with signed_in(valley.north) as browser:
+        preview = browser.post("/console/charters/new", data=form)
+        assert "saving comes out of your margin" in preview.text
+        shown = hidden_fields(preview)["previewed"]
+        changed = browser.post("/console/charters/new", data=form | {"previewed": shown, "most_kw": "51"})
+        assert (changed.status_code, listed(valley.north)) == (200, [])
+        assert browser.post("/console/charters/new", data=form | {"name": "<b>"}).status_code == 422
+        assert browser.post("/console/charters/new", data=form | {"previewed": shown}).status_code == 303
+    with signed_in(valley.east, Role.AUDITOR) as browser:
+        assert "Sign this charter" not in browser.get("/console/charters").text
+        assert browser.post(f"/console/charters/{shown}/sign").status_code == 403
+    with signed_in(valley.east) as browser:
+        assert "Sign this charter" in browser.get("/console/charters").text
+        assert (
+            "All members have signed"
+            in browser.post(f"/console/charters/{shown}/sign", follow_redirects=True).text
+        )
+        browser.post(f"/console/charters/{shown}/leave")
+        [charter] = browser.get("/console/charters.json").json["charters"]
+        assert (charter["charter"]["state"], charter["charter"]["left_on"]) == ("ended", {"east": str(FIRST)})
+
+
+def statements_of(market):
+    return market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+
+
+def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover_it(valley):
+    def prove():
+        own = [each for each in statements_of(east) if each.home == "home0"]
+        return valley.run(asyncio.to_thread(prove_bills, east.town, endpoint_at(east.town, east.clock), own))
+
+    def audited(market, statements=None):
+        return valley.run(audit(market.member("auditor"), statements or statements_of(market)))
+
+    share_first_day(valley)
+    east, books = valley.east, joint_homes.Books()
+    books.add_day(METERS, METERS)
+    assert prove().format == 1
+    assert "lack the energy shared" in audited(east)[0].wrong[0]
+    morning(valley, SECOND)
+    with signed_in(east, Role.HOME, "home0") as browser:
+        bill = browser.get(f"/money/day/{FIRST}.json").json
+        assert "came from homes of other utilities" in browser.get(f"/money/day/{FIRST}").text
+    assert bill["from_other_utilities_wh"] == pytest.approx(books.taken_wh["east", "home0"], abs=2)
+    assert bill["total_nano"] == pytest.approx(books.charges["east", "home0"], abs=100)
+    assert sum(line["amount_nano"] for line in bill["lines"]) == bill["total_nano"]
+    proof = prove()
+    result = check_proof(proof, valley.run(east.utility.describe()).genesis_hash)
+    assert (proof.format, result.wrong, result.rebate_nano) == (4, [], bill["rebate_nano"])
+    assert [each.wrong for each in audited(east)] == [[]] * len(METERS["east"])
+    *others, last = statements_of(east)
+    more = Int64Array(wh + 1_000 * (hour == 13) for hour, wh in enumerate(last.metered_wh))
+    assert "is wrong by 1000 Wh" in audited(east, [*others, replace(last, metered_wh=more)])[0].wrong[-1]
+
+
+def test_a_silent_meter_delays_the_offer_until_it_is_estimated_and_the_journal_says_so(valley):
+    found_community(valley)
+    joint_homes.deliver(valley.north.town, FIRST, METERS["north"])
+    joint_homes.deliver(valley.east.town, FIRST, METERS["east"][:-1])
+    _, east = morning(valley, FIRST)
+    assert f"{FIRST}: sharing with other utilities waits for the bills of home3" in east
+    for later in range(1, 5):
+        morning(valley, FIRST + timedelta(days=later))
+    with signed_in(valley.east, Role.HOME, "home0") as browser:
+        assert browser.get(f"/money/day/{FIRST}.json").json["from_other_utilities_wh"] > 0

@@ -1,0 +1,231 @@
+"""Two utilities share energy on four validators, despite a stopped validator and service, and a correction.
+
+Invoices and the statement must equal `tests/joint_by_hand.py`. The short form runs both services in this
+process on a clock that jumps. The long form runs `wattloom market serve` twice, for a whole month.
+"""
+
+import asyncio
+import json
+import re
+import sys
+import time
+from contextlib import AsyncExitStack, closing
+from datetime import date, datetime, timedelta
+from functools import partial
+
+import pytest
+from typer.testing import CliRunner
+
+from chaincode.api.context import MarketClock
+from chaincode.governance.clock import MoveClock
+from chaincode.metering.records import Period, PeriodRef
+from market.billing.invoicing.documents import read_issued
+from market.households.household import Household
+from market.replay.network import JumpingClock, make_network, running_network
+from market.replay.run import simulating
+from market.service.hosting import SilentHouses
+from market.town.agenda import Duty
+from market.town.clock import LedgerClock
+from market.town.folder import SIMULATED, Town
+from market.town.ledger import endpoint_of
+from market.town.membership import membership
+from market.town.settings import TEMPLATE
+from network.consortium.governance import administrator
+from tests import joint_by_hand as by_hand
+from tests.market.service import joint_homes
+from tests.market.service.town import ZONE, start_s
+from wattloom.cli import app
+from wattloom.processes import tied_to_this_thread
+
+NAMES, LAST, INVOICED = ("north", "east"), date(2026, 5, 31), date(2026, 6, 5)
+
+
+def at_s(day, hour):
+    return start_s(day) + hour * 3_600
+
+
+def wattloom(*words):
+    done = CliRunner().invoke(app, list(map(str, words)))
+    assert done.exit_code == 0, done.output
+    return done.stdout
+
+
+def make_town(network, name):
+    settings = TEMPLATE.substitute(
+        organisation=name,
+        chain_id=SIMULATED,
+        time_zone="+01:00",
+        tariff="tariff.yaml",
+        slot_minutes=60,
+        address="",
+    )
+    now_s = int(time.time())
+    town = Town.create(network.parent / name, settings, now_s=now_s, membership=membership(network, name))
+    joint_homes.write_files(town.path, name)
+    homes = [Household(home=home, meter=f"AT{at}") for at, home in enumerate(joint_homes.homes_of(name))]
+    town.add_homes(homes, now_s=now_s)
+    return town
+
+
+class InThisProcess:
+    """Services that do their sessions, bills and invoices, on a clock that jumps when all of them wait."""
+
+    DAYS_FOR_INVOICES = 0
+
+    def __init__(self, admin, rule):
+        self.clock, self._running = JumpingClock(rule, admin, slot_s=3_600), {}
+
+    async def begin(self):
+        pass
+
+    async def start(self, town):
+        stack, now_s = AsyncExitStack(), int(self.clock.seconds())
+        started = simulating(town, SilentHouses(), start_s=now_s, shared_clock=self.clock)
+        self._running[town] = stack, await stack.enter_async_context(started)
+
+    async def stop(self, town):
+        if town in self._running:
+            await self._running.pop(town)[0].aclose()
+
+    async def run_until(self, until_s):
+        def is_done(event):
+            return event.duty is not Duty.SLOT
+
+        running = [each for _, each in self._running.values()]
+        await asyncio.gather(*(each.run_until(until_s, lambda *_: None, only=is_done) for each in running))
+        await self.clock.wait_until(until_s)
+
+
+class InOwnProcesses:
+    """`wattloom market serve` for each utility, on a ledger whose days last 36 seconds."""
+
+    SPEED, DAYS_FOR_INVOICES = 2_400, 3
+
+    def __init__(self, admin, rule):
+        self.clock, self._admin, self._running = LedgerClock(rule), admin, {}
+
+    async def begin(self):
+        moved = await self._admin.submit(
+            "governance:move_clock", MoveClock(to_s=0, speed=self.SPEED), MarketClock
+        )
+        self.clock = LedgerClock(moved.result)
+
+    async def start(self, town):
+        command = tied_to_this_thread(sys.executable, "-m", "wattloom", "market", "serve", str(town.path))
+        with (town.path.parent / f"{town.path.name}.log").open("a") as log:
+            self._running[town] = await asyncio.create_subprocess_exec(*command, stdout=log, stderr=log)
+
+    async def stop(self, town):
+        if process := self._running.pop(town, None):
+            process.kill()
+            await process.wait()
+
+    async def run_until(self, until_s):
+        await self.clock.wait_until(until_s)
+
+
+def found_community(north, east, first):
+    proposed = wattloom(
+        "market", "propose-charter", north.path, "valley", "--with", "east", "--first-day", first, "--write"
+    )
+    [charter_id] = re.findall(r"^([0-9a-f]{12}) ", proposed, re.MULTILINE)
+    assert f"It begins on {first}" in wattloom("market", "sign-charter", east.path, charter_id, "--write")
+
+
+async def live(services, network, towns, days, *, down):
+    """Run the days until their invoices; return the final readings by day, and those that were matched.
+
+    East's service is down from the end of the day `down` for 86 hours, and so misses that day's match. The
+    readings of north for the day after it are corrected once they are matched.
+    """
+    north, east = towns
+    meters = {day: {name: joint_homes.meters_of(name, day) for name in NAMES} for day in days}
+    offered = {day: dict(own) for day, own in meters.items()} | {down: {"north": meters[down]["north"]}}
+    corrected = down + timedelta(days=1)
+
+    async def deliver(day):
+        for town in towns:
+            joint_homes.deliver(town, day, meters[day][town.settings.organisation])
+
+    async def correct():
+        sunny, *others = meters[corrected]["north"]
+        meters[corrected]["north"] = [[max(wh, 0) for wh in sunny], *others]
+        joint_homes.deliver(north, corrected, meters[corrected]["north"])
+
+    steps = [(at_s(day, 24), partial(deliver, day)) for day in days]
+    steps += [
+        (at_s(down, 24), partial(services.stop, east)),
+        (at_s(down, 24 + 86), partial(services.start, east)),
+        (at_s(down, 24 * 7), correct),
+        (at_s(LAST, 24), partial(asyncio.to_thread, wattloom, "network", "stop", network, "south-1")),
+    ]
+    for town in towns:
+        await services.start(town)
+    for due_s, step in sorted(steps, key=lambda each: each[0]):
+        await services.run_until(due_s)
+        await step()
+    await services.run_until(at_s(INVOICED + timedelta(days=services.DAYS_FOR_INVOICES), 9))
+    return meters, offered
+
+
+async def plans_of(client, day):
+    """Return each utility's session and its prices; they are an input of the calculation."""
+    asked = {name: PeriodRef(organisation=name, slot_start_s=start_s(day)) for name in NAMES}
+    periods = {
+        name: await client.evaluate("metering:read_period", ref, Period) for name, ref in asked.items()
+    }
+    return {
+        name: (each.session_id, each.plan_nano_per_wh)
+        for name, each in periods.items()
+        if each.plan_nano_per_wh
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "first", "down", "opens_days_before"),
+    [
+        pytest.param(InThisProcess, date(2026, 5, 27), date(2026, 5, 27), 1, id="five-days"),
+        pytest.param(
+            InOwnProcesses, date(2026, 5, 1), date(2026, 5, 12), 3, id="month", marks=pytest.mark.soak
+        ),
+    ],
+)
+async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calculation(
+    engine_program, tmp_path, kind, first, down, opens_days_before
+):
+    days = [first + timedelta(days=more) for more in range((LAST - first).days + 1)]
+    opens = datetime.fromtimestamp(at_s(first - timedelta(days=opens_days_before), 9), ZONE)
+    network = make_network(tmp_path / "network", start=opens, speed=1, members=[*NAMES, "south", "west"])
+    north, east = towns = [make_town(network.path, name) for name in NAMES]
+    books = joint_homes.Books()
+    async with AsyncExitStack() as stack:
+        stack.enter_context(running_network(network.path, lambda _: None))
+        admin = await stack.enter_async_context(endpoint_of(north).client(administrator(network, "north")))
+        await asyncio.to_thread(found_community, north, east, first)
+        services = kind(admin, network.market_clock())
+        for town in towns:
+            stack.push_async_callback(services.stop, town)
+        await services.begin()
+        meters, offered = await live(services, network.path, towns, days, down=down)
+        for day in days:
+            books.add_day(meters[day], offered[day], await plans_of(admin, day))
+        statements = [
+            json.loads(await asyncio.to_thread(wattloom, "market", "utilities", town.path, "--json"))
+            for town in towns
+        ]
+
+    for name, town in zip(NAMES, towns, strict=True):
+        issued = {each.party_id.partition(".")[2]: each for each in read_issued(town.invoices)}
+        totals = {home: each.invoice.total_cents for home, each in issued.items()}
+        assert totals == {home: books.invoice_cents(name, home) for home in joint_homes.homes_of(name)}
+        for home, each in issued.items():
+            taken_wh = sum(day.from_other_utilities_wh or 0 for day in each.days)
+            given_wh = sum(day.to_other_utilities_wh or 0 for day in each.days)
+            expected = books.taken_wh[name, home], books.given_wh[name, home]
+            assert (taken_wh, given_wh) == pytest.approx(expected, abs=2 * len(days))
+    owed_nano = by_hand.net_debt(books.debts, "east", "north")
+    assert owed_nano > 10**9
+    assert [each["statements"][0]["closing_nano"] for each in statements] == [owed_nano, -owed_nano]
+    with closing(east.records()) as records:
+        notes = " ".join(each.note for each in records.entries("incomplete"))
+    assert f"{down}: not shared with other utilities" in notes
