@@ -36,9 +36,22 @@ class JointPlanning(Record, frozen=True, kw_only=True):
     Fields
     ------
     lead_s : how long before the start of a day its session opens
+    enter_s : for how long utilities may then enter it
+    join_s : how long their homes have to join, after the last entry or the end of `enter_s`
+    round_s : the timeout of an answer
+    within_s, max_iterations : the first iteration that reaches either limit is the last
+    rho_nano : the ADMM penalty, in 1e-9 of the currency per kWh for each kW
+    may_raise_peak : whether all homes together may plan a higher peak than they would have alone
     """
 
     lead_s: Annotated[int, Meta(ge=3_600, le=DAY_S)]
+    enter_s: Annotated[int, Meta(ge=60, le=1_800)] = 600
+    join_s: Annotated[int, Meta(ge=10, le=900)] = 300
+    round_s: Annotated[int, Meta(ge=5, le=300)] = 60
+    within_s: Annotated[int, Meta(ge=60, le=1_800)] = 600
+    max_iterations: Annotated[int, Meta(ge=2, le=1_000)] = 100
+    rho_nano: Annotated[int, Meta(ge=10**6, le=10**11)] = 150_000_000
+    may_raise_peak: bool = False
 
 
 class Charter(Record, frozen=True, kw_only=True):

@@ -43,7 +43,7 @@ class CircleSeat(Record, frozen=True, kw_only=True):
     ------
     limit_wh : what its connection carries in a slot
     groups : the places in `Masking.groups` of its groups; once it has a circle, of those that all share
-    circle : its circle's number, once it has one; the coordinator is alone in circle 0
+    circle : its circle's number, once it has one; a coordinator is alone in its circle
     round : in which its circle has fallen out; else 0
     kept_out_until_s : if this session has refused it, or made it a repeated offender; else 0
     """

@@ -5,15 +5,16 @@ by 1 - fifths / 5, so the session converges to the optimum of those that are lef
 """
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from chaincode.api import Context, Int64Array
 from chaincode.api.records import organisation_of
-from chaincode.transactive import conduct, congestion, hosted, keys, masked, sessions
+from chaincode.transactive import conduct, congestion, hosted, joint_terms, keys, masked, sessions
 from chaincode.transactive.circle_records import Circle, CircleSeat, Circling, Fate, FellOut
 from chaincode.transactive.grid_records import Congestion, Group, Limited
+from chaincode.transactive.joint_records import JointSession
 from chaincode.transactive.masked_records import EXTRA_NUMBERS, MIN_AGENTS, MOST_MOVED, Masking, Tally
 from chaincode.transactive.messages import SessionId, Started, StepDeadline
 from chaincode.transactive.records import Phase, Progress, Roster, Session
@@ -21,10 +22,15 @@ from chaincode.transactive.rounding import NANO_KWH_PER_WH
 from chaincode.transactive.terms import MIN_HOMES
 
 TIMER = "end_circle_round"
+
 HOST_CIRCLE = 0
+"""The circle of the hosted homes in one utility's session, which is void without it.
+
+In a joint session, each host has a numbered circle like any other, and the session goes on without it.
+"""
 
 MOST_EXTENSIONS = 3
-"""Maximum number of times that a session extends a deadline for the coordinator, or for half of its circles.
+"""Maximum number of times that a session extends a deadline for a coordinator, or for half of its circles.
 
 No deadline is extended beyond this many rounds after the session should have ended.
 """
@@ -59,27 +65,30 @@ def start(ctx: Context, session_id: str) -> Progress:
     session, progress, masking = masked.load(ctx, session_id)
     invited = {seat.party_id: seat for _, seat in ctx.state.range(CircleSeat, "circle_seat", session_id)}
     joined = {party_id: seat for party_id, seat in invited.items() if seat.public_key}
-    host = joined.get(session.coordinator)
-    places = {party_id: tuple(seat.groups) for party_id, seat in joined.items() if seat is not host}
-    alike, organisation = Counter(places.values()), organisation_of(session.coordinator)
-    # Circles are reused on later days, so a new one also respects groups that have no limit today.
-    listed = [set(group.homes) for _, group in ctx.state.range(Group, "group", organisation)]
-    feeders = {party_id: tuple(party_id in homes for homes in listed) for party_id in places}
+    hosted_by = _hosted_by(ctx, session, masking)
+    places = {
+        party_id: (organisation_of(party_id), *seat.groups)
+        for party_id, seat in joined.items()
+        if party_id not in hosted_by
+    }
+    alike = Counter(places.values())
     # WRITE
-    conduct.forget_old(ctx, organisation)
-    drawn = conduct.seat_in_circles(ctx, [feeders, places])
+    drawn = [circle for host in hosted_by for circle in _draw(ctx, organisation_of(host), places)]
     circles = [_circle(number, [joined[each] for each in circle]) for number, circle in enumerate(drawn, 1)]
     # The hosted homes' sum has no mask, so if agents take part it needs as many homes as a circle.
-    count = masking.hosted if host is not None and (masking.hosted >= MIN_AGENTS or not drawn) else 0
-    if host is not None and count:
-        circles.append(replace(_circle(HOST_CIRCLE, [host]), homes=count))
+    fewest = MIN_AGENTS if drawn else 1
+    hosts = [host for host, homes in hosted_by.items() if host in joined and homes >= fewest]
+    for host in hosts:
+        number = len(circles) + 1 if session.is_joint else HOST_CIRCLE
+        circles.append(replace(_circle(number, [joined[host]]), homes=hosted_by[host]))
+    count, hosting = sum(hosted_by[host] for host in hosts), set(map(organisation_of, hosts))
     seating = {party_id: circle for circle in circles for party_id in circle.public_keys}
     for circle in circles:
         ctx.state.put(keys.circle(session_id, circle.number), circle)
     for party_id, seat in joined.items():
         if party_id in seating:
             seated = replace(seat, circle=seating[party_id].number, groups=seating[party_id].groups)
-        elif seat is not host and (
+        elif party_id in places and (
             alike[places[party_id]] >= MIN_AGENTS or conduct.load(ctx, party_id).circle
         ):
             seated = replace(seat, fate=Fate.WAITING)
@@ -90,7 +99,8 @@ def start(ctx: Context, session_id: str) -> Progress:
         sorted(each for circle in drawn for each in circle),
         hosted.load(ctx, session_id, masking.groups),
     )
-    own = {home for group in groups for home in group.homes if count and home not in invited}
+    listed = {home for group in groups for home in group.homes}
+    own = {home for home in listed if organisation_of(home) in hosting and home not in invited}
     hidden = congestion.hidden(own, groups)
     groups = [
         _with_only(group, {*hidden, *(each for each in agents if at in seating[each].groups)})
@@ -102,6 +112,11 @@ def start(ctx: Context, session_id: str) -> Progress:
         groups=hosted.store(ctx, session_id, groups, ()),
         depth=congestion.depth(groups),
     )
+    if session.is_joint:  # only now is it known how many homes take part
+        terms = joint_terms.with_tolerances(session.terms, homes=count + len(agents))
+        within_s = ctx.state.get(keys.joint(session_id), JointSession).within_s
+        session, masking = replace(session, terms=terms), replace(masking, ends_s=ctx.block_time_s + within_s)
+        ctx.state.put(keys.session(session_id), session)
     ctx.state.put(keys.masking(session_id), masking)
     _wake(ctx, session_id)
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
@@ -118,6 +133,24 @@ def start(ctx: Context, session_id: str) -> Progress:
         "started", Started(session_id=session_id, homes=agents, hosted=count, deadline_s=progress.deadline_s)
     )
     return progress
+
+
+def _hosted_by(ctx: Context, session: Session, masking: Masking) -> dict[str, int]:
+    """Return how many homes each coordinator answers for."""
+    if not session.is_joint:
+        return {session.coordinator: masking.hosted}
+    entrants = ctx.state.get(keys.joint(session.session_id), JointSession).entrants
+    return {each.coordinator: each.hosted for each in entrants}
+
+
+def _draw(ctx: Context, organisation: str, places: Mapping[str, Hashable]) -> list[list[str]]:
+    """Assign one utility's agents to circles; a circle never has agents of two utilities."""
+    own = {each: place for each, place in places.items() if organisation_of(each) == organisation}
+    # Circles are reused on later days, so a new one also respects groups that have no limit today.
+    listed = [set(group.homes) for _, group in ctx.state.range(Group, "group", organisation)]
+    feeders = {party_id: tuple(party_id in homes for homes in listed) for party_id in own}
+    conduct.forget_old(ctx, organisation)
+    return conduct.seat_in_circles(ctx, [feeders, own])
 
 
 def close(ctx: Context, session_id: str) -> Progress:
@@ -137,7 +170,7 @@ def close(ctx: Context, session_id: str) -> Progress:
         or _slow(each, round_s)
         or not _is_possible(tallies[each.number].total.values, each, masking, slots)
     ]
-    gone = {each.number for each in out}
+    gone, is_host_late = {each.number for each in out}, not late.isdisjoint(_host_circles(ctx, session))
     left = [each for each in circles if each.number not in gone]
     # While answers keep coming in, the ledger may be what is slow.
     is_busy = 2 * circling.answered_s > 2 * progress.deadline_s - round_s
@@ -145,7 +178,7 @@ def close(ctx: Context, session_id: str) -> Progress:
     # and could not accept answers for a while.
     has_stalled = ctx.block_time_s > progress.deadline_s + 1 + round_s // FREE_PARTS
     may_wait = circling.extensions < MOST_EXTENSIONS and (
-        has_stalled or HOST_CIRCLE in late or 2 * len(late) >= len(circles)
+        has_stalled or is_host_late or 2 * len(late) >= len(circles)
     )
     # WRITE
     _wake(ctx, session_id)
@@ -159,7 +192,7 @@ def close(ctx: Context, session_id: str) -> Progress:
         ctx.state.put(keys.progress(session_id), progress)
         return progress
     if out:
-        is_outage = is_busy or has_stalled or HOST_CIRCLE in late or 2 * progress.present <= progress.awaited
+        is_outage = is_busy or has_stalled or is_host_late or 2 * progress.present <= progress.awaited
         seats = [
             seat for each in out for seat in _fall_out(ctx, session, each, tallies[each.number], is_outage)
         ]
@@ -184,19 +217,29 @@ def close(ctx: Context, session_id: str) -> Progress:
 
 
 def note_delay(ctx: Context, session_id: str, seat: CircleSeat, progress: Progress, *, idle_s: int) -> None:
-    """Add the time since the last answer to an agent's delay, if the coordinator and most others are done."""
+    """Add the time since the last answer to an agent's delay, if all hosts and most others are done."""
     if not idle_s or not seat.circle or 2 * progress.present <= progress.awaited:
         return
-    round_s = ctx.state.get(keys.session(session_id), Session).terms.round_s
+    session = ctx.state.get(keys.session(session_id), Session)
+    round_s = session.terms.round_s
     delay_s = min(idle_s, round_s) - round_s // FREE_PARTS  # one stall must not exclude an agent
     if delay_s <= 0:
         return
     empty, key = ctx.state.get(keys.tally(session_id), Tally), keys.circle(session_id, seat.circle)
-    has_host = ctx.state.exists(keys.circle(session_id, HOST_CIRCLE))
-    if not has_host or tally_of(ctx, session_id, HOST_CIRCLE, empty).answered:
+    hosts = _host_circles(ctx, session)
+    if seat.circle not in hosts and all(tally_of(ctx, session_id, each, empty).answered for each in hosts):
         circle = ctx.state.get(key, Circle)
         delays_s = circle.delays_s | {seat.party_id: circle.delays_s.get(seat.party_id, 0) + delay_s}
         ctx.state.put(key, replace(circle, delays_s=delays_s))
+
+
+def _host_circles(ctx: Context, session: Session) -> list[int]:
+    """Return the numbers of the circles in which a coordinator still answers for hosted homes."""
+    seats = [
+        ctx.state.find(keys.circle_seat(session.session_id, each), CircleSeat)
+        for each in sessions.coordinators(ctx, session)
+    ]
+    return [each.circle for each in seats if each and each.circle is not None and each.fate is Fate.COUNTED]
 
 
 def _slow(circle: Circle, round_s: int) -> list[str]:
@@ -242,7 +285,8 @@ def _fall_out(
     slow = _slow(circle, session.terms.round_s)
     silent = [each for each in parties if each not in tally.answered or each in slow]
     blamed = (slow if is_outage else silent) if silent else parties
-    until_s = {each: conduct.note_fault(ctx, each) for each in blamed if circle.number != HOST_CIRCLE}
+    hosts = sessions.coordinators(ctx, session)
+    until_s = {each: conduct.note_fault(ctx, each) for each in blamed if each not in hosts}
     others, seats = Fate.BESIDE_SILENT if silent else Fate.IMPOSSIBLE_SUM, []
     for party_id in parties:
         key = keys.circle_seat(session_id, party_id)
@@ -261,11 +305,14 @@ def _fall_out(
 def _go_on_without(
     ctx: Context, session: Session, masking: Masking, gone: Collection[str], left: Sequence[Circle]
 ) -> Masking:
-    """Remove dropped agents from the session and its groups, so the rest keep only their share of limits."""
+    """Remove dropped homes from the session and its groups, so the rest keep only their share of limits."""
     session_id = session.session_id
     agents = [each for each in ctx.state.get(keys.roster(session_id), Roster).homes if each not in gone]
     groups = hosted.load(ctx, session_id, masking.groups)
-    groups = [_with_only(group, {home for home in group.homes if home not in gone}) for group in groups]
+    failed = {organisation_of(each) for each in sessions.coordinators(ctx, session) if each in gone}
+    listed = {home for group in groups for home in group.homes if home not in gone}
+    staying = {home for home in listed if organisation_of(home) not in failed}.union(agents)
+    groups = [_with_only(group, staying) for group in groups]
     masking = replace(masking, groups=hosted.store(ctx, session_id, groups, ()))
     ctx.state.put(keys.roster(session_id), Roster(homes=agents))
     ctx.state.put(keys.masking(session_id), masking)

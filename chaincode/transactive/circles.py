@@ -13,9 +13,10 @@ from chaincode.registry.homes import load_home
 from chaincode.transactive import circle_rounds, conduct, dropping, hosted, keys, masked, sessions
 from chaincode.transactive.circle_records import Circle, CircleSeat, CircleView, Circling, Fate, OpenCircles
 from chaincode.transactive.errors import AlreadyJoined, KeptOut, NotAParticipant
-from chaincode.transactive.masked_records import JoinMasked, MaskedView, SubmitMasked, Tally
+from chaincode.transactive.joint_records import JointSession
+from chaincode.transactive.masked_records import JoinMasked, MaskedView, Masking, SubmitMasked, Tally
 from chaincode.transactive.messages import PageOfRecords, Receipt, SessionId
-from chaincode.transactive.records import Phase, Progress
+from chaincode.transactive.records import Phase, Progress, Session
 
 
 def open_circles(ctx: Context, request: OpenCircles) -> Receipt:
@@ -29,15 +30,8 @@ def open_circles(ctx: Context, request: OpenCircles) -> Receipt:
     session_id, members = session.session_id, [set(group.homes) for group in groups]
     seats = []
     for party_id in request.agents:
-        until_s = conduct.load(ctx, party_id).kept_out_until_s
-        seat = CircleSeat(
-            party_id=party_id,
-            fate=Fate.ABSENT,
-            limit_wh=load_home(ctx, party_id).limit_wh * session.terms.slot_s // HOUR_S,
-            groups=[at for at, homes in enumerate(members) if party_id in homes],
-        )
-        is_out = ctx.block_time_s < until_s
-        seats.append(replace(seat, fate=Fate.KEPT_OUT, kept_out_until_s=until_s) if is_out else seat)
+        inside = [at for at, homes in enumerate(members) if party_id in homes]
+        seats.append(agent_seat(ctx, party_id, inside, slot_s=session.terms.slot_s))
     if masking.hosted:
         host, every = session.coordinator, list(range(len(groups)))
         seats.append(CircleSeat(party_id=host, fate=Fate.ABSENT, limit_wh=masking.limit_wh, groups=every))
@@ -49,6 +43,14 @@ def open_circles(ctx: Context, request: OpenCircles) -> Receipt:
     progress = masked.open_joining(ctx, request, session, masking, awaited=awaited)
     masked.await_deadline(ctx, session_id, progress, circle_rounds.TIMER)
     return Receipt(session_id=session_id, progress=progress)
+
+
+def agent_seat(ctx: Context, party_id: str, groups: list[int], *, slot_s: int) -> CircleSeat:
+    """Return the seat of a newly invited agent, which is awaited unless it is a repeated offender."""
+    until_s = conduct.load(ctx, party_id).kept_out_until_s
+    limit_wh = load_home(ctx, party_id).limit_wh * slot_s // HOUR_S
+    seat = CircleSeat(party_id=party_id, fate=Fate.ABSENT, limit_wh=limit_wh, groups=groups)
+    return replace(seat, fate=Fate.KEPT_OUT, kept_out_until_s=until_s) if ctx.block_time_s < until_s else seat
 
 
 def join_circle(ctx: Context, request: JoinMasked) -> Receipt:
@@ -71,6 +73,8 @@ def join_circle(ctx: Context, request: JoinMasked) -> Receipt:
     if seat.fate is Fate.KEPT_OUT:
         raise KeptOut(until_s=seat.kept_out_until_s)
     sessions.require_phase(progress, Phase.JOINING)
+    if seat.fate is Fate.TOO_FEW:  # only a joint session knows this before its first round
+        raise NotAParticipant(party_id=seat.party_id, session_id=session_id)
     if seat.public_key:
         raise AlreadyJoined(session_id=session_id)
     masked.require_usable(request.public_key)
@@ -123,6 +127,8 @@ def submit_circle(ctx: Context, request: SubmitMasked) -> Receipt:
 def read_circle(ctx: Context, request: SessionId) -> CircleView:
     """Show the caller its own circle, the open round and its prices; nothing if the session has no circles.
 
+    A joint session is shown with the coordinator and the hosted homes of the caller's utility.
+
     Raises
     ------
     NotFound, SessionDropped : no such masked session, or it is old
@@ -134,6 +140,8 @@ def read_circle(ctx: Context, request: SessionId) -> CircleView:
         return CircleView()
     present = masked.present_round(ctx, session_id)
     seat = ctx.state.find(keys.circle_seat(session_id, party_id), CircleSeat)
+    if session.is_joint:
+        session, masking = _as_own_session(ctx, session, masking, seat)
     public_keys, inside = {}, []
     if seat is not None and seat.circle is not None:
         public_keys = ctx.state.get(keys.circle(session_id, seat.circle), Circle).public_keys
@@ -163,6 +171,19 @@ def list_circle_seats(ctx: Context, request: PageOfRecords) -> Page[CircleSeat]:
     return ctx.state.page(
         CircleSeat, "circle_seat", request.session_id, limit=request.limit, bookmark=request.bookmark
     )
+
+
+def _as_own_session(
+    ctx: Context, session: Session, masking: Masking, seat: CircleSeat | None
+) -> tuple[Session, Masking]:
+    """Return a joint session in the form of the caller's utility's own, which agents of all releases know."""
+    entrants = ctx.state.get(keys.joint(session.session_id), JointSession).entrants
+    own = next((each for each in entrants if each.organisation == ctx.caller.organisation), None)
+    if own is None:
+        return session, masking
+    too_few = seat is not None and seat.fate is Fate.TOO_FEW and seat.party_id != own.coordinator
+    masking = replace(masking, hosted=own.hosted, too_few_agents=too_few)
+    return replace(session, coordinator=own.coordinator), masking
 
 
 def _own_seat(ctx: Context, session_id: str) -> CircleSeat:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, Contract, Forbidden, Int64Array, Page
 from chaincode.api.records import organisation_of
+from chaincode.api.versions import JOINT_COMMUNITIES
 from chaincode.transactive import (
     admm,
     circle_rounds,
@@ -16,6 +17,7 @@ from chaincode.transactive import (
     dropping,
     grid_limits,
     hosted,
+    joint,
     keys,
     limits,
     masked,
@@ -178,6 +180,7 @@ transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.
 transactive.transaction(roles=[COORDINATOR], since=3)(circles.open_circles)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=3)(circles.join_circle)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=3)(circles.submit_circle)
+transactive.transaction(roles=[COORDINATOR], since=JOINT_COMMUNITIES)(joint.enter_joint)
 transactive.transaction(roles=[GRID_OPERATOR], since=2)(grid_limits.set_group)
 transactive.transaction(roles=[GRID_OPERATOR], since=2)(grid_limits.state_limits)
 transactive.timer(masked.end_masked_round, since=2)
@@ -191,6 +194,7 @@ transactive.query(roles=MEMBERS)(read_session)
 transactive.query(roles=MEMBERS, since=2)(masked.read_masked)
 transactive.query(roles=MEMBERS, since=2)(masked.read_round)
 transactive.query(roles=MEMBERS, since=3)(circles.read_circle)
+transactive.query(roles=MEMBERS, since=JOINT_COMMUNITIES)(joint.read_joint)
 transactive.query(roles=[COORDINATOR, AUDITOR], since=3)(circles.list_circle_seats)
 transactive.query(roles=[COORDINATOR, AUDITOR], since=2)(hosted.list_hosted)
 transactive.query(roles=[*MEMBERS, UTILITY, GRID_OPERATOR], since=2)(grid_limits.read_limits)

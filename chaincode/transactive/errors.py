@@ -106,6 +106,15 @@ class KeptOut(ChaincodeError):
         super().__init__(f"this agent is kept out of sessions that open before {until_s}", until_s=until_s)
 
 
+class CannotEnter(ChaincodeError):
+    """The utility cannot take part in the joint session of that day, and may open a session of its own."""
+
+    code = "CANNOT_ENTER"
+
+    def __init__(self, *, reason: str) -> None:
+        super().__init__(reason, reason=reason)
+
+
 class AlreadyJoined(ChaincodeError):
     """The caller has joined already."""
 

@@ -15,7 +15,7 @@ from chaincode.registry.clients import require_own
 from chaincode.registry.homes import HOME, load_home
 from chaincode.registry.records import Home
 from chaincode.transactive import hosted, keys
-from chaincode.transactive.congestion import plan_of
+from chaincode.transactive.congestion import among, plan_of
 from chaincode.transactive.grid_records import (
     ALL,
     KEPT_S,
@@ -149,6 +149,8 @@ def _day_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     summed = hosted.load(ctx, session_id, masking.groups) if masking else []
     if masking and masking.keeps_peak and all(each.group != ALL for each in stated):
         stated = [_limited(ctx, organisation, Group(group=ALL, homes=[], windows=[]), slots), *stated]
+    if ctx.state.exists(keys.joint(session_id)) and among(stated, summed[0].homes if summed else ()):
+        congestion = None  # limits came later, and the flows of several utilities say nothing about them
     found = [
         GroupDay(
             limits=each, plan=plan_of(each, summed, congestion, slot_s=slots.step) if congestion else None

@@ -13,13 +13,13 @@ from chaincode.api.records import organisation_of
 from chaincode.registry.homes import load_home
 from chaincode.transactive import dropping, keys
 from chaincode.transactive.grid_records import Limited
-from chaincode.transactive.masked_records import HostedHomes, Invitation, InviteMasked, OpenMasked
+from chaincode.transactive.masked_records import HostedHomes, Invitation, InviteMasked
 from chaincode.transactive.messages import PageOfRecords
 from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES
 
 
 def invite_masked(ctx: Context, request: InviteMasked) -> None:
-    """Store or replace one page of the homes that the caller's next `open_masked` will invite.
+    """Store or replace one page of the homes that the caller's next `open_masked` or `enter_joint` names.
 
     Raises
     ------
@@ -30,8 +30,10 @@ def invite_masked(ctx: Context, request: InviteMasked) -> None:
     ctx.state.put(keys.invitation(ctx.caller.party_id, request.page), invitation)
 
 
-def take_invited(ctx: Context, request: OpenMasked) -> Invitation:
-    """Merge the homes in the request with the caller's stored pages of homes, and delete those pages.
+def take_invited(
+    ctx: Context, session_id: str, last: list[str], *, pages: int, fewest: int = MIN_HOMES
+) -> Invitation:
+    """Merge the `last` homes with the caller's stored pages of homes, and delete those pages.
 
     Raises
     ------
@@ -40,21 +42,21 @@ def take_invited(ctx: Context, request: OpenMasked) -> Invitation:
     """
     # READ
     stored = dict(ctx.state.range(Invitation, "invitation", ctx.caller.party_id))
-    pages = []
+    found = []
     # CHECK
-    for number in range(request.pages):
+    for number in range(pages):
         page = stored.get(keys.invitation(ctx.caller.party_id, number))
-        if page is None or page.session_id != request.session_id:
+        if page is None or page.session_id != session_id:
             raise InvalidArgument(reason=f"page {number} of the homes is missing: call invite_masked first")
-        pages.append(page)
-    pages.append(_invitation(ctx, request.session_id, request.homes))
-    homes = [home for page in pages for home in page.homes]
-    if len(homes) < MIN_HOMES or any(former >= latter for former, latter in pairwise(homes)):
-        raise InvalidArgument(reason=f"homes must be {MIN_HOMES} or more, sorted, without duplicates")
+        found.append(page)
+    found.append(_invitation(ctx, session_id, last))
+    homes = [home for page in found for home in page.homes]
+    if len(homes) < fewest or any(former >= latter for former, latter in pairwise(homes)):
+        raise InvalidArgument(reason=f"homes must be {fewest} or more, sorted, without duplicates")
     # WRITE
     for key in stored:
         ctx.state.delete(key)
-    return replace(pages[-1], homes=homes, limit_wh=sum(page.limit_wh for page in pages))
+    return replace(found[-1], homes=homes, limit_wh=sum(page.limit_wh for page in found))
 
 
 def list_hosted(ctx: Context, request: PageOfRecords) -> Page[HostedHomes]:

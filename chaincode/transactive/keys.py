@@ -83,6 +83,16 @@ def circle_tally(session_id: str, number: int) -> str:
     return keys.join("circle_tally", session_id, keys.number(number))
 
 
+def joint(session_id: str) -> str:
+    """`joint/<id>`: the utilities of a joint session."""
+    return keys.join("joint", session_id)
+
+
+def joint_day(charter_id: str, slot_start_s: int, slots: int) -> str:
+    """`joint_day/<charter>/<start>/<slots>`: the ID of the joint session that plans these slots."""
+    return keys.join("joint_day", charter_id, keys.number(slot_start_s), keys.number(slots))
+
+
 def conduct(organisation: str, party_id: str) -> str:
     """`conduct/<organisation>/<party>`: an agent's circle and recent faults."""
     return keys.join("conduct", organisation, party_id)

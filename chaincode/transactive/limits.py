@@ -6,6 +6,7 @@ from chaincode.api.records import organisation_of
 from chaincode.governance.rules import require_within_horizon
 from chaincode.transactive import keys
 from chaincode.transactive.errors import TooManySessions
+from chaincode.transactive.joint_records import JointSession
 from chaincode.transactive.messages import SessionId
 from chaincode.transactive.records import OpenSessions, Session
 
@@ -34,6 +35,8 @@ def with_another(ctx: Context, session: Session) -> OpenSessions:
 
 def count_out(ctx: Context, session: Session) -> None:
     """Subtract a session from the count of its organisation's open sessions."""
+    if session.is_joint:  # a charter has one for each day, which counts against no member
+        return
     key = keys.opened(organisation_of(session.coordinator))
     before = ctx.state.get(key, OpenSessions)
     if before.sessions == 1:
@@ -60,6 +63,9 @@ def keys_of(ctx: Context, session_id: str) -> list[str]:
     single = [keys.session, keys.progress, keys.roster, keys.prices, keys.pairs]
     single += [keys.masking, keys.tally, keys.congestion, keys.circling]
     found = [key for key in (name(session_id) for name in single) if ctx.state.exists(key)]
+    if (joint := ctx.state.find(keys.joint(session_id), JointSession)) is not None:
+        terms = ctx.state.get(keys.session(session_id), Session).terms
+        found += [keys.joint(session_id), keys.joint_day(joint.charter_id, terms.slot_start_s, terms.slots)]
     for part in ("seat", "trade", "residual", "hosted", "circle_seat", "circle", "circle_tally"):
         found += [key for key, _ in ctx.state.scan(*prefix_range(part, session_id))]
     return found

@@ -88,7 +88,8 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
 def create(ctx: Context, request: OpenMasked) -> tuple[Session, Masking, list[Limited]]:
     """Validate and store a new session. Return it, its `Masking`, and the groups to add to that later."""
     # CHECK
-    terms, agents, invited = request.terms, request.agents, hosted.take_invited(ctx, request)
+    terms, agents = request.terms, request.agents
+    invited = hosted.take_invited(ctx, request.session_id, request.homes, pages=request.pages)
     homes, count = invited.homes, len(invited.homes) - len(agents)
     if not terms.metered or terms.form is not Form.EXCHANGE:
         raise InvalidArgument(reason="a masked session is metered, and in exchange form")

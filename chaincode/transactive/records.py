@@ -19,12 +19,20 @@ class Phase(StrEnum):
 
 
 class Session(Record, frozen=True, kw_only=True):
-    """A session as it was opened; `numbers` counts the values that all homes submit in one iteration."""
+    """A session as it was opened; `numbers` counts the values that all homes submit in one iteration.
+
+    `coordinator` is empty in a joint session of several utilities.
+    """
 
     session_id: str
     coordinator: str
     terms: Terms
     numbers: int
+
+    @property
+    def is_joint(self) -> bool:
+        """Whether the utilities of a joint community hold this session together."""
+        return not self.coordinator
 
 
 class Dropped(Record, frozen=True, kw_only=True):

@@ -20,6 +20,7 @@ from chaincode.transactive.errors import (
     PriceCapTooHigh,
     WrongPhase,
 )
+from chaincode.transactive.joint_records import JointSession
 from chaincode.transactive.messages import (
     Join,
     Opened,
@@ -101,6 +102,13 @@ def is_time_to_agree(ctx: Context, terms: Terms) -> bool:
 def load_seats(ctx: Context, session_id: str) -> list[Seat]:
     """Return the participants in index order."""
     return [seat for _, seat in ctx.state.range(Seat, "seat", session_id)]
+
+
+def coordinators(ctx: Context, session: Session) -> list[str]:
+    """Return the session's coordinator, or in a joint session that of each utility that has entered."""
+    if not session.is_joint:
+        return [session.coordinator]
+    return [each.coordinator for each in ctx.state.get(keys.joint(session.session_id), JointSession).entrants]
 
 
 def void_session(ctx: Context, session: Session, progress: Progress, *, reason: str) -> Progress:

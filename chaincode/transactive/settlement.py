@@ -126,11 +126,12 @@ def hand_over(ctx: Context, session: Session, progress: Progress, seats: Sequenc
 
 
 def hand_over_price(ctx: Context, session: Session, progress: Progress, *, traded_wh: int) -> Progress:
-    """End a metered session, masked or not, and give its period the dual price."""
+    """End a metered session, masked or not, and give each of its periods the dual price."""
     session_id, terms = session.session_id, session.terms
     prices = Int64Array(money_prices(terms, ctx.state.get(keys.prices(session_id), Prices)))
-    period = PeriodRef(organisation=organisation_of(session.coordinator), slot_start_s=terms.slot_start_s)
-    periods.take_plan(ctx, period, session_id, prices.values)
+    for coordinator in sessions.coordinators(ctx, session):
+        period = PeriodRef(organisation=organisation_of(coordinator), slot_start_s=terms.slot_start_s)
+        periods.take_plan(ctx, period, session_id, prices.values)
     return _end(ctx, session, progress, prices, traded_wh=traded_wh, event="planned")
 
 

@@ -5,7 +5,7 @@ A decision has one number per slot (and partner), within the home's registered l
 
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Annotated, Literal
+from typing import Annotated, Literal, get_args
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -20,6 +20,9 @@ from chaincode.transactive.rounding import NANO, NANO_KWH_PER_WH, own_wh
 MIN_HOMES, MAX_HOMES = 2, 1_000
 MAX_NUMBERS = {"exchange": 200_000, "pairwise": 90_000}
 """Maximum values in one iteration (`Terms.numbers`) for each form, which limits run time and record size."""
+
+SessionSlotS = Literal[900, 1800, 3600]
+SLOTS_S, MAX_SLOTS = get_args(SessionSlotS), 672
 
 MAX_SAVING_NANO = 10**18
 """The largest saving that a session lets a home declare: a thousand million of the currency."""
@@ -88,8 +91,8 @@ class Terms(Record, frozen=True, kw_only=True):
 
     form: Form = Form.EXCHANGE
     slot_start_s: TimeS
-    slot_s: Literal[900, 1800, 3600] = 3600
-    slots: Annotated[int, Meta(ge=1, le=672)]
+    slot_s: SessionSlotS = 3600
+    slots: Annotated[int, Meta(ge=1, le=MAX_SLOTS)]
     rho_schedule: RhoSchedule = RhoSchedule.CONSTANT
     rho_nano: Annotated[int, Meta(ge=1, le=10**12)]
     relaxation_fifths: Annotated[int, Meta(ge=5, le=10)] = 8

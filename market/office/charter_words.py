@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from chaincode.metering.joint_records import Charter
+from chaincode.metering.joint_records import Charter, JointPlanning
 from chaincode.metering.matching import OFFER_WITHIN_S
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.office.charters import CharterError, CharterState, OwnCharter, require_fit
@@ -15,7 +15,7 @@ from market.tariffs.tariff import NoPrice
 from market.town.agenda import moment_s
 from market.town.folder import Town
 from market.town.records import Records
-from market.units import WH_PER_KWH
+from market.units import NANO, WH_PER_KWH
 
 FEWEST_HOMES, FEWEST_PRODUCERS = 5, 3
 """A utility's sums hide a single home only if it has this many homes, and no producers or this many."""
@@ -125,7 +125,26 @@ def _terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[str]:
         zone=charter.time_zone,
         currency=charter.currency,
     )
+    yield from _session(charter.planning, gettext)
     yield gettext("Any member can leave alone, from the next day that is not planned yet.")
+
+
+def _session(planning: JointPlanning, gettext: Gettext) -> Iterator[str]:
+    yield gettext(
+        "Utilities have %(enter)s seconds to enter the session, homes %(join)s more to join, and "
+        "%(round)s for each answer. It ends after at most %(iterations)s iterations or %(within)s seconds. "
+        "Its ADMM penalty is %(rho)s per kWh and kW. A utility that misses it plans alone, and still shares.",
+        enter=planning.enter_s,
+        join=planning.join_s,
+        round=planning.round_s,
+        iterations=planning.max_iterations,
+        within=planning.within_s,
+        rho=f"{planning.rho_nano / NANO:g}",
+    )
+    if planning.may_raise_peak:
+        yield gettext("The joint plan may have a higher peak than the homes would have alone.")
+    else:
+        yield gettext("The joint plan has no higher peak than all homes together would have alone.")
 
 
 def _margin(town: Town, charter: Charter, today: date, gettext: Gettext) -> Iterator[str]:

@@ -236,7 +236,10 @@ def draft_charter(
         time_zone=settings.time_zone,
         currency=town.tariff().currency,
         energy_nano_per_wh=_energy_price(client, energy_cents_per_kwh),
-        planning=JointPlanning(lead_s=day_start_s(today + timedelta(days=1), settings.zone) - session_s),
+        planning=JointPlanning(
+            lead_s=day_start_s(today + timedelta(days=1), settings.zone) - session_s,
+            may_raise_peak=settings.trading.may_raise_peak,
+        ),
     )
     try:
         require_fit(town, decode(encode(charter), Charter))

@@ -40,6 +40,8 @@ def test_every_function_is_described():
         "end_circle_round": "timer",
         "read_circle": "query",
         "list_circle_seats": "query",
+        "enter_joint": "transaction",
+        "read_joint": "query",
         "start": "timer",
         "update_duals": "timer",
         "finalise": "timer",
