@@ -9,6 +9,7 @@ from typing import NamedTuple
 from chaincode.api import Record
 from chaincode.auction.records import Side
 from chaincode.metering.records import Period, Sums
+from chaincode.transactive.joint_records import is_joint_id
 
 
 class Fact(Record, frozen=True, kw_only=True):
@@ -55,6 +56,11 @@ class SessionRecord(Record, frozen=True, kw_only=True):
     reason: str
     opened: Fact
     ended: Fact | None
+
+    @property
+    def is_joint(self) -> bool:
+        """Whether all utilities of a joint community hold it; the figures then count all their homes."""
+        return is_joint_id(self.session_id)
 
 
 class BookRecord(Record, frozen=True, kw_only=True):

@@ -62,12 +62,14 @@ class LiveBalance:
     Attributes
     ----------
     meter : the transformer's meter; without one, the balance is computed from homes' reports alone
+    pauses : the times at which there is no signal, as ranges of Unix seconds
     """
 
     def __init__(
         self, records: Records, tasks: Supervisor | None = None, calendar: SlotCalendar | None = None
     ) -> None:
         self.meter: Devices | None = None
+        self.pauses: Sequence[range] = ()
         self._records, self._balance = records, BalanceAggregator()
         self._at_home: dict[str, Household] = {}
         self._groups: dict[str, int] = {}
@@ -108,7 +110,8 @@ class LiveBalance:
                     is_member = report.room is not None and report.room.groups == self._groups.get(home)
                     checked = report if is_member else replace(report, room=None)
                     self._balance.tell(home, checked, at_s=reported_s, connection_kw=known.connection_kw)
-        signal = signal_in(self._balance, agents, at_s)
+        is_paused = any(at_s in each for each in self.pauses)
+        signal = None if is_paused else signal_in(self._balance, agents, at_s)
         if self.meter is not None:
             with self._tasks.attempt(METERING):
                 grid_w = self._read(self.meter, at_s)
@@ -116,7 +119,7 @@ class LiveBalance:
                 # Without a signal no agent responds to the correction, which would then grow without limit.
                 if signal is not None:
                     self._balance.meter(grid_w, at_s=at_s)
-            signal = self._balance.signal(at_s)
+            signal = None if is_paused else self._balance.signal(at_s)
         if uses_records:
             self._records.put_signal(signal if self._may_have_rows else None)
         return signal

@@ -65,6 +65,8 @@ SESSION_WAITS: Final = "the session waits until"
 
 NEXT_SESSION_WAITS: Final = f"{SESSION_WAITS} the failed one has ended"
 
+JOINT_SESSION_WAITS: Final = f"{SESSION_WAITS} the joint session opens"
+
 
 @dataclass(frozen=True, slots=True)
 class DutyResult:

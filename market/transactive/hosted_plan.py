@@ -73,10 +73,7 @@ async def begin(
 
     If no agent can take part, the plan stands, and one iteration hands its prices to the ledger.
     """
-    if len(parties) < MIN_HOMES:
-        return Beginning(terms)
-    planning = partial(plan_hosted, homes, parties, stated, terms, keeps_peak=keeps_peak)
-    plan = planning() if len(parties) < WORTH_A_THREAD else await asyncio.to_thread(planning)
+    plan = await _plan_beside_duties(homes, parties, stated, terms, keeps_peak=keeps_peak)
     if plan is None:
         return Beginning(terms)
     plans_kwh, is_final = {"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh}, agents < MIN_AGENTS
@@ -87,6 +84,30 @@ async def begin(
     terms = replace(terms, start_price_pico_per_kwh=_in_pico(plan.price_per_kwh), max_iterations=iterations)
     congested = {group: _in_pico(prices) for group, prices in plan.congestion_per_kwh.items()}
     return Beginning(terms, congested, plans_kwh)
+
+
+async def begin_joint(
+    homes: ManyHomes, parties: Sequence[str], terms: Terms, *, keeps_peak: bool
+) -> Beginning:
+    """Plan the hosted homes among themselves, as their start in a session with other utilities' homes.
+
+    The prices of that plan are not used, because they know nothing of the other homes.
+    """
+    plan = await _plan_beside_duties(homes, parties, [], terms, keeps_peak=keeps_peak)
+    if plan is None:
+        return Beginning(terms)
+    homes.hold(plan.trade_kwh, plan.flow_kwh, but=MOST_SOLVERS)
+    return Beginning(terms, plans_kwh={"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh})
+
+
+async def _plan_beside_duties(
+    homes: ManyHomes, parties: Sequence[str], stated: Sequence[Limited], terms: Terms, *, keeps_peak: bool
+) -> HostedPlan | None:
+    """Return `plan_hosted`, from a thread if the homes are many; None for a single home."""
+    if len(parties) < MIN_HOMES:
+        return None
+    planning = partial(plan_hosted, homes, parties, stated, terms, keeps_peak=keeps_peak)
+    return planning() if len(parties) < WORTH_A_THREAD else await asyncio.to_thread(planning)
 
 
 def plan_hosted(

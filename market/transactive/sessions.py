@@ -6,8 +6,9 @@ from msgspec.structs import replace
 
 from chaincode.api import NotFound
 from chaincode.transactive.circle_records import CircleSeat, OpenCircles
+from chaincode.transactive.joint_records import JOINT_PAGES, EnterJoint, JointSession
 from chaincode.transactive.masked_records import InviteMasked, OpenMasked
-from chaincode.transactive.messages import OpenSession, PageOfRecords, SessionId, SessionView
+from chaincode.transactive.messages import OpenSession, PageOfRecords, Receipt, SessionId, SessionView
 from chaincode.transactive.records import Phase, Residual
 from chaincode.transactive.terms import MAX_HOMES, Terms
 from network.client import AsyncClient, Refused, list_all_async
@@ -17,16 +18,35 @@ PAGE_SIZE = 500
 
 async def open_masked(client: AsyncClient, opening: OpenMasked) -> None:
     """Open a masked session unless it exists. A long list of homes is sent beforehand, in pages."""
-    *pages, last = (opening.homes[at : at + MAX_HOMES] for at in range(0, len(opening.homes) or 1, MAX_HOMES))
-    for number, homes in enumerate(pages):
-        page = InviteMasked(session_id=opening.session_id, page=number, homes=homes)
-        await client.submit("transactive:invite_masked", page)
+    last, pages = await _send_pages(client, opening.session_id, opening.homes)
     function = "open_circles" if isinstance(opening, OpenCircles) else "open_masked"
     try:
-        await client.submit(f"transactive:{function}", replace(opening, homes=last, pages=len(pages)))
+        await client.submit(f"transactive:{function}", replace(opening, homes=last, pages=pages))
     except Refused as refusal:
         if refusal.code != "ALREADY_EXISTS":
             raise
+
+
+async def enter_joint(client: AsyncClient, entry: EnterJoint) -> str:
+    """Enter the joint session of the caller's community, and return the session's ID."""
+    last, pages = await _send_pages(client, JOINT_PAGES, entry.homes)
+    entered = await client.submit("transactive:enter_joint", replace(entry, homes=last, pages=pages), Receipt)
+    return entered.result.session_id
+
+
+async def _send_pages(client: AsyncClient, session_id: str, homes: list[str]) -> tuple[list[str], int]:
+    """Send all pages of homes but the last; return the last page, and the number of those before it."""
+    *pages, last = (homes[at : at + MAX_HOMES] for at in range(0, len(homes) or 1, MAX_HOMES))
+    for number, page in enumerate(pages):
+        await client.submit(
+            "transactive:invite_masked", InviteMasked(session_id=session_id, page=number, homes=page)
+        )
+    return last, len(pages)
+
+
+async def read_joint(client: AsyncClient, session_id: str) -> JointSession:
+    """Return the utilities of a joint session."""
+    return await client.evaluate("transactive:read_joint", SessionId(session_id=session_id), JointSession)
 
 
 async def circle_seats(client: AsyncClient, session_id: str) -> list[CircleSeat]:

@@ -1,17 +1,21 @@
 """The community's usual net import from the grid, learned from the daily sums on the ledger.
 
 It tells a home how far it can lean on its neighbours, and when they draw their peak. No home's data is in it.
+After a joint session, the community is the homes of all utilities that have entered it.
 """
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, timedelta
+from itertools import product
 from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
 
-from chaincode.api import Record
+from chaincode.api import Int64Array, Record
 from chaincode.metering.records import Period, PeriodRef, Sums, SumsRef
+from chaincode.transactive.joint_records import JointSession
 from chaincode.transactive.messages import SessionId, SessionView
 from market.agents.forecast.forecasts import by_clock
 from market.endpoint import LedgerClient
@@ -78,7 +82,7 @@ def usual_flow_of(sums: Mapping[date, Sums], calendar: SlotCalendar, *, homes: i
 class KnownFlow:
     """A cache of the sums that were read from the ledger, and of the usual flow on one day."""
 
-    sums: dict[date, Sums] = field(default_factory=dict)
+    sums: dict[tuple[date, str], Sums] = field(default_factory=dict)
     day: date | None = None
     usual: UsualFlow | None = None
 
@@ -88,28 +92,56 @@ class KnownFlow:
         """Return the usual flow for a day, cached; read the ledger if given a client. Raise `ClientError`."""
         if client is None or day == self.day:
             return self.usual
-        homes = await _planning_homes(client, organisation, calendar.slots_of(day).start)
-        self.sums = {each: self.sums[each] for each in past_days(day) if each in self.sums}
-        for each in past_days(day) if homes else ():
-            if each not in self.sums:
-                start_s = calendar.slots_of(each).start
-                first = SumsRef(organisation=organisation, slot_start_s=start_s, version=1)
+        homes, utilities = await planners(client, organisation, calendar.slots_of(day).start)
+        wanted = list(product(past_days(day), utilities))
+        self.sums = {each: self.sums[each] for each in wanted if each in self.sums}
+        for past, utility in wanted:
+            if (past, utility) not in self.sums:
+                first = SumsRef(organisation=utility, slot_start_s=calendar.slots_of(past).start, version=1)
                 if (found := await _find(client, "metering:read_sums", first, Sums)) is not None:
-                    self.sums[each] = found
-        self.day, self.usual = day, usual_flow_of(self.sums, calendar, homes=homes)
+                    self.sums[past, utility] = found
+        self.day, self.usual = day, usual_flow_of(added_by_day(self.sums), calendar, homes=homes)
         return self.usual
 
 
-async def _planning_homes(client: LedgerClient, organisation: str, start_s: int) -> int:
-    """Return the number of homes in the session that has planned a day; 0 if there was none."""
+def added_by_day(sums: Mapping[tuple[date, str], Sums]) -> dict[date, Sums]:
+    """Add up the utilities' surplus and demand on each day for which all of them have stated both.
+
+    A utility that has stated them on too few days is left out, so that the others' homes can still learn.
+    """
+    stated = {key: each for key, each in sums.items() if each.shortfall_wh}
+    counts = Counter(utility for _, utility in stated)
+    utilities = [utility for utility, days in counts.items() if days >= FEWEST_DAYS]
+    added = {}
+    for day in dict.fromkeys(day for day, _ in stated):
+        parts = [stated[day, utility] for utility in utilities if (day, utility) in stated]
+        if len(parts) == len(utilities) and len({len(each.surplus_wh) for each in parts}) == 1:
+            added[day] = Sums(
+                surplus_wh=_total(each.surplus_wh for each in parts),
+                shortfall_wh=_total(each.shortfall_wh or () for each in parts),
+                rounds=[],
+            )
+    return added
+
+
+def _total(rows: Iterable[Iterable[int]]) -> Int64Array:
+    return Int64Array(map(sum, zip(*rows, strict=True)))
+
+
+async def planners(client: LedgerClient, organisation: str, start_s: int) -> tuple[int, list[str]]:
+    """Return the number of homes in a day's session, and their utilities; 0 and none without a session."""
     ref = PeriodRef(organisation=organisation, slot_start_s=start_s)
     period = await _find(client, "metering:read_period", ref, Period)
     if period is None or not period.session_id:
-        return 0
-    view = await _find(
-        client, "transactive:read_session", SessionId(session_id=period.session_id), SessionView
-    )
-    return 0 if view is None else view.progress.participants
+        return 0, []
+    session = SessionId(session_id=period.session_id)
+    view = await _find(client, "transactive:read_session", session, SessionView)
+    if view is None or not view.progress.participants:
+        return 0, []
+    if not view.session.is_joint:
+        return view.progress.participants, [organisation]
+    joint = await client.evaluate("transactive:read_joint", session, JointSession)
+    return view.progress.participants, [each.organisation for each in joint.entrants]
 
 
 async def _find(client: LedgerClient, function: str, asked: Record, kind: type[RecordT]) -> RecordT | None:

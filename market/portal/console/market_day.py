@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from chaincode.api import NotFound
 from chaincode.api.errors import UnknownFunction
+from chaincode.api.records import organisation_of
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot, SlotStatus
 from chaincode.transactive.circle_records import CircleSeat, Fate
@@ -140,7 +141,7 @@ def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay
         replace(
             each,
             convergence=_convergence(client, found.session_id),
-            uncounted=_uncounted(client, found.session_id),
+            uncounted=_uncounted(client, found.session_id, portal.town.settings.organisation),
         )
         if (found := each.session)
         else each
@@ -184,8 +185,8 @@ def _convergence(client: Client, session_id: str) -> Convergence | None:
     )
 
 
-def _uncounted(client: Client, session_id: str) -> list[UncountedAgent]:
-    """Return the agents that a session has left out, sorted by circle; empty if it has no circles."""
+def _uncounted(client: Client, session_id: str, organisation: str) -> list[UncountedAgent]:
+    """Return the utility's agents that a session has left out, sorted by circle; empty without circles."""
     asked = PageOfRecords(session_id=session_id, limit=1_000)
     try:
         seats = list(list_all(client, "transactive:list_circle_seats", asked, CircleSeat))
@@ -197,7 +198,7 @@ def _uncounted(client: Client, session_id: str) -> list[UncountedAgent]:
     return [
         msgspec.convert(each, UncountedAgent, from_attributes=True)
         for each in seats
-        if each.fate is not Fate.COUNTED
+        if each.fate is not Fate.COUNTED and organisation_of(each.party_id) == organisation
     ]
 
 

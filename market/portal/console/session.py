@@ -1,14 +1,18 @@
 """An ADMM session, while it runs and afterwards: its residuals and prices in each iteration."""
 
-from collections.abc import Iterable
-from typing import Final
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import Final, Literal
 
 import msgspec
 from flask import Blueprint, request
 from msgspec.structs import replace
 
 from chaincode.api import NotFound
+from chaincode.api.records import organisation_of
+from chaincode.transactive.circle_records import CircleSeat, Fate
 from chaincode.transactive.errors import SessionDropped
+from chaincode.transactive.joint_records import Entrant, JointSession
 from chaincode.transactive.messages import DualsUpdated, PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Phase, Residual
 from chaincode.transactive.rounding import PICO_PER_KWH_IN_NANO_PER_WH, round_half_up
@@ -22,7 +26,7 @@ from market.portal.language import gettext
 from market.read_model.blocks import NOT_KEPT, Reader
 from market.read_model.records import SessionRecord
 from market.read_model.search import END
-from network.client import ClientError, Refused, list_all
+from network.client import Client, ClientError, Refused, list_all
 
 bp = Blueprint("session", __name__)
 
@@ -64,6 +68,15 @@ class SessionTerms(msgspec.Struct, frozen=True, kw_only=True):
     start_prices_nano_per_wh: list[int]
 
 
+class UtilityInSession(msgspec.Struct, frozen=True, kw_only=True):
+    """A member's part in a joint session, with the numbers of its homes whose plans count."""
+
+    organisation: str
+    standing: Literal["awaited", "absent", "planning", "too-few", "fell-out"]
+    hosted: int = 0
+    agents: int = 0
+
+
 class SessionPage(msgspec.Struct, frozen=True, kw_only=True):
     """A session, and a list of the newest ones.
 
@@ -72,6 +85,7 @@ class SessionPage(msgspec.Struct, frozen=True, kw_only=True):
     coordination : the market's present setting
     session : None before the first one
     terms, converged : None if the ledger does not answer, or has dropped the session from its state
+    utilities : the members of a joint session; empty for any other
     is_pruned : whether all gateways have pruned the session's blocks
     problem : why the ledger's part is missing
     """
@@ -83,6 +97,7 @@ class SessionPage(msgspec.Struct, frozen=True, kw_only=True):
     terms: SessionTerms | None = None
     converged: bool | None = None
     iterations: list[Iteration] = []
+    utilities: list[UtilityInSession] = []
     is_pruned: bool = False
     problem: str = ""
 
@@ -135,6 +150,7 @@ def _with_ledger(figures: SessionPage, record: SessionRecord, reader: Reader) ->
             is_running=view.progress.phase not in ENDED,
             terms=_terms(view.session.terms),
             converged=view.progress.converged,
+            utilities=_utilities(client, view) if view.session.is_joint else [],
         )
     try:
         return replace(figures, iterations=_iterations(reader, record))
@@ -144,6 +160,34 @@ def _with_ledger(figures: SessionPage, record: SessionRecord, reader: Reader) ->
     asked = PageOfRecords(session_id=name, limit=1_000)
     kept = list_all(client, "transactive:list_residuals", asked, Residual) if figures.terms else ()
     return replace(figures, iterations=[_iteration(each, None, ()) for each in kept], is_pruned=True)
+
+
+def _utilities(client: Client, view: SessionView) -> list[UtilityInSession]:
+    name = view.session.session_id
+    joint = client.evaluate("transactive:read_joint", SessionId(session_id=name), JointSession)
+    asked, fates = PageOfRecords(session_id=name, limit=1_000), defaultdict[str, dict[str, Fate]](dict)
+    for seat in list_all(client, "transactive:list_circle_seats", asked, CircleSeat):
+        fates[organisation_of(seat.party_id)][seat.party_id] = seat.fate
+    entrants, is_joining = (
+        {each.organisation: each for each in joint.entrants},
+        view.progress.phase is Phase.JOINING,
+    )
+    return [_utility(each, entrants.get(each), fates[each], is_joining=is_joining) for each in joint.members]
+
+
+def _utility(
+    name: str, entrant: Entrant | None, fates: Mapping[str, Fate], *, is_joining: bool
+) -> UtilityInSession:
+    counted = [party_id for party_id, fate in fates.items() if fate is Fate.COUNTED]
+    if entrant is not None and counted:
+        has_host = entrant.coordinator in counted
+        hosted, agents = entrant.hosted if has_host else 0, len(counted) - has_host
+        return UtilityInSession(organisation=name, standing="planning", hosted=hosted, agents=agents)
+    if {Fate.SILENT, Fate.IMPOSSIBLE_SUM}.intersection(fates.values()):
+        return UtilityInSession(organisation=name, standing="fell-out")
+    if set(fates.values()) == {Fate.TOO_FEW}:
+        return UtilityInSession(organisation=name, standing="too-few")
+    return UtilityInSession(organisation=name, standing="awaited" if is_joining else "absent")
 
 
 def _iterations(reader: Reader, record: SessionRecord) -> list[Iteration]:

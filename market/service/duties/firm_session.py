@@ -41,7 +41,7 @@ AT_FAULT: Final = f"{FELL_OUT} by withdrawing, or because the hosted agent could
 
 
 class SessionAwaited(WattloomError):
-    """A failed session still locks its homes' collateral and connections, so a new one cannot begin yet."""
+    """A session cannot begin yet: a failed one still locks its homes' money, or a joint one opens later."""
 
 
 @dataclass(slots=True)

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import timedelta
 from typing import Final
 
 import numpy as np
@@ -13,6 +13,7 @@ from chaincode.api.versions import MASKING_IN_CIRCLES
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
 from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS, CircleSeat, Fate, OpenCircles
+from chaincode.transactive.joint_terms import LONGEST_SESSION_S, LONGEST_STEP_S
 from chaincode.transactive.masked_records import (
     MAX_AGENTS,
     MAX_MASKED_HOMES,
@@ -22,6 +23,7 @@ from chaincode.transactive.masked_records import (
     is_of_low_order,
 )
 from chaincode.transactive.records import Phase
+from chaincode.transactive.terms import Terms
 from market.grid.limits import read_limits
 from market.homes.checks import FloatArray
 from market.homes.home import Home
@@ -34,14 +36,11 @@ from market.transactive.hosted_plan import Beginning, begin
 from market.transactive.participant import Participant
 from market.transactive.sessions import circle_seats, open_masked
 from market.transactive.terms import masked_terms
-from market.transactive.waiting import until_ended
+from market.transactive.waiting import Deadline, until_ended
 from market.units import NANO, WH_PER_KWH
 
 WITHIN_S: Final = 600
 """Time limit for a session's iterations, s; the service's other duties wait for the session."""
-
-LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
-"""Upper limits on an accelerated test ledger, s; all steps must fit between noon and midnight."""
 
 PATIENCE_S: Final = 20.0
 """Real time that agents in other processes get for a step before a replay's clock jumps past it, s."""
@@ -87,17 +86,8 @@ async def plan_day(
     left_out, agents = agents[most:], agents[:most]
     hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]
     homes = sorted([*agents, *(party(home.home_id) for home in hosted)])
-
-    async def pass_deadline(deadline_s: int) -> None:
-        await asyncio.sleep(PATIENCE_S)
-        await market.clock.wait_until(deadline_s + 1)
-
     if not market.records.day_plans(period.slot_start_s):  # else they were stored just before a crash
-        start_price = await _yesterdays_prices(market, day, period)
-        slots = market.slots_of(day)
-        terms = masked_terms(
-            market.tariffs(slots)[0], slots, homes=len(homes), start_price_per_kwh=start_price
-        )
+        slots, terms = market.slots_of(day), await first_terms(market, period, homes=len(homes))
         start, many, trading = (
             Beginning(terms),
             ManyHomes(hosted, failed={} if failed is None else failed) if hosted else None,
@@ -127,16 +117,10 @@ async def plan_day(
         )
         await open_masked(coordinator, opening)
         if many is not None:
-            host = Participant(
-                coordinator, party("coordinator"), _Memory(market.records), pass_deadline=pass_deadline
-            )
-            planned = await host.run(session_id, many, **start.plans_kwh)
-            market.records.put_day_plans(
-                period.slot_start_s, *planned.by_home(each.home_id for each in hosted)
-            )
-    view = await until_ended(coordinator, session_id, pass_deadline=pass_deadline)
+            await answer_for_hosted(market, session_id, many, start)
+    view = await until_ended(coordinator, session_id, pass_deadline=passing_deadlines(market))
     seats = await circle_seats(coordinator, session_id) if in_circles else []
-    notes = _describe(view, seats)
+    notes = describe(view, seats)
     if left_out:
         notes += [f"a session takes {most} agents at home: {len(left_out)} more only follow the price"]
     if beyond:
@@ -144,9 +128,40 @@ async def plan_day(
     return "; ".join(notes)
 
 
-async def _yesterdays_prices(market: Market, day: date, period: Period) -> FloatArray:
+async def first_terms(market: Market, period: Period, *, homes: int) -> Terms:
+    """Return the terms of a day's session under the utility's tariff, starting from yesterday's prices."""
+    day = market.day(period.slot_start_s)
+    slots, start_price = (
+        market.slots_of(day),
+        start_prices(period, await market.period(day - timedelta(days=1))),
+    )
+    return masked_terms(market.tariffs(slots)[0], slots, homes=homes, start_price_per_kwh=start_price)
+
+
+async def answer_for_hosted(market: Market, session_id: str, homes: ManyHomes, start: Beginning) -> None:
+    """Take part in a session for the hosted homes until it has ended, and store their plans."""
+    coordinator, party_id = market.member("coordinator"), market.town.party("coordinator")
+    host = Participant(
+        coordinator, party_id, _Memory(market.records), pass_deadline=passing_deadlines(market)
+    )
+    planned = await host.run(session_id, homes, **start.plans_kwh)
+    by_home = planned.by_home(each.home_id for each in homes.homes)
+    market.records.put_day_plans(start.terms.slot_start_s, *by_home)
+
+
+def passing_deadlines(market: Market) -> Deadline:
+    """Return the callback that lets a replay's clock pass a deadline while others are awaited."""
+
+    async def pass_deadline(deadline_s: int) -> None:
+        await asyncio.sleep(PATIENCE_S)
+        await market.clock.wait_until(deadline_s + 1)
+
+    return pass_deadline
+
+
+def start_prices(period: Period, before: Period | None) -> FloatArray:
     """Return start prices, (T,) $/kWh: yesterday's dual price, clipped to the tariff, or the middle price."""
-    prices, before = prices_of(period), await market.period(day - timedelta(days=1))
+    prices = prices_of(period)
     start = np.array([price.inside for price in prices])
     if before is not None and before.plan_nano_per_wh:
         known = np.array(before.plan_nano_per_wh.values)
@@ -155,7 +170,8 @@ async def _yesterdays_prices(market: Market, day: date, period: Period) -> Float
     return np.asarray(start * WH_PER_KWH / NANO)
 
 
-def _describe(view: MaskedView, seats: Sequence[CircleSeat] = ()) -> list[str]:
+def describe(view: MaskedView, seats: Sequence[CircleSeat] = ()) -> list[str]:
+    """Return notes on a session that has ended: first its result, and then who was left out."""
     progress, masking, host = view.progress, view.masking, view.session.coordinator
     counted = [each.party_id for each in seats if each.fate is Fate.COUNTED]
     if progress.phase is Phase.VOID:
@@ -172,7 +188,7 @@ def _describe(view: MaskedView, seats: Sequence[CircleSeat] = ()) -> list[str]:
             notes += [
                 f"{agents} of them by masked decisions of their own, in {progress.iteration} iterations"
             ]
-        if agents and not progress.converged:
+        if (agents or seats) and not progress.converged:
             notes += ["plans have not converged, so their price may be poor"]
     too_few = [each.party_id for each in seats if each.fate is Fate.TOO_FEW]
     if host in too_few:

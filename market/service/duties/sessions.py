@@ -8,6 +8,8 @@ from typing import Final
 
 from chaincode.api import Mandate, Page
 from chaincode.api.errors import UnknownFunction
+from chaincode.metering.joint_records import Community
+from chaincode.metering.records import Period
 from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
 from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form
 from identity.errors import KeyFileError
@@ -19,6 +21,7 @@ from market.homes.home import Home
 from market.homes.isolation import faults_of
 from market.homes.many_homes import BATCH, is_fixed
 from market.service.duties.firm_session import TOO_FEW, require_ended, trade_firmly
+from market.service.duties.joint_session import PlansAlone, community_to_plan_with, plan_jointly
 from market.service.duties.masked_session import plan_day
 from market.service.duties.settlement_mode import plans_only
 from market.service.health.moment import some_of
@@ -54,8 +57,10 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     if period is None:
         return NOTHING_KNOWN
     metered = plans_only(market.settings.trading, period)
+    # Either may have to wait, so both come before the costly forecasts and solves.
+    community = await community_to_plan_with(market, period) if metered else None
     if not metered:
-        await require_ended(market, slots.start)  # check this first, before the costly forecasts and solves
+        await require_ended(market, slots.start)
     willing = [each for each in market.homes if each.is_hosted and each.trades_on(day)]
     if not metered and len(willing) > (most := min(MAX_HOMES, MAX_NUMBERS[Form.EXCHANGE] // len(slots))):
         return (
@@ -79,18 +84,37 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     if any(each.home not in left_out for each in trading) and not unlimited:
         if len(at_home) < 2:
             return NOTHING_KNOWN
-        return await plan_day(market, period, [], at_home)
+        return await _plan(market, period, community, [], at_home, left_out)
     homes = [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
     # Not needed with ADMM, because nobody loses at clearing prices.
     if not metered and market.settings.trading.coordination != "admm":
         homes = list(map(without_grid_resale, homes))
     left_out |= await _unsolvable(homes, metered=metered)
     homes = [each for each in homes if each.home_id not in left_out]
-    if len(homes) + len(at_home) < 2:
-        return TOO_FEW
     if metered:
-        return await plan_day(market, period, homes, at_home, left_out)
-    return await trade_firmly(market, period, homes, left_out, mandates)
+        return await _plan(market, period, community, homes, at_home, left_out)
+    return TOO_FEW if len(homes) < 2 else await trade_firmly(market, period, homes, left_out, mandates)
+
+
+async def _plan(
+    market: Market,
+    period: Period,
+    community: Community | None,
+    hosted: Sequence[Home],
+    at_home: Sequence[str],
+    failed: dict[str, str],
+) -> str:
+    """Plan in the community's joint session if that is possible, and otherwise in the utility's own."""
+    notes = []
+    if community is not None:
+        try:
+            return await plan_jointly(market, period, community, hosted, at_home, failed)
+        except PlansAlone as reason:
+            notes.append(str(reason))
+    is_too_few = len(hosted) + len(at_home) < 2
+    return "; ".join(
+        [TOO_FEW if is_too_few else await plan_day(market, period, hosted, at_home, failed), *notes]
+    )
 
 
 async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]:

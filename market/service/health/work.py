@@ -14,6 +14,7 @@ from market.service.health.moment import CheckMoment, some_of
 from market.town.agenda import (
     BILL_WITHIN,
     INCOMPLETE,
+    JOINT_SESSION_WAITS,
     NEXT_SESSION_WAITS,
     SESSION_WAITS,
     TOO_LATE,
@@ -114,7 +115,7 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
         each
         for each in records.entries(WAITS, from_s=since_s - OPEN_DAYS * DAY_S)
         if each.note != UNDER_WAY
-        and not each.note.startswith(NEXT_SESSION_WAITS)
+        and not each.note.startswith((NEXT_SESSION_WAITS, JOINT_SESSION_WAITS))
         and (each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited)
     ]
     by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}

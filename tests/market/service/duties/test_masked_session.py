@@ -242,7 +242,7 @@ async def test_hosted_homes_plan_on_beside_noise_and_the_operator_sees_who_fell_
                 identity=market.town.member("auditor"),
                 clock=market.clock.seconds,
             ) as client:
-                return market_day._uncounted(client, market.town.session_of(FIRST))
+                return market_day._uncounted(client, market.town.session_of(FIRST), "town")
 
         listed = await asyncio.to_thread(on_the_console)
         assert [(each.party_id, each.fate, each.round) for each in listed] == [
