@@ -121,6 +121,9 @@ It forfeits the rest to its utility.
 JOINT_COMMUNITIES: Final = 4
 """Utilities can sign a charter, under which their homes plan and share energy as one community."""
 
+LOG_HEADS: Final = 4
+"""An organisation can record the head of its change log in `registry`."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -4,7 +4,8 @@ Organisations and manufacturers are added by `governance`.
 """
 
 from chaincode.api import Contract
-from chaincode.registry import agents, clients, homes, meter_registration, organisations
+from chaincode.api.versions import LOG_HEADS
+from chaincode.registry import agents, change_logs, clients, homes, meter_registration, organisations
 
 registry = Contract("registry", summary="Organisations, clients, homes, manufacturers and meters.")
 
@@ -29,3 +30,5 @@ registry.query(roles=["registrar", "auditor"])(homes.list_homes)
 registry.query(roles=["registrar", "auditor"])(meter_registration.read_meter)
 registry.query()(meter_registration.find_announced)
 registry.query()(homes.read_home_meter)
+registry.transaction(roles=["registrar"], since=LOG_HEADS)(change_logs.record_log_head)
+registry.query(roles=["registrar", "auditor"], since=LOG_HEADS)(change_logs.list_log_heads)

@@ -82,3 +82,8 @@ def former_home(party_id: str) -> str:
 def former_authority(organisation: str, certificate_id: str) -> str:
     """`former_authority/<organisation>/<SHA-256>`: a CA certificate that has been replaced."""
     return keys.join("former_authority", organisation, certificate_id)
+
+
+def log_head(organisation: str, hour: int) -> str:
+    """`log_head/<organisation>/<hour since 1970>`: the head of an organisation's change log."""
+    return keys.join("log_head", organisation, f"{hour:07d}")

@@ -21,6 +21,7 @@ from market.backup.lost_invoices import Resumed
 from market.backup.verifying import problems_of
 from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
+from market.office.change_log import log_restore
 from market.portal.people.accounts import Accounts
 from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.town.folder import PAIRING, SETTINGS, Town
@@ -102,6 +103,10 @@ def restore(
         town, missed = Town(scratch), None
         _require_possible(town, facts, wishes)
         _require_gone(town, facts)
+        with closing(
+            town.records()
+        ) as records:  # before any other entry, because it tells where the log resumes
+            log_restore(town, records, facts.made_at_s)
         if not facts.is_solo:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)

@@ -24,6 +24,7 @@ from identity.errors import IdentityError
 from identity.service.folder import MANUFACTURERS
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
+from market.billing.invoicing.issued import IssuedInvoice
 from market.households.household import Household
 from market.local_time import local_time
 from market.office import change_notices, second_person
@@ -47,6 +48,8 @@ from market.town.records.changes import Transaction
 from market.units import money
 
 Texts = Mapping[str, str]
+
+SERVICE: Final = ChangeAuthor(ChangeWay.SERVICE)
 
 DAYS: Final = ("since", "until")
 """The fields of `customers.yaml` that also count for a customer of the records."""
@@ -160,6 +163,19 @@ def log_bank_work(
     """Log what a clerk has booked or ordered for some invoices. For `account`, see `author_of`."""
     texts = {"action": action, "invoices": ", ".join(map(str, numbers)), **more}
     log_action(records, author_of(account), ChangeSubject.BANK, "", {}, texts)
+
+
+def log_invoice_run(records: Records, by: ChangeAuthor, new: Sequence[IssuedInvoice]) -> None:
+    """Log the invoices that a run is about to write. After a crash, the next run logs the rest again."""
+    numbers = "-".join(map(str, sorted({new[0].number, new[-1].number})))
+    texts = {"invoices": numbers, "amount": money(sum(each.asked_cents for each in new))}
+    log_action(records, by, ChangeSubject.INVOICE_RUN, "", {}, texts)
+
+
+def log_restore(town: Town, records: Records, made_at_s: int) -> None:
+    """Log that a command has restored a backup. The entries that followed that backup are lost."""
+    texts = {"backup_made": f"{local_time(made_at_s, town.settings.zone):%Y-%m-%d %H:%M}"}
+    log_action(records, command_user(), ChangeSubject.RESTORE, "", {}, texts)
 
 
 def log_invitations(records: Records, by: ChangeAuthor, homes: Iterable[str], way: str, **more: str) -> None:

@@ -13,9 +13,11 @@ from market.billing.invoicing.numbering import InvoicesHeld
 from market.billing.letters.outbox import MailBusy, Mailing, MailState
 from market.office.change_log import follow_files
 from market.office.change_notices import send_notices
+from market.office.log_verification import HeadRecorder
 from market.office.mailing import GIVE_UP_AFTER_S, RETRY_AFTER_S, PostRoom, mailings_of
 from market.service.health.moment import some_of
 from market.service.market import Market
+from network.client import ClientError
 from wattloom.health import Check, Concern, Part, State
 from wattloom.logs import log
 from wattloom.supervision import Supervisor, Task
@@ -54,15 +56,20 @@ CHANGES: Final = Task(
 
 
 async def keep_logging(market: Market, tasks: Supervisor) -> None:
-    """Log edits of files and send the notices of changes, every `CHANGES_S` until cancelled."""
+    """Log edits of files, send the notices of changes, and record the log's head, until cancelled."""
+    recorder = HeadRecorder(market.records, market.settings.organisation)
 
     def look() -> None:
         with suppress(DBAPIError):  # the records have a check of their own
             follow_files(market.town, market.records)
             send_notices(market.town, market.records, now_s=int(time.time()))
 
+    async def record() -> None:
+        with suppress(DBAPIError, ClientError):  # the records and the ledger have checks of their own
+            await recorder.record_if_due(market.member("registrar"), int(market.clock.seconds()))
+
     await asyncio.sleep(CHANGES_S)  # a start has more urgent work
-    await tasks.repeat(CHANGES, lambda: asyncio.to_thread(look), every_s=CHANGES_S)
+    await tasks.repeat(CHANGES, lambda: asyncio.gather(asyncio.to_thread(look), record()), every_s=CHANGES_S)
 
 
 def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:

@@ -1,20 +1,24 @@
-"""`wattloom market changes`: the log of changes, with approvals of IBANs and letters to customers."""
+"""`wattloom market changes` and `verify-log`: the log of changes, its approvals and its notices."""
 
+import asyncio
 from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from chaincode.registry.change_logs import RecordedLogHead
 from identity import files
 from market.commands.market.customers import Folder, Semicolons
 from market.local_time import local_time
-from market.office import change_notices, second_person
+from market.office import change_notices, log_verification, second_person
 from market.office.cells import printable, spelled_out
 from market.office.change_log import command_user
 from market.office.changes_list import ChangesList, is_known, list_changes
 from market.town.folder import Town
+from market.town.ledger import endpoint_of
 from market.town.records.change_log import FieldChange
+from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_table, warn
 
 
@@ -67,6 +71,43 @@ def changes(
         show_json(found)
     else:
         _show(town, found)
+
+
+def verify_log(folder: Folder, as_json: AsJson = False) -> None:
+    """Check the change log against its hashes, and against the hashes that the ledger has recorded.
+
+    The exit code is 1 if the log has been tampered with, or the ledger cannot be asked.
+    """
+    town, problem = Town(folder), ""
+    try:
+        heads = asyncio.run(_read_heads(town))
+    except ClientError as error:
+        heads, problem = [], f"the hashes fit each other, but the ledger cannot be asked: {error}"
+    with closing(town.records()) as records:
+        try:
+            found = log_verification.verify_log(records, heads or [])
+        except log_verification.LogTampered as tampered:
+            fail(str(tampered), exit_code=1)
+    if problem:
+        fail(f"{problem}; see that the market runs", exit_code=1)
+    for number in found.lossy_restores:
+        warn(f"entries were lost by the restore in entry {number}; make sure that this restore took place")
+    if heads is None:
+        warn("the ledger's rules cannot record the log yet; its members must vote for newer rules")
+    if as_json:
+        show_json(found)
+        return
+    typer.echo(f"all {found.entries} entries fit their hashes; erased with their homes: {found.erased}")
+    if found.on_ledger:
+        recorded = local_time(found.recorded_s, town.settings.zone)
+        typer.echo(f"the ledger has confirmed entries 1 to {found.on_ledger} since {recorded:%Y-%m-%d %H:%M}")
+    if found.on_ledger < found.entries:
+        typer.echo(f"the entries from {found.on_ledger + 1} on are not on the ledger yet")
+
+
+async def _read_heads(town: Town) -> list[RecordedLogHead] | None:
+    async with endpoint_of(town).client(town.member("auditor")) as auditor:
+        return await log_verification.read_heads(auditor, town.settings.organisation)
 
 
 def _show(town: Town, found: ChangesList) -> None:

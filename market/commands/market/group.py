@@ -18,7 +18,7 @@ _COMMANDS_IN: Final = {
     "backup": "backup backup-key verify-backup restore resume-invoices renew-keys replace-key",
     "bank": "statement assign set-aside arrears mark-paid write-off collect-again refund",
     "bank_files": "bank-files bookkeeping",
-    "changes": "changes",
+    "changes": "changes verify-log",
     "charters": "charters propose-charter sign-charter leave-charter",
     "customers": "import-homes export-homes homes customer invite-homes",
     "demo": "demo",
@@ -62,7 +62,7 @@ PANELS: Final[Panels] = {
     "Homes and people": (
         *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
         *("move", "change-meter", "invite", "invite-homes", "users", "remove-user", "withdraw-link"),
-        "changes",
+        *("changes", "verify-log"),
     ),
     "Certified meters": ("trust-manufacturer", "enrol-meter", "meter-settings", "meters", "revoke-meter"),
     "Invoices and the bank": ("invoices", "bank-files", "bookkeeping", "utilities"),

@@ -57,11 +57,13 @@ class _PortalRequest(_Request, frozen=True, tag=True):
     Fields
     ------
     simulated_s : the time of a simulation when the job starts, Unix seconds; None in a live market
+    account : the clerk, for the change log
     """
 
     job: Job
     lock_fd: int
     simulated_s: float | None
+    account: str
 
 
 class _Answer(msgspec.Struct, frozen=True):
@@ -75,7 +77,7 @@ _job_processes: Final[set[subprocess.Popen[bytes]]] = set()
 """Children of `start_job`. A child ends when its standard input closes, so the pipe must stay referenced."""
 
 
-def start_job(town: Town, ledger: Endpoint, *, is_preview: bool, wait_s: float) -> None:
+def start_job(town: Town, ledger: Endpoint, *, is_preview: bool, wait_s: float, account: str = "") -> None:
     """Start a clerk's run or preview, and wait at most `wait_s` for its end; `latest_job` has its state.
 
     Raises
@@ -88,7 +90,7 @@ def start_job(town: Town, ledger: Endpoint, *, is_preview: bool, wait_s: float) 
     with lock:  # the child's copy of the descriptor keeps it locked
         save_job(town.path, job)
         simulated_s = None if ledger.clock is time.time else ledger.clock()
-        request = _PortalRequest(str(town.path), ledger.addresses, job, lock.fileno(), simulated_s)
+        request = _PortalRequest(str(town.path), ledger.addresses, job, lock.fileno(), simulated_s, account)
         process = subprocess.Popen(  # noqa: S603 - our own module
             _command(request), stdin=subprocess.PIPE, pass_fds=[lock.fileno()], start_new_session=True
         )
@@ -185,7 +187,13 @@ async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> RunRepo
         progress = progress_saver(town, request.job)
         is_preview, drafts = request.job.is_preview, partial(keep_drafts, town)
         return await clerks_run(
-            town, records, ledger, is_preview=is_preview, progress=progress, drafts=drafts
+            town,
+            records,
+            ledger,
+            is_preview=is_preview,
+            progress=progress,
+            drafts=drafts,
+            account=request.account,
         )
 
 

@@ -20,7 +20,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import note_written, require_resumed, writing
 from market.endpoint import Endpoint
-from market.office.change_log import follow_files
+from market.office.change_log import SERVICE, author_of, follow_files, log_invoice_run
 from market.office.customers import customers_of
 from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.months import (
@@ -41,6 +41,7 @@ from market.office.waiting_days import bill_waiting_days
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.records.change_log import ChangeAuthor
 from wattloom.health import reason_of
 from wattloom.logs import log
 
@@ -56,8 +57,12 @@ async def clerks_run(
     is_preview: bool,
     progress: Progress = lambda *_: None,
     drafts: Drafts = lambda _: None,
+    account: str = "",
 ) -> RunReport:
-    """Preview or write a run for a clerk, and note a written one in the journal; raises as `write_run`."""
+    """Preview or write a run for a clerk, and note a written one in the journal; raises as `write_run`.
+
+    The change log names the portal's `account`, or else the user of this process.
+    """
     last = records.last_entry()
     now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
     if last is not None and town.is_simulated and town.settings.ledger.gateways:
@@ -68,7 +73,7 @@ async def clerks_run(
         office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
         if is_preview:
             return await preview_run(office, progress=progress, drafts=drafts)
-        run = await write_run(office, progress=progress)
+        run = await write_run(office, progress=progress, by=author_of(account))
     try:
         note_run(records, run.duty_result())
     except OperationalError as error:
@@ -89,7 +94,11 @@ async def preview_run(
 
 
 async def write_run(
-    office: Office, *, through: date | None = None, progress: Progress = lambda *_: None
+    office: Office,
+    *,
+    through: date | None = None,
+    progress: Progress = lambda *_: None,
+    by: ChangeAuthor = SERVICE,
 ) -> RunReport:
     """Write all new invoices up to the month that begins on `through`; by default, up to last month.
 
@@ -132,6 +141,7 @@ async def write_run(
         keep_run(town, replace(plan.run, is_finished=False, open_months=months, bank_files=names))
         if plan.new:
             note_last_invoice(town, office.records, plan.new[-1].issued.number)
+            log_invoice_run(office.records, by, [each.issued for each in plan.new])
         # (3) Write them in the order of their numbers, then the bank's files.
         for done, new in enumerate(plan.new):
             progress(True, done, len(plan.new))

@@ -179,6 +179,9 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.REQUEST: gettext("Approval requested"),
         ChangeSubject.DECISION: gettext("Request decided"),
         ChangeSubject.TOKEN: gettext("API token"),
+        ChangeSubject.INVOICE_RUN: gettext("Invoice run"),
+        ChangeSubject.RESTORE: gettext("Backup restored"),
+        ChangeSubject.ERASED: gettext("Data erased"),
         ChangeSubject.GRID: gettext("For the grid operator"),
     }
 
@@ -215,5 +218,6 @@ def _ways() -> dict[ChangeWay, str]:
         ChangeWay.FILE: gettext("by file"),
         ChangeWay.TOKEN: gettext("with the API token"),
         ChangeWay.SIGN_ON: gettext("by single sign-on"),
+        ChangeWay.SERVICE: gettext("by the market itself"),
         ChangeWay.LINK: gettext("by an invitation's link"),
     }

@@ -205,6 +205,7 @@ def column_name(column: str) -> str:
         "paid_by": gettext("Paid by"),
         "month": gettext("Month"),
         "role": gettext("Role"),
+        "backup_made": gettext("Backup made on"),
         "token": gettext("API token"),
         "request": gettext("Request"),
         "decision": gettext("Decision"),

@@ -34,7 +34,7 @@ from market.office.waiting_days import ask_for_bills, waiting_days
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
 from market.portal.refusals import translated
@@ -116,7 +116,9 @@ def start() -> ResponseReturnValue:
         if not is_preview and (job is None or job.preview is None or is_outdated):
             raise ConsoleError(gettext("This preview is out of date. Make a new one."), 409)
         try:
-            start_job(portal.town, portal.ledger(), is_preview=is_preview, wait_s=WAIT_S)
+            start_job(
+                portal.town, portal.ledger(), is_preview=is_preview, wait_s=WAIT_S, account=the_account().name
+            )
         except InvoicesBusy:
             raise ConsoleError(
                 gettext("Somebody else has just started a run. Wait until it ends."), 409

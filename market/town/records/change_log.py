@@ -1,14 +1,19 @@
-"""The change log in the records. Entries are never deleted, but erasing a home removes their texts."""
+"""The change log in the records. Entries are never deleted, but erasing a home removes their texts.
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+`log_chain` has the hashes that show any other change.
+"""
+
+import time
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import date
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import Connection, Table, delete, func, insert, select, update
+from sqlalchemy import Connection, Row, Table, delete, func, insert, select, update
 
+from market.town.records.log_chain import BEFORE_FIRST, Seal, seal
 from market.town.records.tables import approval_requests, change_log, change_notices, put_rows, seen_in_files
 
 _encode, _decode = msgspec.json.encode, msgspec.json.decode
@@ -22,6 +27,8 @@ class ChangeWay(StrEnum):
     FILE = "file"
     LINK = "link"
     """By whoever holds a home's invitation."""
+    SERVICE = "service"
+    """By the market itself, at the time that its settings give."""
     SIGN_ON = "sign-on"
     """By a person's groups at the OpenID Connect provider."""
     TOKEN = "token"  # noqa: S105 - no secret
@@ -61,6 +68,9 @@ class ChangeSubject(StrEnum):
     PERMISSIONS = "permissions"
     REQUEST = "request"
     DECISION = "decision"
+    INVOICE_RUN = "invoice-run"
+    RESTORE = "restore"
+    ERASED = "erased"
     TOKEN = "token"  # noqa: S105 - no secret
     SHARING = "sharing"
     """Used only to store the sharing key's last seen content. Its changes are logged under `TARIFF`."""
@@ -147,6 +157,16 @@ also kept.
 UNSENT: Final = (NoticeState.TO_MAIL, NoticeState.TO_POST)
 
 
+class SealedRow(NamedTuple):
+    """A row of the log as it is stored."""
+
+    number: int
+    home: str
+    entry: bytes
+    unapproved_iban: str
+    seal: Seal
+
+
 class ChangeLog:
     """The log's tables within one transaction."""
 
@@ -155,12 +175,19 @@ class ChangeLog:
 
     def add(self, entries: Sequence[LoggedChange]) -> list[LoggedChange]:
         """Append entries, and return them with their numbers."""
-        numbered = [replace(each, number=n) for n, each in enumerate(entries, self._next(change_log))]
-        rows = [
-            {"number": it.number, "home": it.home, "unapproved_iban": it.unapproved_iban}
-            | {"entry": _encode(it)}
-            for it in numbered
-        ]
+        last, rows = self.last_row(), []
+        numbered = [replace(each, number=n) for n, each in enumerate(entries, last.number + 1 if last else 1)]
+        previous = last.seal.digest if last else BEFORE_FIRST
+        for it in numbered:
+            sealed = seal(previous, entry := _encode(it), erased_form(entry))
+            row = {
+                "number": it.number,
+                "home": it.home,
+                "unapproved_iban": it.unapproved_iban,
+                "entry": entry,
+            }
+            rows.append(row | sealed._asdict())
+            previous = sealed.digest
         if rows:
             self._connection.execute(insert(change_log), rows)
         return numbered
@@ -176,6 +203,17 @@ class ChangeLog:
             asked = asked.where(change_log.c.number < before)
         rows = self._connection.execute(asked)
         return [_entry(row.entry, row.unapproved_iban) for row in rows]
+
+    def sealed_rows(self) -> Iterator[SealedRow]:
+        """Yield all rows, the oldest first."""
+        return map(_sealed_row, self._connection.execute(select(change_log).order_by(change_log.c.number)))
+
+    def last_row(self) -> SealedRow | None:
+        """Return the newest row; None if the log is empty."""
+        row = self._connection.execute(
+            select(change_log).order_by(change_log.c.number.desc()).limit(1)
+        ).first()
+        return None if row is None else _sealed_row(row)
 
     def unapproved(self) -> list[LoggedChange]:
         """Return the entries whose IBAN lacks an approval, the oldest first."""
@@ -193,10 +231,13 @@ class ChangeLog:
 
         Otherwise a clerk could hide their own changes by having the home erased.
         """
-        for each in self.entries(home=home):
-            left = replace(each, fields=tuple(map(_without_texts, each.fields)), unapproved_iban="")
-            own = update(change_log).where(change_log.c.number == each.number)
-            self._connection.execute(own.values(entry=_encode(left), unapproved_iban=""))
+        own = update(change_log).where(
+            change_log.c.home == home, change_log.c.entry != change_log.c.erased_entry
+        )
+        erasure = own.values(entry=change_log.c.erased_entry, salt=None, unapproved_iban="")
+        if self._connection.execute(erasure).rowcount:
+            by = ChangeAuthor(ChangeWay.SERVICE)
+            self.add([LoggedChange(at_s=int(time.time()), by=by, subject=ChangeSubject.ERASED, home=home)])
 
     def seen(self, subject: ChangeSubject) -> dict[str, dict[str, str]]:
         """Return a file's content at the last check, by home. Parts for no home have the empty name."""
@@ -244,6 +285,18 @@ class ChangeLog:
 
     def _next(self, table: Table) -> int:
         return int(self._connection.execute(select(func.max(table.c.number))).scalar() or 0) + 1
+
+
+def erased_form(entry: bytes) -> bytes:
+    """Return an encoded entry as the erasure of its home leaves it."""
+    whole = _decode(entry, type=LoggedChange)
+    return _encode(replace(whole, fields=tuple(map(_without_texts, whole.fields)), unapproved_iban=""))
+
+
+def _sealed_row(row: Row[Any]) -> SealedRow:
+    """Return a row; a missing hash becomes an empty one, which fits no entry."""
+    stored = Seal(row.erased_entry or b"", row.salt, row.entry_digest or b"", row.digest or b"")
+    return SealedRow(row.number, row.home, row.entry, row.unapproved_iban, stored)
 
 
 def _without_texts(field: FieldChange) -> FieldChange:

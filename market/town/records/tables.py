@@ -151,7 +151,8 @@ change_log = Table(
     Column("number", BigInteger, primary_key=True, autoincrement=False),
     Column("home", String(64), nullable=False),
     Column("entry", LargeBinary, nullable=False),
-    Column("unapproved_iban", String(64), nullable=False),  # emptied by an approval; nothing else changes
+    Column("unapproved_iban", String(64), nullable=False),  # emptied by an approval
+    *(Column(name, LargeBinary) for name in ("erased_entry", "salt", "entry_digest", "digest")),  # a `Seal`
     Index(None, "home"),
 )
 seen_in_files = Table(

@@ -13,6 +13,7 @@ from sqlalchemy.exc import InternalError
 from market.backup import databases
 from market.backup.taking import back_up
 from market.households.household import Household
+from market.office.log_verification import verify_log
 from market.portal.people.accounts import Accounts, Role
 from market.town.folder import Town
 from market.town.records import Records
@@ -30,6 +31,8 @@ NAMES = ("records", "views", "accounts")
 
 def dump(file):
     with closing(sqlite3.connect(file)) as database:
+        if file.name == "records.db":  # each restore adds its own entry to the log
+            database.execute("DELETE FROM change_log WHERE CAST(entry AS TEXT) LIKE '%backup_made%'")
         return sorted(line for line in database.iterdump() if line.startswith("INSERT"))
 
 
@@ -44,6 +47,7 @@ async def test_every_row_goes_from_sqlite_to_postgresql_and_back(lost, postgres,
         assert dump(back.path / f"{name}.db") == dump(plain.path / f"{name}.db")
         assert len(dump(back.path / f"{name}.db")) > 2
     async with opened(served) as market:
+        assert verify_log(market.records, []).entries > 1
         assert await invoices_of(market, date(2024, 7, 5)) == ("no invoices: nothing is new", lost.issued)
 
     empty = {name: postgres.new_database() for name in NAMES[:2]}

@@ -17,6 +17,7 @@ from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesHeld
 from market.households.household import Household
 from market.office.invoice_runs.report import last_run
+from market.office.log_verification import verify_log
 from market.office.moves import Move, move
 from market.portal.people.accounts import Accounts, Role
 from market.replay.holds import NODE, prepare_private_trades
@@ -48,6 +49,10 @@ async def test_all_comes_back_private_and_nothing_is_invoiced_twice(lost, tmp_pa
     async with opened(town) as market:
         assert (await bill_of(market, "ann")).amount_nano > 0
         assert await invoices_of(market, JULY) == ("no invoices: nothing is new", lost.issued)
+        with market.records.change_log() as log:
+            restore, run = log.entries(most=2)
+        assert (restore.subject, run.subject, run.fields[0].after) == ("restore", "invoice-run", "1-2")
+        assert verify_log(market.records, []).entries == restore.number
     assert bank_files(town) == ["debits-1-2.xml", "owed-1-2.json", "payouts-1-2.xml"]
 
 
@@ -195,16 +200,21 @@ def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_p
             accounts.invite(Role.STAFF, "", now_s=now_s),
             accounts.invite_once("bob", now_s=now_s, again_before_s=now_s),
         ]
+        accounts.tokens.issue("al", "crm", [], until_s=now_s + 60)
     (town.keys / "ann" / "pairing.json").write_text("{}")
     again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
     with closing(Accounts(again.accounts_url)) as accounts:
         assert [bool(accounts.invitation(each, now_s=now_s)) for each in codes] == [False, True, True]
-        assert accounts.sign_in("al", "four words in a row")
+        assert (bool(accounts.sign_in("al", "four words in a row")), accounts.tokens.all()) == (True, [])
         [for_staff] = [each.link_id for each in accounts.open_links(now_s=now_s) if not each.home]
     assert not (again.keys / "ann" / "pairing.json").exists()
     counts = [each.partition(";")[0] for each in outcome.notes]
-    assert counts[:2] == ["recovery links that have ended: 1", "open invitations: 2"]
-    assert counts[2:] == [f"links for staff or auditors that work, also if they were used since: {for_staff}"]
+    assert counts[:3] == [
+        "recovery links that have ended: 1",
+        "API tokens that have ended: 1",
+        "open invitations: 2",
+    ]
+    assert counts[3:] == [f"links for staff or auditors that work, also if they were used since: {for_staff}"]
 
 
 def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):

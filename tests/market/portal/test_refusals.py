@@ -44,11 +44,13 @@ NOT_COVERED = {
     "CellProblem",
     "DocumentRefused",
     "ChangeRefused",
+    "ApprovalRefused",
+    "LogTampered",
     "AssertionError",
     "TypeError",
     "RuntimeError",
 }
-"""Refusals that carry their sentence and values, and bugs."""
+"""Refusals that carry their sentence and values or reach no page, and bugs."""
 
 COMPOSED = (
     ", its name says X",

@@ -5,8 +5,7 @@ import csv
 import io
 import re
 import time
-from types import SimpleNamespace
-from unittest.mock import patch
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
@@ -188,7 +187,8 @@ def test_the_customer_is_told_of_a_guest_whom_no_resident_has_invited(staff, app
 @pytest.mark.long
 async def test_the_service_finds_an_edited_file_and_tells_the_customer(portal, town, tmp_path, monkeypatch):
     monkeypatch.setattr("market.service.mailing.CHANGES_S", 0.01)
-    market = SimpleNamespace(town=town, records=portal.records)
+    monkeypatch.setattr("market.service.mailing.HeadRecorder", lambda *_: AsyncMock())  # there is no ledger
+    market = Mock(town=town, records=portal.records, clock=Mock(seconds=time.time))
     with mail_server(town, tmp_path) as inbox:
         edit(town, "customers.yaml", OLD, NEW)
         async with running(keep_logging(market, Supervisor())):
