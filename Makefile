@@ -4,7 +4,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.locked
 
-.PHONY: help engine services demo serve reproduce test test-long soak check docs bench loadtest generate lock release clean
+.PHONY: help engine services demo serve reproduce test test-long soak check docs bench loadtest generate lock sbom release clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
@@ -73,7 +73,14 @@ lock: $(STAMP)  ## resolve requirements.lock again from pyproject.toml
 	$(BIN)/uv pip compile --universal --generate-hashes --no-emit-index-url --no-header --group dev --all-extras \
 	  -p 3.11 pyproject.toml -o requirements.lock
 
-release: engine services  ## record what this commit stores and offers, so that tests hold later ones to it
+sbom: $(STAMP)  ## write the software bill of materials, with the locked versions, to build/wattloom.cdx.json
+	@mkdir -p build
+	$(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --all-extras \
+	  -p 3.11 pyproject.toml -c requirements.lock -o build/runtime.txt
+	$(BIN)/uv tool run --quiet --python $(BIN)/python --from cyclonedx-bom==9.0.0 cyclonedx-py requirements build/runtime.txt \
+	  --pyproject pyproject.toml --output-reproducible -o build/wattloom.cdx.json
+
+release: sbom engine services  ## record what this commit stores and offers, so that tests hold later ones to it
 	$(BIN)/python -m tests.releases.add $$(git rev-parse --short=7 HEAD)
 
 clean:  ## remove what the targets above made

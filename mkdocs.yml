@@ -57,6 +57,8 @@ nav:
       - how-to/utility/bank.md
       - how-to/utility/communities.md
       - how-to/utility/portal.md
+      - how-to/utility/staff.md
+      - how-to/utility/api.md
       - how-to/utility/grid-limits.md
       - how-to/utility/consortium.md
       - how-to/utility/monitoring.md

@@ -138,7 +138,7 @@ def test_a_discount_a_percentage_and_a_shared_fee_are_billed_and_corrected_as_by
     assert confirm(staff, preview).status_code == 422, "a second click corrects nothing twice"
     assert not any("keeps the tariff" in each for each in invoice(town).warnings)
     assert invoiced_cents(town) == right
-    logged = staff.get("/office/changes.json").json["changes"][0]["fields"][0]
+    logged = staff.get("/office/changes.json").json["changes"][1]["fields"][0]  # the newest is the run
     assert (logged["before"], logged["after"]) == (
         "grid_prices cents_per_kwh: 29",
         "grid_prices cents_per_kwh: 26.625",

@@ -202,7 +202,8 @@ def test_meters_instalments_and_links_are_logged_and_erased_with_their_home(staf
     assert {"Jahr", "per Befehl", "carl"} <= set(shown_values(german))
     assert {"year", "command", "staff", "auditor", "home"}.isdisjoint(shown_values(german))
     portal.records.erase("ann")
-    left = logged(carl.get(f"{PAGE}.json").json)
+    *left, erasure = logged(carl.get(f"{PAGE}.json").json)
+    assert erasure == ("service", "", "erased", "ann", [])
     assert [each[:4] for each in left] == [each[:4] for each in logged(found.json)]
     assert {it[2] for each in left if each[3] == "ann" for it in each[4]} <= {"", "*", "command", "home"}
 
@@ -328,6 +329,7 @@ def test_an_erasure_leaves_who_did_what_and_the_amounts_but_nothing_personal(sta
         ("portal", "dora", "approval", "ann", [("iban", "", "*")]),
         ("portal", "carl", "customer", "ann", [("iban", "*", "*")]),
         ("portal", "carl", "document", "ann", [(column, "", text) for column, text in credit.items()]),
+        ("service", "", "erased", "ann", []),
     ]
     assert "-5000.00" in dora.get(PAGE, query_string={"home": "ann"}).text
     with portal.records.change_log() as log:
