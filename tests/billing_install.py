@@ -14,6 +14,7 @@ from typing import NamedTuple
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.fixed_dates import REPAIR_SLEEP
 from wattloom.ports import free_ports
 
 ROOT = Path(__file__).parent.parent
@@ -34,11 +35,12 @@ def billing_packages():
     return {name for name, _ in found}
 
 
-def install_billing(folder):
+def install_billing(folder, clock=None):
     """Make a virtual environment with this checkout and the extra; return the words of its `wattloom`.
 
     Its packages are links to those that run the tests, so this needs no package index and takes no time.
-    No other package can be imported there, not even by a child process.
+    No other package can be imported there, not even by a child process. With a `FixedDay` as its `clock`,
+    the installation runs on that day.
     """
     venv.create(folder, symlinks=True)
     packages = Path(sysconfig.get_path("purelib", "venv", {"base": folder}))
@@ -49,7 +51,11 @@ def install_billing(folder):
     (packages / "wattloom.pth").write_text(f"{ROOT}\n")
     for metadata in Path(sysconfig.get_path("purelib")).glob("wattloom-*.dist-info"):
         (packages / metadata.name).symlink_to(metadata)
-    return [folder / "bin" / "python", "-E", "-m", "wattloom"]
+    words = [folder / "bin" / "python", "-E", "-m", "wattloom"]
+    if clock is None:
+        return words
+    (packages / "faketime.pth").write_text(REPAIR_SLEEP)
+    return clock.command(*words)
 
 
 class Started(NamedTuple):

@@ -19,7 +19,7 @@ from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
 from market.tariffs.marketable import needs_rules_2, require_marketable
-from market.tariffs.mistakes import doubts, spot_unit_doubts
+from market.tariffs.mistakes import doubts, ends_soon, spot_unit_doubts
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import Tariff, TariffError
@@ -50,7 +50,17 @@ def list_tariffs(as_json: AsJson = False) -> None:
     if as_json:
         typer.echo(json.dumps({name: tariff.name for name, tariff in found.items()}, indent=2))
     else:
-        show_table(["name", "tariff"], [(name, tariff.name) for name, tariff in found.items()])
+        show_table(
+            ["name", "tariff", "last day"],
+            [(name, each.name, _last_day(each)) for name, each in found.items()],
+        )
+
+
+def _last_day(tariff: Tariff) -> str:
+    if tariff.valid_until is None:
+        return "none"
+    has_ended = tariff.valid_until < datetime.now(tariff.zone).date()
+    return f"{tariff.valid_until} (ended)" if has_ended else str(tariff.valid_until)
 
 
 @app.command()
@@ -90,6 +100,8 @@ def check(
         found.require_same_past(_read_earlier(replaces), until=datetime.now(found.zone).date())
     spot, spot_warnings = _check_spot(found)
     warnings = [*doubts(found), *spot_warnings]
+    if tariff in published_names():
+        warnings += ends_soon(found, datetime.now(found.zone).date())
     if found.spot is None and needs_rules_2(found):
         warnings.append(
             "at some times feed-in and the charges on neighbours' energy together are above the utility's "

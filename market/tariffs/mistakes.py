@@ -20,6 +20,9 @@ from wattloom.form import WrongField
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
 """Typical spot price, cents per kWh. For other currencies the tariff's fallback price is used."""
 
+WARNED_DAYS = 60
+"""Number of days before a tariff's end from which choosing it gives a warning."""
+
 
 def refuse_mistakes(tariff: Tariff) -> None:
     """Raise `WrongField` for the first entry that is certainly a mistake."""
@@ -68,6 +71,17 @@ def doubts(tariff: Tariff) -> list[str]:
     """Return warnings, each with a remedy, for entries that may be intended but are often mistakes."""
     found = [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
     return [*found, *no_prices(tariff)]
+
+
+def ends_soon(tariff: Tariff, today: date) -> list[str]:
+    """Return a warning if a tariff has ended, or ends within `WARNED_DAYS` days."""
+    last = tariff.valid_until
+    if last is None or (last - today).days > WARNED_DAYS:
+        return []
+    return [
+        f"the tariff {'ended' if last < today else 'ends'} on {last}, and no later day can be traded or "
+        "billed by it; enter the current prices in a tariff file, and move its valid_until"
+    ]
 
 
 def no_prices(tariff: Tariff) -> list[str]:

@@ -41,10 +41,10 @@ WORD = re.compile(
 
 
 class Clerk:
-    """A reader with a folder, two terminals and a browser's tab."""
+    """A reader with a folder, two terminals and a browser's tab. `market start` runs by `clock`, if given."""
 
-    def __init__(self, tab, folder):
-        self.tab, self.folder, self.said = tab, folder, ""
+    def __init__(self, tab, folder, clock=None):
+        self.tab, self.folder, self.clock, self.said = tab, folder, clock, ""
         self.log, self.server, self.link = folder / "practice.log", None, ""
         [self.port], self.stack, self.wattloom = free_ports(1), ExitStack(), None
         self.log.touch()
@@ -64,7 +64,7 @@ class Clerk:
         if words[1:3] == ["market", "practice"]:
             return self.start([*words[1:], "--address", f"127.0.0.1:{self.port}"], "sign in as")
         if words[1:3] == ["market", "start"]:
-            wattloom = install_billing(self.folder / "wattloom-env")
+            wattloom = install_billing(self.folder / "wattloom-env", self.clock)
             running = self.stack.enter_context(started(wattloom, self.folder / words[3], port=self.port))
             self.link, self.log, self.wattloom = running.link, running.log, wattloom
             return self.log.read_text("utf-8")

@@ -4,7 +4,9 @@ import re
 import subprocess
 import zipfile
 from contextlib import closing
+from datetime import date
 from decimal import Decimal
+from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
@@ -19,25 +21,38 @@ from market.town.folder import Town
 from tests.docs import recount
 from tests.docs.clerk import GERMAN, PART, WORD, Clerk
 from tests.docs.pages import ROOT
+from tests.fixed_dates import FixedDay
 from tests.market.portal.browsers import DESKTOP, running_chromium
 
 HOMES = [f"home000{number}" for number in (1, 2, 3, 4)]
+
+NEW_YEAR, AFTER_EASTER = date(2026, 1, 1), date(2026, 4, 7)
+"""Days on which the tutorials are followed. In the quarter before each of them, the clocks have changed."""
 
 
 def tutorial(name):
     return (ROOT / "docs" / "tutorials" / f"{name}.md").read_text("utf-8")
 
 
-def follow(name, folder, market, locale):
-    """Follow a tutorial; all invoices must then be paid, and no check may complain. Return their cents."""
+def require_healthy(folder):
+    complaints = [each for each in town_checks(Town(Path(folder))) if each.state != "ok"]
+    assert not [each for each in complaints if each.name != "disk"], complaints
+
+
+def follow(name, folder, market, locale, today):
+    """Follow a tutorial on a day; all invoices must then be paid, and no check may complain.
+
+    Returns the cents that each home was invoiced.
+    """
+    clock = FixedDay(today)
     with (
         running_chromium() as browser,
-        closing(Clerk(browser.new_page(**DESKTOP | {"locale": locale}), folder)) as clerk,
+        closing(Clerk(browser.new_page(**DESKTOP | {"locale": locale}), folder, clock)) as clerk,
     ):
         clerk.follow(tutorial(name))
     town = Town(folder / market)
     assert "error" not in clerk.log.read_text("utf-8")
-    assert [each for each in town_checks(town) if each.state != "ok" and each.name != "disk"] == []
+    clock.call(require_healthy, town.path)
     assert [each.open_cents for home in HOMES for each in open_items(town.invoices, home)] == [0] * 4
     header = re.search(r"```text\n(.*)", tutorial(name))[1]
     assert (folder / f"{market}-samples" / "members.csv").read_text("utf-8-sig").splitlines()[0] == header
@@ -52,7 +67,7 @@ def pdf_text(town, home):
 @pytest.mark.long
 @pytest.mark.timeout(1_200)
 def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_german(tmp_path):
-    invoiced = follow("austria.de", tmp_path, "eeg", "de-AT")
+    invoiced = follow("austria.de", tmp_path, "eeg", "de-AT", NEW_YEAR)
     sheet = CalamineWorkbook.from_path(tmp_path / "eeg-samples" / "report.xlsx").get_sheet_by_index(0)
     _, points, _, _, _, titles, *rows = sheet.to_python()
     cents, prices = dict.fromkeys(HOMES, 300), {"Eigendeckung": 12, "Erzeugung": -9, "Restüberschuss": 9}
@@ -69,7 +84,8 @@ def test_an_austrian_treasurer_gets_from_the_workbook_to_a_booked_statement_in_g
 @pytest.mark.long
 @pytest.mark.timeout(1_200)
 def test_a_swiss_treasurer_gets_from_a_quarter_of_sdat_files_to_a_booked_statement(tmp_path):
-    invoiced, cents = follow("switzerland", tmp_path, "vzev", "en-GB"), dict.fromkeys(HOMES, Decimal(600))
+    invoiced = follow("switzerland", tmp_path, "vzev", "en-GB", AFTER_EASTER)
+    cents = dict.fromkeys(HOMES, Decimal(600))
     with zipfile.ZipFile(tmp_path / "vzev-samples" / "sdat.zip") as archive:
         days = [ElementTree.fromstring(archive.read(name)) for name in archive.namelist()]
     for day in days:

@@ -54,7 +54,7 @@ TariffName = Annotated[
     str,
     typer.Option(
         "--tariff",
-        help="Tariff file or published tariff, such as de-leipzig-2026; see `wattloom tariff list`.",
+        help="Tariff file or published tariff, such as tariff.yaml; see `wattloom tariff list`.",
     ),
 ]
 KeyFile = Annotated[

@@ -2,7 +2,7 @@
 
 import shutil
 import time
-from datetime import date
+from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Annotated
 
@@ -13,10 +13,11 @@ from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.files import read_tariff, tariff_file
 from market.tariffs.history import require_clock
 from market.tariffs.marketable import require_marketable, require_shared_only
-from market.tariffs.mistakes import no_prices
-from market.town.countries import COUNTRIES
+from market.tariffs.mistakes import ends_soon, no_prices
+from market.tariffs.tariff import Tariff
+from market.town.countries import COUNTRIES, CountryProfile
 from market.town.folder import Town
-from market.town.membership import membership, remote_membership
+from market.town.membership import Membership, membership, remote_membership
 from market.town.new_market import first_settings, write_example_prices
 from network.client import ClientError
 from wattloom.terminal import fail, warn
@@ -34,7 +35,7 @@ def init(
     tariff: Annotated[
         str | None,
         typer.Option(
-            help="Tariff file or published tariff, such as at-upper-austria-2025; see `wattloom tariff "
+            help="Tariff file or published tariff, such as tariff.yaml; see `wattloom tariff "
             "list`. Default: an example tariff for you to edit."
         ),
     ] = None,
@@ -82,31 +83,16 @@ def init(
     ] = None,
 ) -> None:
     """Create a market: its settings, its keys, and its own ledger or a connection to a network."""
-    profile = None if country is None else COUNTRIES.get(country.upper())
-    if country is not None and profile is None:
-        fail(f"--country {country}: write {' or '.join(COUNTRIES)}; elsewhere, leave it out")
+    profile = _profile(country)
     if profile and (source := context.get_parameter_source("time_zone")) and source.name == "DEFAULT":
         time_zone = profile.time_zone
     official_split = official_split or (profile is not None and profile.is_official)
     place = None if network is None else membership(network, organisation)
     if gateway:
-        if gateway_ca is None or authority is None:
-            fail("--gateway needs --gateway-ca and --authority as well")
-        try:
-            place = remote_membership(authority, gateway, gateway_ca)
-        except ClientError as error:
-            fail(f"--gateway: {error}", exit_code=1)
+        place = _remote_membership(gateway, gateway_ca, authority)
         organisation = place.authority.organisation
-    stated = None if tariff is None else read_tariff(tariff)
-    if stated is not None:  # before anything is written
-        require_clock(stated, zone_named(time_zone))
-        require_marketable(stated)
-        if official_split:
-            require_shared_only(stated)
-        if profile and (stated.currency != profile.currency or stated.spot):
-            fail(f"--tariff {tariff}: name one in {profile.currency} without spot prices")
-        for doubt in () if official_split else no_prices(stated):
-            warn(doubt)
+    if tariff is not None:  # before anything is written
+        _check_tariff(tariff, time_zone, profile, official_split=official_split)
     text = first_settings(
         profile,
         is_official=official_split,
@@ -116,25 +102,66 @@ def init(
     )
     town = Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
+    if tariff is not None:
+        shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
     if town.mode.has_treasurer:
-        if tariff is not None:
-            shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
         write_example_prices(town, profile, has_tariff=tariff is not None)
         typer.echo(f"then run: wattloom market start {folder}")
         typer.echo("make your account, and enter the community, its prices and its members in the browser")
         return
     if tariff is None:
-        first = date(date.today().year, 1, 1)  # noqa: DTZ011 - any clock's year will do
-        assume_tariff(str(EXAMPLE_TARIFF), folder / "tariff.yaml", first, time_zone)
-        typer.echo(f"{folder / 'tariff.yaml'}: put your own prices in the place of the example's")
+        _write_example_tariff(folder, time_zone)
     else:
-        shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
-        typer.echo(f"{folder / 'tariff.yaml'}: see that it has all your prices, and how long it holds")
-    if stated is not None and stated.spot is not None:
-        if not stated.spot.is_url:
-            typer.echo(f"{folder / stated.spot.prices}: the market reads its spot prices here; deliver them")
-        elif stated.spot.token_file:
-            typer.echo(f"{folder / stated.spot.token_file}: put the token for the spot prices here")
+        _describe_tariff(folder, read_tariff(tariff))
     typer.echo(f"add homes:  wattloom market add-home {folder} NAME --meter NAME-IN-METER-FILES")
     typer.echo(f"or many:    wattloom market import-homes {folder} FILE")
     typer.echo(f"then start: wattloom market serve {folder}")
+
+
+def _profile(country: str | None) -> CountryProfile | None:
+    if country is None:
+        return None
+    if country.upper() not in COUNTRIES:
+        fail(f"--country {country}: write {' or '.join(COUNTRIES)}; elsewhere, leave it out")
+    return COUNTRIES[country.upper()]
+
+
+def _remote_membership(gateways: list[str], gateway_ca: Path | None, authority: Path | None) -> Membership:
+    if gateway_ca is None or authority is None:
+        fail("--gateway needs --gateway-ca and --authority as well")
+    try:
+        return remote_membership(authority, gateways, gateway_ca)
+    except ClientError as error:
+        fail(f"--gateway: {error}", exit_code=1)
+
+
+def _check_tariff(name: str, time_zone: str, profile: CountryProfile | None, *, official_split: bool) -> None:
+    """Refuse a tariff that the new market cannot use, and warn of one that is probably not intended."""
+    stated = read_tariff(name)
+    require_clock(stated, zone_named(time_zone))
+    require_marketable(stated)
+    if official_split:
+        require_shared_only(stated)
+    if profile and (stated.currency != profile.currency or stated.spot):
+        fail(f"--tariff {name}: name one in {profile.currency} without spot prices")
+    doubts = [] if official_split else no_prices(stated)
+    for doubt in (*doubts, *ends_soon(stated, datetime.now(stated.zone).date())):
+        warn(doubt)
+
+
+def _write_example_tariff(folder: Path, time_zone: str) -> None:
+    # It begins last year, so that a market that is created in January has prices for its first readings.
+    first = date(datetime.now(UTC).year - 1, 1, 1)
+    assume_tariff(str(EXAMPLE_TARIFF), folder / "tariff.yaml", first, time_zone)
+    typer.echo(f"{folder / 'tariff.yaml'}: put your own prices in the place of the example's")
+
+
+def _describe_tariff(folder: Path, stated: Tariff) -> None:
+    """Say what the operator must still check or deliver for a tariff."""
+    typer.echo(f"{folder / 'tariff.yaml'}: see that it has all your prices, and how long it holds")
+    if stated.spot is None:
+        return
+    if not stated.spot.is_url:
+        typer.echo(f"{folder / stated.spot.prices}: the market reads its spot prices here; deliver them")
+    elif stated.spot.token_file:
+        typer.echo(f"{folder / stated.spot.token_file}: put the token for the spot prices here")

@@ -6,7 +6,8 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from market.tariffs.files import PUBLISHED
+from market.tariffs.files import PUBLISHED, read_tariff
+from market.tariffs.mistakes import ends_soon
 from tests.market.commands.tariff_command import call
 from tests.market.tariffs.spot_samples import SPOT_TARIFF, document, time_series
 
@@ -29,6 +30,20 @@ def test_a_day_is_shown_from_each_change_of_price_to_the_next(tmp_path):
         ("06:00", "22:00", 24.08),
         ("22:00", "00:00", 14.08),
     ]
+
+
+def test_list_and_check_say_that_a_published_tariff_has_ended():
+    assert "2025-12-31 (ended)" in call("list").stdout
+    checked = call("check", "at-upper-austria-2025")
+    assert (checked.exit_code, "the tariff ended on 2025-12-31" in checked.stderr) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("today", "verb"), [(date(2026, 10, 31), None), (date(2026, 12, 31), "ends"), (date(2027, 1, 1), "ended")]
+)
+def test_the_end_of_a_tariff_is_reported_from_60_days_before(today, verb):
+    warnings = ends_soon(read_tariff("de-leipzig-2026"), today)
+    assert [each.split()[2] for each in warnings] == ([verb] if verb else [])
 
 
 def test_fixed_charges_are_shown_by_the_month_or_day_that_they_are_due_for():

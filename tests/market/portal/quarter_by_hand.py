@@ -1,6 +1,6 @@
 """A community's quarter, and what its members owe. This imports nothing of Wattloom."""
 
-from datetime import date, datetime, timedelta
+from datetime import date, timedelta
 from fractions import Fraction
 from math import floor
 
@@ -8,18 +8,10 @@ from tests.market.data.splits.samples import VIENNA, community
 
 DAY = timedelta(days=1)
 
+TODAY = date(2026, 1, 5)
+"""The treasurer bills the quarter that has just ended, in which the clocks went back."""
 
-def quarter_before_last():
-    """Return the first days of that quarter's months, and of the month after it.
-
-    The last quarter may have ended only yesterday, so the test would depend on the day on which it runs.
-    """
-    today = datetime.now(VIENNA).date()
-    end = 12 * today.year + (today.month - 1) // 3 * 3 - 3
-    return [date(month // 12, month % 12 + 1, 1) for month in range(end - 3, end + 1)]
-
-
-*MONTHS, END = quarter_before_last()
+MONTHS, END = [date(2025, month, 1) for month in (10, 11, 12)], date(2026, 1, 1)
 JOINS, LEAVES, CORRECTED_FROM = MONTHS[1] + 9 * DAY, MONTHS[2] + 19 * DAY, MONTHS[0] + 14 * DAY
 MEMBERS = {
     "Anna": (MONTHS[0], END),

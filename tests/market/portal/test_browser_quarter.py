@@ -9,6 +9,7 @@ from decimal import Decimal
 import pytest
 
 from tests.docs.clerk import Clerk
+from tests.fixed_dates import FixedDay
 from tests.market.data.splits.samples import point_id, write_workbook
 from tests.market.portal.browsers import DESKTOP, running_chromium
 from tests.market.portal.quarter_by_hand import (
@@ -16,6 +17,7 @@ from tests.market.portal.quarter_by_hand import (
     LEAVES,
     MEMBERS,
     MONTHS,
+    TODAY,
     by_hand,
     operators_values,
 )
@@ -89,7 +91,10 @@ def invoiced_cents(texts):
 @pytest.mark.timeout(1_200)
 def test_a_quarter_with_a_joiner_a_leaver_a_second_tariff_and_a_corrected_price(tmp_path):
     write_workbook(tmp_path / "report.xlsx", points := operators_values())
-    with running_chromium() as browser, closing(Clerk(browser.new_page(**DESKTOP), tmp_path)) as clerk:
+    with (
+        running_chromium() as browser,
+        closing(Clerk(browser.new_page(**DESKTOP), tmp_path, FixedDay(TODAY))) as clerk,
+    ):
         set_up(clerk)
         for name in MEMBERS:
             add_member(clerk, name)

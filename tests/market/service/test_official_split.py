@@ -1,15 +1,16 @@
-"""The commands and the service of a market that bills by the official split, in real time."""
+"""The commands and the service of a market that bills by the official split, on a running clock."""
 
 import asyncio
 import json
 from contextlib import closing, suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import date
+from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner
 
-from market.billing.invoicing.months import days_of, months_later
+from market.billing.invoicing.months import days_of
 from market.commands.market.main import app
 from market.office.invoice_runs.run import clerks_run
 from market.service.health.checks import town_checks
@@ -17,6 +18,7 @@ from market.service.hosting import SilentHouses
 from market.service.serving import serve_market
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
+from tests.fixed_dates import FixedDay
 from tests.market.data.splits.samples import community, report_csv
 from tests.market.office.official import UTILITY
 
@@ -26,8 +28,16 @@ def market(*arguments):
 
 
 @pytest.mark.long
-async def test_the_service_imports_files_bills_nothing_by_itself_and_may_rest(tmp_path):
-    folder, first = tmp_path / "eeg", months_later(datetime.now(UTC).date(), -2)
+def test_the_service_imports_files_bills_nothing_by_itself_and_may_rest(tmp_path):
+    FixedDay(date(2025, 5, 20)).call(run_march, tmp_path)
+
+
+def run_march(folder):
+    asyncio.run(import_and_bill(Path(folder), date(2025, 3, 1)))
+
+
+async def import_and_bill(tmp_path, first):
+    folder = tmp_path / "eeg"
     points = community(first, len(days_of(first)), consumers=(100,))
     assert market("init", folder, "--official-split").exit_code == 0
     settings = folder / "market.toml"

@@ -2,37 +2,27 @@
 
 import os
 from datetime import date, datetime, timedelta, timezone
-from pathlib import Path
 
-from tests.needs import missing
+from tests.fixed_dates import REPAIR_SLEEP, faketime_environment
 
 ZONE, DAY, LAST = timezone(timedelta(hours=1)), timedelta(days=1), date(2025, 5, 31)
 
-COMMANDS = """
-import shlex, sys, threading, time
-time.sleep = threading.Event().wait
+COMMANDS = f"""{REPAIR_SLEEP}
+import shlex, sys
 from wattloom.cli import app
 for line in sys.argv[1:]:
     assert not app(shlex.split(line), standalone_mode=False)
 """
-"""Runs commands of `wattloom`. Under libfaketime 0.9.10, Python's own `time.sleep` fails with EINVAL."""
+"""Runs commands of `wattloom`, also under libfaketime."""
 
 
 class FakeClock:
     """The clock of the processes that get its `environment`: it runs on from where it is set."""
 
     def __init__(self, file):
-        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-        if library is None:
-            missing("libfaketime; install it with `make services`")
         self._file = file
-        self.environment = os.environ | {
-            "LD_PRELOAD": str(library),
-            "FAKETIME_TIMESTAMP_FILE": str(file),
-            "FAKETIME_CACHE_DURATION": "1",
-            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-            "NO_FAKE_STAT": "1",
-        }
+        self.environment = os.environ | faketime_environment()
+        self.environment |= {"FAKETIME_TIMESTAMP_FILE": str(file), "FAKETIME_CACHE_DURATION": "1"}
 
     def set(self, at):
         self._file.with_suffix(".new").write_text(
