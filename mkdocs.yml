@@ -98,7 +98,23 @@ nav:
       - design.md
       - Decisions: decisions/index.md
   - Reference:
-      - reference/commands.md
+      - Commands:
+          - reference/commands.md
+          - bill: reference/commands/bill.md
+          - grid: reference/commands/grid.md
+          - hold: reference/commands/hold.md
+          - home: reference/commands/home.md
+          - identity: reference/commands/identity.md
+          - ledger: reference/commands/ledger.md
+          - loadtest: reference/commands/loadtest.md
+          - market: reference/commands/market.md
+          - meter: reference/commands/meter.md
+          - negotiate: reference/commands/negotiate.md
+          - network: reference/commands/network.md
+          - purse: reference/commands/purse.md
+          - readings: reference/commands/readings.md
+          - simulate: reference/commands/simulate.md
+          - tariff: reference/commands/tariff.md
       - Running a market:
           - reference/settings.md
           - reference/market-service.md
@@ -122,7 +138,17 @@ nav:
       - Identity API: reference/identity.md
       - reference/portal.md
       - Contracts:
-          - Functions and records: reference/contracts.md
+          - Functions and records:
+              - reference/contracts.md
+              - accounts: reference/functions/accounts.md
+              - auction: reference/functions/auction.md
+              - escrow: reference/functions/escrow.md
+              - existence: reference/functions/existence.md
+              - governance: reference/functions/governance.md
+              - metering: reference/functions/metering.md
+              - registry: reference/functions/registry.md
+              - services: reference/functions/services.md
+              - transactive: reference/functions/transactive.md
           - accounts: reference/contracts/accounts.md
           - auction: reference/contracts/auction.md
           - escrow: reference/contracts/escrow.md

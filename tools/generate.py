@@ -43,22 +43,22 @@ def write_protobuf(out: Path) -> None:
 def write_reference(out: Path) -> None:
     """Write the reference pages from the code that they describe."""
     # Imported here because they need the protobuf code, which may be about to be made.
-    from reference.commands import commands_page
-    from reference.contracts import contracts_page
+    from reference.commands import command_pages
+    from reference.contracts import contract_pages
     from reference.gateway import gateway_page, identity_page
     from reference.settings import settings_page
 
-    folder = out / "docs" / "reference"
-    folder.mkdir(parents=True, exist_ok=True)
     pages = {
-        "contracts": contracts_page(),
-        "commands": commands_page(),
-        "gateway": gateway_page(ROOT),
-        "identity": identity_page(ROOT),
-        "settings": settings_page(),
+        **contract_pages(),
+        **command_pages(),
+        "gateway.md": gateway_page(ROOT),
+        "identity.md": identity_page(ROOT),
+        "settings.md": settings_page(),
     }
     for name, text in pages.items():
-        (folder / f"{name}.md").write_text(text, encoding="utf-8")
+        file = out / "docs" / "reference" / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text, encoding="utf-8")
 
 
 def write_empty_chunk_roots(out: Path) -> None:
@@ -84,7 +84,15 @@ GENERATORS = (
         write_reference,
         owns=tuple(
             f"docs/reference/{name}.md"
-            for name in ("commands", "contracts", "gateway", "identity", "settings")
+            for name in (
+                "commands",
+                "commands/*",
+                "contracts",
+                "functions/*",
+                "gateway",
+                "identity",
+                "settings",
+            )
         ),
     ),
 )

@@ -17,7 +17,7 @@ FENCED = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 ITEM = re.compile(r"(?:[*-]|\d+\.) ")
 LINK_TO_ROOT = re.compile(rf"\]\(\.\./((?:\.\./)*(?:{'|'.join(ROOT_PAGES)}))")
 
-SEARCH_BOOST = {"how-to/": 3, "explanation/": 2, "decisions/": 0.3, "reference/contracts.md": 0.3}
+SEARCH_BOOST = {"how-to/": 3, "explanation/": 2, "decisions/": 0.3, "reference/functions/": 0.3}
 """Weight of pages in the search, by the start of their path: guides come before generated lists."""
 
 REDIRECTS = {

@@ -1,7 +1,7 @@
 """The contract `transactive`: its queries, its functions, and who may call them.
 
-Members read a session (Func C); only a home reads its own part. The last awaited action, or the ledger's
-timer, ends a step.
+All members can read a session's progress and prices, but only a home can read its own part. A step ends with
+the last awaited action, or when the ledger's timer runs.
 """
 
 from msgspec.structs import replace

@@ -1,7 +1,7 @@
 """ADMM iterations: homes submit decisions, and the last decision or the deadline updates the prices.
 
-These are Func B and Func A of the sources; `admm` holds the arithmetic. Source: Yang and Wang (2020),
-Algorithm 1, and Yang et al. (2021), section 4.1 and appendix.
+`submit_decision` records a home's trades, and `update_duals` computes the next prices. The arithmetic is in
+`admm`. Source: Yang and Wang (2020), Algorithm 1, and Yang et al. (2021), section 4.1 and appendix.
 """
 
 from collections.abc import Iterable, Sequence
@@ -214,7 +214,7 @@ def update_duals(ctx: Context, due: StepDeadline) -> None:
 
 
 def _close(ctx: Context, session: Session, progress: Progress) -> Progress:
-    """End an iteration: update the duals (Func A), log the residuals, and go on, or void an idle session.
+    """End an iteration: update the prices, log the residuals, and go on, or void an idle session.
 
     Raises
     ------

@@ -142,7 +142,7 @@ def _gateway_address(node: NodeFolder) -> str:
     return f"{LOOPBACK if on_loopback else settings.host}:{settings.ports.gateway}"
 
 
-FORMS = "docs/reference/contracts/governance.md has the actions, docs/reference/contracts.md their fields"
+FORMS = "docs/reference/functions/governance.md has the actions and their fields"
 SHOWN_CHARS = 64
 """Values in a proposal are cut to this length; names, IDs and keys fit, but certificates do not."""
 

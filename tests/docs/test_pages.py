@@ -112,7 +112,7 @@ def test_the_readme_names_its_two_commands():
 
 
 def test_every_page_is_in_an_index():
-    indexes = [page for page in PAGES if page.path.name == "index.md"]
+    indexes = [page for page in PAGES if page.path.name in {"index.md", "commands.md", "contracts.md"}]
     listed = {
         (index.path.parent / link.partition("#")[0]).resolve() for index in indexes for link in index.links()
     }

@@ -27,16 +27,17 @@ def test_pages_depend_on_neither_terminal_nor_hash_seed(tmp_path):
     terminal = {"COLUMNS": "40", "TERM": "dumb", "PYTHONHASHSEED": "7", "PYTHONPATH": str(ROOT / "tools")}
     subprocess.run([sys.executable, "-c", WRITE, tmp_path], env={**os.environ, **terminal}, check=True)
     written = list(tmp_path.rglob("*.md"))
-    assert len(written) == 5
+    assert {"commands.md", "contracts.md", "market.md", "escrow.md"} <= {page.name for page in written}
     for page in written:
         assert page.read_bytes() == (ROOT / page.relative_to(tmp_path)).read_bytes()
 
 
 @pytest.mark.parametrize("contract", CONTRACTS.values(), ids=lambda contract: contract.name)
 def test_every_function_stands_on_the_page_with_its_roles(contract):
+    page = (ROOT / "docs" / "reference" / "functions" / f"{contract.name}.md").read_text("utf-8")
     for function in contract.functions.values():
-        assert f"### {contract.name}:{function.name}\n" in CONTRACTS_PAGE
-        assert f"| {function.kind} | {', '.join(function.roles)}" in CONTRACTS_PAGE
+        assert f"### {contract.name}:{function.name}\n" in page
+        assert f"| {function.kind} | {', '.join(function.roles)}" in page
 
 
 def test_every_refusal_of_ledger_and_membership_stands_on_the_page():

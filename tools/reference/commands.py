@@ -1,7 +1,8 @@
-"""The page of the commands: each with its usage, arguments and options, read from the command objects."""
+"""The pages of the commands: an index, and a page for each group, read from the command objects."""
 
+from collections import Counter
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 import typer
 
@@ -15,29 +16,64 @@ ledger that does not verify, findings of the linter, a missed target) or a serve
 in the command or its input. An option without a value is off unless you give it. `wattloom --version` prints
 the versions of software and rules, `wattloom --install-completion` sets up completion for your shell."""
 
+SOURCE: Final = "the command line's own objects"
 
-def commands_page() -> str:
-    """Return the page."""
-    return page(_lines())
+SHARED_FROM: Final = 20
+"""An option that at least this many commands have, with the same help text, is explained on the index."""
+
+Row = tuple[str, str]
+Command: TypeAlias = Any  # typer keeps click's types to itself
 
 
-def _lines() -> Iterator[str]:
-    introduction = "\n\n".join([*paragraphs(HELP)[1:], CONVENTIONS])
-    yield from header("Commands", introduction, source="the command line's own objects")
-    root: Any = typer.main.get_command(app)
+def command_pages() -> dict[str, str]:
+    """Return the text of each page by its path, relative to `docs/reference`."""
+    root: Command = typer.main.get_command(app)
+    counted = Counter(row for command in _leaves(root) for row in _rows(command, "option"))
+    shared = sorted(row for row, times in counted.items() if times >= SHARED_FROM)
+    pages = {"commands.md": page(_main_page(root, shared))}
+    for name, group in _commands(root).items():
+        if isinstance(group, PanelGroup):
+            lines = header(f"wattloom {name}", "\n\n".join(paragraphs(group.help)), source=SOURCE)
+            lines += _group(f"wattloom {name}", group, shared, level=1)
+            pages[f"commands/{name}.md"] = page(lines)
+    return pages
+
+
+def _main_page(root: Command, shared: list[Row]) -> Iterator[str]:
+    yield from header("Commands", "\n\n".join([*paragraphs(HELP)[1:], CONVENTIONS]), source=SOURCE)
+    commands = _commands(root)
     for title, names in root.by_panel().items():
-        commands = {f"wattloom {name}": _loaded(root.commands[name]) for name in names}
         yield from (f"## {title}", "")
-        yield from _index("command", commands)
-        for name, command in commands.items():
-            yield from _section(name, command, level=3)
+        yield from table(("command", "what it does"), [_top_row(name, commands[name]) for name in names])
+        for name in names:
+            if not isinstance(commands[name], PanelGroup):
+                yield from _section(f"wattloom {name}", commands[name], shared, level=3, index="")
+    yield from ("## Shared options", "", "Many commands take some of these options.", "")
+    yield from table(("option", "meaning"), shared)
 
 
-def _loaded(command: Any) -> Any:  # noqa: ANN401 - typer keeps click's types to itself
+def _top_row(name: str, command: Command) -> Row:
+    target = f"commands/{name}.md" if isinstance(command, PanelGroup) else f"#wattloom-{name}"
+    return f"[`wattloom {name}`]({target})", paragraphs(command.help)[0]
+
+
+def _commands(group: Command) -> dict[str, Command]:
+    return {name: _loaded(group.commands[name]) for names in group.by_panel().values() for name in names}
+
+
+def _leaves(command: Command) -> Iterator[Command]:
+    if isinstance(command, PanelGroup):
+        for each in _commands(command).values():
+            yield from _leaves(each)
+    else:
+        yield command
+
+
+def _loaded(command: Command) -> Command:
     return command.load() if isinstance(command, LazyCommand) else command
 
 
-def _index(title: str, commands: dict[str, Any]) -> Iterator[str]:
+def _index(title: str, commands: dict[str, Command]) -> Iterator[str]:
     yield from table(
         (title, "what it does"),
         [
@@ -47,29 +83,33 @@ def _index(title: str, commands: dict[str, Any]) -> Iterator[str]:
     )
 
 
-def _section(name: str, command: Any, *, level: int) -> Iterator[str]:  # noqa: ANN401
+def _section(name: str, command: Command, shared: list[Row], *, level: int, index: str) -> Iterator[str]:
+    """Yield a command's section; `index` is the path from its page to the one with the shared options."""
     yield from (f"{'#' * level} {name}", "", "\n\n".join(paragraphs(command.help)), "")
-    if not isinstance(command, PanelGroup):
-        yield from _parameters(name, command)
+    if isinstance(command, PanelGroup):
+        yield from _group(name, command, shared, level=level)
         return
-    below: dict[str, Any] = {}
-    for title, names in command.by_panel().items():
-        panel = {f"{name} {each}": _loaded(command.commands[each]) for each in names}
+    yield from ("```text", usage(name, [each for each in command.params if not each.hidden]), "```", "")
+    yield from table(("argument", "meaning"), _rows(command, "argument"))
+    options = _rows(command, "option")
+    yield from table(("option", "meaning"), [row for row in options if row not in shared])
+    if names := [row[0] for row in options if row in shared]:
+        yield from (f"[Shared options]({index}#shared-options): {', '.join(names)}.", "")
+
+
+def _group(name: str, group: Command, shared: list[Row], *, level: int) -> Iterator[str]:
+    commands = _commands(group)
+    for title, names in group.by_panel().items():
+        panel = {f"{name} {each}": commands[each] for each in names}
         yield from _index("command" if title == OTHER_COMMANDS else title, panel)
-        below |= panel
-    for each, found in below.items():
-        yield from _section(each, found, level=level + 1)
+    for each, command in commands.items():
+        yield from _section(f"{name} {each}", command, shared, level=level + 1, index="../commands.md")
 
 
-def _parameters(name: str, command: Any) -> Iterator[str]:  # noqa: ANN401
-    shown = [each for each in command.params if not each.hidden]
-    yield from ("```text", usage(name, shown), "```", "")
-    for kind in ("argument", "option"):
-        yield from table(
-            (kind, "meaning"),
-            [
-                (code(spelling(each).replace("|", " / ")), explanation(each))
-                for each in shown
-                if each.param_type_name == kind
-            ],
-        )
+def _rows(command: Command, kind: str) -> list[Row]:
+    """Return the spelling and the help text of each argument, or of each option."""
+    return [
+        (code(spelling(each).replace("|", " / ")), explanation(each))
+        for each in command.params
+        if not each.hidden and each.param_type_name == kind
+    ]

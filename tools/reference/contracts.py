@@ -1,4 +1,4 @@
-"""The page of the contracts: functions, events, refusals and records of everything that is installed."""
+"""The pages of the contracts: an index, and for each contract its functions, events, refusals and records."""
 
 from collections.abc import Iterator
 from functools import cache
@@ -8,18 +8,22 @@ from chaincode.api.contract import Contract, Function
 from chaincode.installed import CONTRACTS
 from network.describing import docstrings
 from network.describing.docstrings import Docstring
+from network.describing.records import Writer
 from reference.events import events_of
 from reference.markdown import anchor, code, header, page, table
 from reference.reasons import reason_table
-from reference.records import WRITER, all_records, section
+from reference.records import INDEX, page_of, records_section, writer_for
 from reference.refusals import refusal_table, refusals_of
 
 INTRODUCTION: Final = """\
-Every contract that a ledger installs: its functions, events and refusals, and the records that they take
-and give. A function is called `contract:function` with one record as canonical JSON; fields that no
-record names are refused. A **transaction** may write and stands in a block, a **query** reads committed
-state, a **timer** is called by the ledger alone. Where roles are named, the caller's certificate must
-carry one of them; without, any member may call, and the text says what else is asked."""
+Each contract has a page with its functions, events, refusals and records. A function is called as
+`contract:function`, and its argument is one record in canonical JSON. Unknown fields are refused.
+
+A **transaction** may write, and is recorded in a block. A **query** reads committed state. A **timer** is
+called only by the ledger. If a function lists roles, the caller's certificate must have one of them.
+Otherwise any member may call it, unless its description says more."""
+
+SOURCE: Final = "the installed contracts"
 
 WIRE_FORMS: Final = """\
 | type | on the wire |
@@ -37,23 +41,27 @@ LEDGER_REFUSALS: Final = (
 )
 
 
-def contracts_page() -> str:
-    """Return the page."""
-    return page(_lines())
+def contract_pages() -> dict[str, str]:
+    """Return the text of each page by its path."""
+    return {INDEX: page(_index())} | {
+        page_of(name): page(_contract(each)) for name, each in CONTRACTS.items()
+    }
 
 
-def _lines() -> Iterator[str]:
-    yield from header("Contracts", INTRODUCTION, source="the installed contracts")
-    yield from WIRE_FORMS.splitlines()
-    yield ""
-    for contract in CONTRACTS.values():
-        yield from _contract(contract)
+def _index() -> Iterator[str]:
+    yield from header("Contracts", INTRODUCTION, source=SOURCE)
+    rows = [(f"[{name}]({page_of(name)})", each.summary) for name, each in CONTRACTS.items()]
+    yield from table(("contract", "what it does"), rows)
+    yield from ("## Types", "", *WIRE_FORMS.splitlines(), "")
     yield from _refusals()
-    yield from _records()
+    yield from records_section(INDEX, "Shared records")
 
 
 def _contract(contract: Contract) -> Iterator[str]:
-    yield from (f"## {contract.name}", "", contract.summary, "")
+    path = page_of(contract.name)
+    writer, see_also = writer_for(path), f"[Contracts](../{INDEX}) explains the types and common refusals."
+    yield from header(f"Functions of {contract.name}", f"{contract.summary}\n\n{see_also}", source=SOURCE)
+    yield from ("## Functions", "")
     functions = list(contract.functions.values())
     rows = [
         (
@@ -66,18 +74,18 @@ def _contract(contract: Contract) -> Iterator[str]:
     ]
     yield from table(("function", "kind", "roles", "what it does"), rows)
     for each in functions:
-        yield from _function(contract, each)
-    yield from _events(contract)
-    module = f"chaincode.{contract.name}.errors"
-    if contract.name != "registry":  # its refusals are membership's
-        yield from (f"### Refusals of {contract.name}", "", *refusal_table(module))
+        yield from _function(contract, each, writer)
+    yield from _events(contract, writer)
+    if contract.name != "registry":  # its refusals concern membership, and are on the index
+        yield from ("## Refusals", "", *refusal_table(f"chaincode.{contract.name}.errors"))
+    yield from records_section(path, "Records")
 
 
-def _function(contract: Contract, function: Function) -> Iterator[str]:
+def _function(contract: Contract, function: Function, writer: Writer) -> Iterator[str]:
     told = docstrings.parse(function.call)
     yield from (f"### {_heading(contract, function)}", "", told.prose, "")
-    yield f"- takes {WRITER.name_of(function.argument) if function.argument else 'nothing'}"
-    yield f"- returns {WRITER.name_of(function.result) if function.result else 'nothing'}"
+    yield f"- takes {writer.name_of(function.argument) if function.argument else 'nothing'}"
+    yield f"- returns {writer.name_of(function.result) if function.result else 'nothing'}"
     yield from (f"- refuses with {refusal}" for refusal in _refused(told))
     yield ""
 
@@ -89,13 +97,13 @@ def _refused(told: Docstring) -> Iterator[str]:
         yield f"{found}: {text}"
 
 
-def _events(contract: Contract) -> Iterator[str]:
+def _events(contract: Contract, writer: Writer) -> Iterator[str]:
     rows = [
-        (code(name), WRITER.name_of(payload), _sentence(payload))
+        (code(name), writer.name_of(payload), _sentence(payload))
         for name, payload in events_of(contract.name)
     ]
     if rows:
-        yield from (f"### Events of {contract.name}", "", *table(("event", "payload", "what it says"), rows))
+        yield from ("## Events", "", *table(("event", "payload", "what it says"), rows))
 
 
 def _refusals() -> Iterator[str]:
@@ -114,12 +122,6 @@ def _refusals() -> Iterator[str]:
         "",
     )
     yield from reason_table()
-
-
-def _records() -> Iterator[str]:
-    yield from ("## Records", "")
-    for record in all_records():
-        yield from section(record)
 
 
 @cache
