@@ -33,7 +33,13 @@ from wattloom import DAY_S
 
 
 class OpenMarket(Record, frozen=True, kw_only=True):
-    """A new market with the caller as its utility; the fields are those of `Market`."""
+    """A new market with the caller as its utility; the fields are those of `Market`.
+
+    Fields
+    ------
+    pricing : how the price of a trade follows from its bid and its ask
+    sealing : the rules for sealed orders; without them, orders are open
+    """
 
     market_id: Name
     slot_s: SlotS = 3600
@@ -56,7 +62,13 @@ class SetTariff(Record, frozen=True, kw_only=True):
 
 
 class Connect(Record, frozen=True, kw_only=True):
-    """A home's zone, and whether its energy is green; leave the zone out where a market has none."""
+    """A home's zone, and whether its energy is green; leave the zone out where a market has none.
+
+    Fields
+    ------
+    zone : the name of one of the market's zones
+    green : whether the home's energy may be sold to bids that want only green energy
+    """
 
     market_id: Name
     party_id: PartyId
@@ -69,6 +81,10 @@ class RequestEnergy(Record, frozen=True, kw_only=True):
 
     Without `bidding` the grid supplies it at once. With it offers are taken for `offers_s`;
     `max_price_nano_per_wh` is the most that a neighbour's energy may cost (left out: what the grid's does).
+
+    Fields
+    ------
+    bidding : whether neighbours may make offers before the grid supplies the rest
     """
 
     market_id: Name
@@ -108,7 +124,12 @@ class OfferRef(Record, frozen=True, kw_only=True):
 
 
 class PlaceOrder(Record, frozen=True, kw_only=True):
-    """An order for a slot's book."""
+    """An order for a slot's book.
+
+    Fields
+    ------
+    terms : the side, the energy and the price limit
+    """
 
     market_id: Name
     slot_start_s: TimeS
@@ -143,7 +164,12 @@ class CommitOrder(Record, frozen=True, kw_only=True):
 
 
 class RevealOrder(Record, frozen=True, kw_only=True):
-    """The terms of a sealed order, and the salt of its hash."""
+    """The terms of a sealed order, and the salt of its hash.
+
+    Fields
+    ------
+    terms : the terms whose hash was submitted before the gate closed
+    """
 
     market_id: Name
     slot_start_s: TimeS

@@ -152,6 +152,7 @@ class OrderTerms(Record, frozen=True, kw_only=True):
 
     Fields
     ------
+    side : whether the order is a bid or an ask
     price_nano_per_wh : the most that a bid pays, grid fee included; the least that an ask is paid
     partner : the preferred trading partner
     green_only : a bid that buys only green energy

@@ -61,7 +61,14 @@ class Offered(Record, frozen=True, kw_only=True):
 
 
 class PlaceOffer(Record, frozen=True, kw_only=True):
-    """An offer that its purse's key has signed; `opening` is needed until the ledger has filled the purse."""
+    """An offer that its purse's key has signed.
+
+    Fields
+    ------
+    offer : the energy for sale
+    public_key, signature : the purse's key, and its signature over the offer
+    opening : the signature that funds the purse; needed until the ledger knows the purse
+    """
 
     offer: Offer
     public_key: PublicKey

@@ -171,7 +171,13 @@ class Ordered(Record, frozen=True, kw_only=True):
 
 
 class Exit(Record, frozen=True, kw_only=True):
-    """The destination of money that leaves a purse: a member's account, or new purses of its organisation."""
+    """The destination of money that leaves a purse: a member's account, or new purses of its organisation.
+
+    Fields
+    ------
+    party_id : the member whose account gets the money; give either this or `order`
+    order : the new purses that the money pays for
+    """
 
     party_id: PartyId | None = None
     order: Order | None = None
@@ -202,7 +208,12 @@ class Vote(Record, frozen=True, kw_only=True):
 class Held(Record, frozen=True, kw_only=True):
     """A commitment with its proof: the purse's key and signature, and the votes of a quorum.
 
-    `opening` is needed until the ledger knows the purse.
+    Fields
+    ------
+    commitment : the promise to pay
+    public_key, signature : the purse's key, and its signature over the commitment
+    votes : the signatures of a quorum of the term's hold nodes
+    opening : the signature that funds the purse; needed until the ledger knows the purse
     """
 
     commitment: Commitment
@@ -222,7 +233,12 @@ class Agreed(Record, frozen=True, kw_only=True):
 class Settle(Record, frozen=True, kw_only=True):
     """A held commitment, its deal, and the meter's receipt for the energy.
 
-    `agreed` is needed if the deal names an offer.
+    Fields
+    ------
+    held : the buyer's commitment to pay, with the votes of the hold nodes
+    deal : the terms of the trade, whose hash is the commitment's `purpose`
+    receipt : the energy that the buyer's meter has received, signed with a one-time key
+    agreed : the seller's confirmation; needed if the deal names an offer
     """
 
     held: Held
@@ -265,7 +281,13 @@ class PaidRef(Record, frozen=True, kw_only=True):
 
 
 class Withdraw(Record, frozen=True, kw_only=True):
-    """Request to withdraw from a purse: a held commitment, and the destination of the money."""
+    """Request to withdraw from a purse: a held commitment, and the destination of the money.
+
+    Fields
+    ------
+    held : the commitment to pay the amount, whose `purpose` is the hash of `exit`
+    exit : where the money goes
+    """
 
     held: Held
     exit: Exit
@@ -275,6 +297,11 @@ class Reclaim(Record, frozen=True, kw_only=True):
     """A claim to the rest of a purse whose term is over; the purse's key has signed the destination.
 
     It is valid until `until_s`, at most a day ahead.
+
+    Fields
+    ------
+    exit : where the money goes
+    opening : the signature that funds the purse; needed until the ledger knows the purse
     """
 
     purse: PurseId
@@ -287,7 +314,12 @@ class Reclaim(Record, frozen=True, kw_only=True):
 
 
 class RestoreWithdrawal(Record, frozen=True, kw_only=True):
-    """Requests that moved money from a purse into an account, in blocks that were lost in a restore."""
+    """Requests that moved money from a purse into an account, in blocks that were lost in a restore.
+
+    Fields
+    ------
+    withdraw, reclaim : the lost request, as it was sent; give one of the two
+    """
 
     withdraw: Withdraw | None = None
     reclaim: Reclaim | None = None
@@ -301,7 +333,14 @@ class SignedCommitment(Record, frozen=True, kw_only=True):
 
 
 class ReportConflict(Record, frozen=True, kw_only=True):
-    """Two commitments with the same number: proof of a double spend by the purse's holder."""
+    """Two commitments with the same number: proof of a double spend by the purse's holder.
+
+    Fields
+    ------
+    public_key : the purse's key
+    first, second : the two different commitments, each signed by that key
+    opening : the signature that funds the purse; needed until the ledger knows the purse
+    """
 
     public_key: PublicKey
     first: SignedCommitment
@@ -329,6 +368,7 @@ class RestoreOrder(Record, frozen=True, kw_only=True):
 
     Fields
     ------
+    order : the lost order, as it was sent
     payer_term, opening : the term and opening of the purse that paid, if a purse did; the restored ledger may
         not know that purse yet
     """

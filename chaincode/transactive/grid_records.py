@@ -24,7 +24,12 @@ PowerW = Annotated[int, Meta(ge=0, le=10**9, description="mean power in a slot, 
 
 
 class Window(Record, frozen=True, kw_only=True):
-    """A group's total import and export limits from `start_s` until `end_s`; null means no limit."""
+    """A group's total import and export limits from `start_s` until `end_s`; null means no limit.
+
+    Fields
+    ------
+    import_w, export_w : the highest power that the group may draw and feed in, in W
+    """
 
     start_s: TimeS
     end_s: TimeS

@@ -56,7 +56,12 @@ def is_of_low_order(public_key: bytes) -> bool:
 
 
 class InviteMasked(Record, frozen=True, kw_only=True):
-    """One page of invited homes, for a session too large for one transaction. Pages count from 0."""
+    """One page of invited homes, for a session too large for one transaction. Pages count from 0.
+
+    Fields
+    ------
+    page : the number of this page
+    """
 
     session_id: Name
     page: Annotated[int, Meta(ge=0, lt=MAX_PAGES)]
@@ -82,6 +87,7 @@ class OpenMasked(Record, frozen=True, kw_only=True):
 
     Fields
     ------
+    terms : the slots, ADMM parameters and deadlines
     homes : all that are invited, sorted, each once; with `pages` the last of them
     pages : so many pages of `invite_masked` come before `homes`
     agents : those of them that answer for themselves; the coordinator answers for the others together
@@ -113,6 +119,10 @@ class SubmitMasked(Record, frozen=True, kw_only=True):
     Unmasked they are sums over its homes. The R rows (1e-9 kWh) hold the decision, then the flow in each of
     the session's groups, then in the first iteration under the peak rule the flow of the plan alone. The last
     three numbers are the squared distances between decision and anchor (mWh^2), what is bought (Wh), and 1.
+
+    Fields
+    ------
+    numbers : the masked rows, followed by the three masked values
     """
 
     session_id: Name

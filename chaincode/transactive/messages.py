@@ -16,7 +16,12 @@ Bookmark = Annotated[str, Meta(max_length=MAX_KEY_BYTES)]
 
 
 class OpenSession(Record, frozen=True, kw_only=True):
-    """Request to open a session; `homes` lists the invited homes, sorted and without duplicates."""
+    """Request to open a session; `homes` lists the invited homes, sorted and without duplicates.
+
+    Fields
+    ------
+    terms : the slots, ADMM parameters, deadlines and billing
+    """
 
     session_id: Name
     homes: Annotated[list[PartyId], Meta(min_length=MIN_HOMES, max_length=MAX_HOMES)]
@@ -52,6 +57,11 @@ class Confirm(Record, frozen=True, kw_only=True):
 
     A home that does not accept keeps its own last decision, or with `withdraw` trades nothing.
     `saving_nano` is what it declares to save by the trade at the clearing price (`bargaining`).
+
+    Fields
+    ------
+    accept : whether the home takes the trade that is proposed for it
+    withdraw : whether a home that does not accept trades nothing
     """
 
     session_id: Name

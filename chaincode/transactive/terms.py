@@ -71,6 +71,9 @@ class Terms(Record, frozen=True, kw_only=True):
 
     Fields
     ------
+    form : whether a home decides on one net trade per slot, or on one trade per partner and slot
+    rho_schedule : whether the penalty stays constant, or falls with each iteration
+    billing : how the trades are priced
     slot_start_s, slot_s, slots : delivery, T half-open slots
     rho_nano : the ADMM penalty, in 1e-9 $/kWh^2
     relaxation_fifths : over-relaxation in fifths; 8 is 8/5, 5 is none, as in Yang and Wang (2020)

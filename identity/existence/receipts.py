@@ -147,9 +147,6 @@ def check_path(public_key: bytes, index: int, path: Sequence[bytes], *, root: by
         raise IdentityRejected(Code.EXISTENCE_ROOT, "path: does not lead from the key to the tree's root")
 
 
-SUBJECT_BYTES: Final = 32
-
-
 class Receipt(msgspec.Struct, frozen=True):
     """A genuine meter's statement that it received energy, signed by a one-time key.
 

@@ -58,7 +58,7 @@ class ArchivedFile(msgspec.Struct, frozen=True):
     sha256: str
 
 
-class Facts(msgspec.Struct, frozen=True, kw_only=True):
+class MarketDescription(msgspec.Struct, frozen=True, kw_only=True):
     """The description of the market that a backup contains.
 
     Attributes
@@ -86,12 +86,12 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     """The list of a backup's files; names are relative to the town's folder."""
 
     format: int = FORMAT
-    facts: Facts
+    facts: MarketDescription
     folders: list[str]
     files: dict[str, ArchivedFile]
 
 
-def pack(folder: Path, facts: Facts, out: Path) -> None:
+def pack(folder: Path, facts: MarketDescription, out: Path) -> None:
     """Pack a folder and its manifest into a new gzipped tar that only its owner can read, durably."""
     paths = {path.relative_to(folder).as_posix(): path for path in sorted(folder.rglob("*"))}
     folders = [_spelled(name) for name, path in paths.items() if path.is_dir()]

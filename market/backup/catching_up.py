@@ -32,7 +32,7 @@ from identity.certificates import Authority
 from identity.digests import agent_id
 from identity.errors import IdentityError
 from identity.existence.receipts import reading_digest
-from market.backup.archive import BackupError, Facts
+from market.backup.archive import BackupError, MarketDescription
 from market.backup.lost_invoices import require_at_least
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
@@ -112,7 +112,9 @@ class _Leaver:
         return min([self.latest, *(day - timedelta(days=1) for day in self.absent if day > self.present)])
 
 
-async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
+async def catch_up(
+    town: Town, endpoint: Endpoint, facts: MarketDescription, *, last_invoice: int | None
+) -> Missed:
     """Replace the old machine's officer keys, and update a restored market from its network's ledger.
 
     Raises

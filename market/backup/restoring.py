@@ -15,7 +15,7 @@ from msgspec.structs import asdict
 
 from identity import files
 from market.backup import archive, databases, lost_invoices, settings_edits
-from market.backup.archive import BackupError, Facts
+from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
 from market.backup.lost_invoices import Resumed
 from market.backup.verifying import problems_of
@@ -64,7 +64,7 @@ class RestoreOptions:
 class Restored(NamedTuple):
     """The result of a restore; `missed` is None on a solo ledger, and `invoices` is a `Gap` while held."""
 
-    facts: Facts
+    facts: MarketDescription
     missed: Missed | None
     invoices: Gap | Resumed
     notes: list[str]
@@ -195,7 +195,7 @@ def _urls(town: Town, wishes: RestoreOptions) -> dict[str, str]:
     return urls
 
 
-def _require_possible(town: Town, facts: Facts, wishes: RestoreOptions) -> None:
+def _require_possible(town: Town, facts: MarketDescription, wishes: RestoreOptions) -> None:
     if wishes.last_invoice is not None:
         lost_invoices.require_at_least(wishes.last_invoice, facts.last_invoice, "the backup has")
     with closing(town.records()) as records:
@@ -204,7 +204,7 @@ def _require_possible(town: Town, facts: Facts, wishes: RestoreOptions) -> None:
                 raise BackupError(f"--erased {home}: the backup has no such home; leave it out")
 
 
-def _require_gone(town: Town, facts: Facts) -> None:
+def _require_gone(town: Town, facts: MarketDescription) -> None:
     """Refuse if the old market is still running: on this machine, or at its own ledger's address."""
     where = ""
     with suppress(WattloomError, OSError):

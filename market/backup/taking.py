@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 
 from identity import files
 from market.backup import archive, databases, encryption
-from market.backup.archive import BackupError, Facts
+from market.backup.archive import BackupError, MarketDescription
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
 from market.data.tables.table import MAX_BYTES
@@ -98,7 +98,7 @@ class BackupResult(NamedTuple):
     """
 
     file: Path
-    facts: Facts
+    facts: MarketDescription
     problems: list[str]
     left_out: Sequence[str] = ()
     warnings: Sequence[str] = ()
@@ -215,7 +215,7 @@ def _encrypt(plain: Path, out: Path, public_keys: Sequence[str]) -> None:
         os.fsync(file.fileno())
 
 
-def _encrypted_end(facts: Facts) -> str:
+def _encrypted_end(facts: MarketDescription) -> str:
     """Return the end of an encrypted backup's name.
 
     It identifies the market, because `prune` cannot look inside the file.
@@ -223,7 +223,7 @@ def _encrypted_end(facts: Facts) -> str:
     return f"-{facts.market[:8]}{ENCRYPTED_SUFFIX}"
 
 
-def _free_name(folder: Path, facts: Facts, end: str) -> Path:
+def _free_name(folder: Path, facts: MarketDescription, end: str) -> Path:
     at_s = facts.made_at_s
     while (
         file := folder / f"{facts.organisation}-{datetime.fromtimestamp(at_s, UTC):%Y%m%dT%H%M%SZ}{end}"
@@ -406,7 +406,7 @@ def _copy_ledger(town: Town, copy: Path) -> None:
             raise BackupError(f"{copy.parents[1]}: has no room for the ledger; make room") from None
 
 
-def _facts_of(town: Town, copy: Path, made_at_s: int) -> Facts:
+def _facts_of(town: Town, copy: Path, made_at_s: int) -> MarketDescription:
     is_solo = not town.settings.ledger.gateways
     if is_solo:
         ledger = LedgerFolder(copy / "ledger")
@@ -414,7 +414,7 @@ def _facts_of(town: Town, copy: Path, made_at_s: int) -> Facts:
     else:
         served = "SELECT ledger, height FROM generations WHERE is_served"
         genesis_hash, height = next(iter(databases.ask(copy / "views.db", served)), ("", 0))
-    return Facts(
+    return MarketDescription(
         organisation=town.settings.organisation,
         market=town.secret_of("backup")[:16],
         made_at_s=made_at_s,

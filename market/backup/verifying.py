@@ -9,7 +9,7 @@ from typing import Final
 
 from market import inventory
 from market.backup import archive, databases
-from market.backup.archive import BackupError, Facts
+from market.backup.archive import BackupError, MarketDescription
 from market.billing.bank.journal import read_journal
 from market.billing.invoicing.numbering import last_number, require_whole
 from market.office.customers import CUSTOMERS, customers_in_file
@@ -31,7 +31,7 @@ def verify(
     key: Path | None = None,
     tell: Callable[[str], None] = lambda _: None,
     warn: Callable[[str], None] = lambda _: None,
-) -> Facts:
+) -> MarketDescription:
     """Unpack a backup into a temporary folder, check it, and return its description.
 
     With `replay`, the blocks of a solo ledger are executed again. `key` is the file with the private key for

@@ -67,7 +67,7 @@ def customer_from(
     if problems:
         raise BadCells(problems)
     if before is not None and fields["iban"] == stdnum.iban.compact(before.iban):
-        fields["iban"] = before.iban  # customers.yaml may have it in groups
+        fields["iban"] = before.iban  # Keep the stored IBAN, which may contain spaces.
     return Customer(**fields)
 
 

@@ -45,12 +45,6 @@ def admit_manufacturers(network: Path, town: Town) -> None:
         _admit(NetworkFolder.open(network), AddManufacturer(manufacturer=name, root_certificate=root))
 
 
-def admit_manufacturer(network: Path, manufacturer: Authority) -> None:
-    """Let the members of a running local network vote for a manufacturer, unless they have."""
-    action = AddManufacturer(manufacturer=manufacturer.organisation, root_certificate=manufacturer.chain[-1])
-    _admit(NetworkFolder.open(network), action)
-
-
 def _admit(network: NetworkFolder, action: AddManufacturer) -> None:
     members = governance.administrators(network)
     with governance.administrator_client(network, members[0]) as first:

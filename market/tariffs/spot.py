@@ -155,4 +155,5 @@ def _check_url(field: str, url: str) -> None:
     if not is_whole or not all("!" <= letter <= "~" for letter in plain):
         raise WrongField(field, "is no URL; write such as https://example.org/prices, without spaces")
     if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(plain)):
-        raise WrongField(field, "could be changed on its way; write https://, or http:// for this machine")
+        problem = "is not encrypted, so prices could be altered in transit"
+        raise WrongField(field, f"{problem}; write https://, or http:// for this machine")

@@ -60,11 +60,6 @@ class ExchangeQuery:
         return DayPrices(block_means(source.of_day(day), settings.slot_s // QUARTER_S), Origin.EXCHANGE)
 
 
-def ask_exchange(town: Town, day: date) -> DayPrices:
-    """Fetch a day's spot prices, averaged over each slot as they are billed. May raise `NoPrice`."""
-    return ExchangeQuery(town).of_day(day)
-
-
 def days_to_correct(town: Town, today: date) -> list[date]:
     """Return the recent days with substitute prices, to fetch their real ones. May raise `TariffError`."""
     if not town.settings.day.correct_spot_prices:

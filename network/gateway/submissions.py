@@ -254,7 +254,7 @@ class SubmissionStream:
                 self._room.set()
                 await send(wire.SubmitStreamResponse(submitted=ready))
             if not self._reading.cancelled():
-                await self._reading  # raises what ended it
+                await self._reading  # Re-raise the reading task's exception.
         finally:
             self._reading.cancel()
             for tx_id, waiter in self._under_way.values():

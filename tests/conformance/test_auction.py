@@ -111,7 +111,7 @@ def begun(booked, sealed, requested):
     """Let all of them run before the first is awaited."""
 
 
-def test_requests_are_told_to_neighbours_without_whose_they_are(requested, homes):
+def test_requests_are_announced_to_neighbours_without_naming_the_home(requested, homes):
     street, asked, offers = requested
     page = PageOfSlot(**street.where)
     [line] = homes[3].query("auction:list_requests", page, Page[RequestSummary]).items

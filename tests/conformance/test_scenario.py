@@ -16,7 +16,7 @@ def play(ledger, exercised):
 
 
 @ON_SOLO
-def test_the_story_is_played_to_its_end(ledger, exercised):
+def test_the_scenario_emits_settlement_and_revocation_events(ledger, exercised):
     names = [step[0] for step in play(ledger, exercised)]
     assert {"settled", "client_revoked"} <= set(names)
     assert len(names) > scenario.RANDOM_STEPS

@@ -70,7 +70,7 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize(("arguments", "sentence"), MISTAKES.values(), ids=MISTAKES)
-def test_a_mistake_is_told_in_a_sentence(run, arguments, sentence):
+def test_a_mistake_is_reported_in_a_sentence(run, arguments, sentence):
     code, output = run(*arguments)
     assert (code, sentence in output) == (2, True), output
 

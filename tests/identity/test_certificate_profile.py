@@ -53,7 +53,7 @@ def test_what_would_be_refused_is_not_issued(role, attributes, field):
 
 
 @pytest.mark.parametrize("name", ["", "A", "a b", "a_b", "a" * 65, "ä", "a\n", "\u0430"])
-def test_a_name_outside_the_character_set_is_told(name):
+def test_a_name_outside_the_character_set_is_reported(name):
     assert name_problem("name", name)
 
 

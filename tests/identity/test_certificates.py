@@ -102,7 +102,7 @@ def test_an_authority_that_cannot_be_is_not_made(changes, field):
         create(**changes)
 
 
-def test_what_an_authority_cannot_issue_is_told(organisation):
+def test_what_an_authority_cannot_issue_is_reported(organisation):
     with pytest.raises(InvalidRequest, match=r"^name:"):
         organisation.issue_client("Home 1", role="a", not_before_s=NOW_S)
     with pytest.raises(InvalidRequest, match=r"^issuer:"):

@@ -90,7 +90,7 @@ def test_an_organisation_is_not_made_twice(harbour):
     assert (harbour / "ca.key").read_bytes() == before
 
 
-def test_a_name_outside_the_character_set_is_told(tmp_path):
+def test_a_name_outside_the_character_set_is_reported(tmp_path):
     assert_mistake(run("create-organisation", tmp_path / "o", "--name", "Harbour"), "organisation", "a-z")
 
 
@@ -103,21 +103,21 @@ def test_a_name_outside_the_character_set_is_told(tmp_path):
         (["--days", "0"], "--days"),
     ],
 )
-def test_a_mistaken_option_is_told_and_nothing_is_written(tmp_path, harbour, more, word):
+def test_a_mistaken_option_is_reported_and_nothing_is_written(tmp_path, harbour, more, word):
     assert_mistake(issue(harbour, tmp_path / "c", *more), word)
     assert not (tmp_path / "c").exists()
 
 
-def test_an_authority_s_key_that_others_can_read_is_told_with_its_remedy(tmp_path, harbour):
+def test_an_authority_s_key_that_others_can_read_is_reported_with_its_remedy(tmp_path, harbour):
     (harbour / "ca.key").chmod(0o644)
     assert_mistake(issue(harbour, tmp_path / "c"), "chmod 600")
 
 
-def test_a_missing_folder_is_told(tmp_path):
+def test_a_missing_folder_is_reported(tmp_path):
     assert_mistake(issue(tmp_path / "nowhere", tmp_path / "c"), "nowhere")
 
 
-def test_show_of_something_else_is_told(tmp_path):
+def test_show_reports_a_file_that_is_no_certificate(tmp_path):
     (tmp_path / "x").write_text("hello")
     assert_mistake(run("show", tmp_path / "x"), "no readable PEM")
 

@@ -185,7 +185,7 @@ def test_a_layout_replaces_none_of_its_name_and_is_not_kept_for_a_file_that_it_d
     assert kept.read_text() == "header: [Zeit, Wert]"
 
 
-def test_a_gap_is_told_in_the_market(tmp_path, town):
+def test_a_gap_is_reported_in_the_market(tmp_path, town):
     file = write_readings(tmp_path / "june.csv")
     file.write_text(file.read_text().replace("05:00+01:00,AT2,0.5", "05:00+01:00,AT2,"))
     assert by_inbox(town, file) == (["june.csv has warnings"], {"ann": 12, "bob": 12})

@@ -77,6 +77,6 @@ def test_what_is_saved_is_a_part_of_what_is_paid_alone_whatever_its_sign(alone, 
         (-1.0, -2.0, "earned 2.00 $ instead of earning 1.00 $"),
     ],
 )
-def test_a_day_is_told_in_a_sentence_that_a_family_understands(alone, trading, meant):
+def test_a_day_is_shown_in_a_sentence_that_a_family_understands(alone, trading, meant):
     monday_s = 1_352_034_000  # midnight in Sydney, still Sunday in UTC
     assert headline(10, monday_s, alone, trading) == f"Ten homes traded on Monday and {meant}"

@@ -59,7 +59,7 @@ def test_a_root_that_is_missing_is_named_with_its_remedy(town):
         ("[ledger]\naddress = 7460", "market.toml, line 2, ledger.address: is 7460; write a text"),
     ],
 )
-def test_a_slip_in_the_settings_is_told_with_its_place(town, text, sentence):
+def test_a_mistake_in_the_settings_is_reported_with_its_place(town, text, sentence):
     (town / "market.toml").write_text(text)
     with pytest.raises(LedgerUnclear, match=sentence.replace("[", r"\[")):
         LedgerOptions(town=town).gateways()

@@ -69,7 +69,7 @@ def test_a_network_whose_node_has_another_genesis_is_rejected(day, stopped, tmp_
     assert "not the trusted one" in result.stdout
 
 
-def test_a_difference_is_told_with_its_height_and_exit_1(day):
+def test_a_difference_is_reported_with_its_height_and_exit_1(day):
     result = verify(day.rpc(), "--genesis-hash", "00" * 32, "--json")
     assert result.exit_code == 1
     assert json.loads(result.stdout)["height"] == 0
@@ -93,19 +93,19 @@ def test_a_solo_ledger_is_verified_as_before(tmp_path, day):
         ("/nowhere", "make one with `wattloom ledger init`"),
     ],
 )
-def test_what_cannot_be_read_is_told_in_a_sentence_and_exit_2(target, remedy):
+def test_what_cannot_be_read_is_reported_in_a_sentence_and_exit_2(target, remedy):
     result = verify(target)
     assert result.exit_code == 2
     assert remedy in result.stderr.replace("\n", " ")
 
 
-def test_an_unknown_node_is_told_with_those_that_there_are(day):
+def test_an_unknown_node_is_reported_with_those_that_there_are(day):
     result = verify(day.network.path, "--node", "north-7")
     assert result.exit_code == 2
     assert "the nodes are east-1, north-1, south-1, west-1" in result.stderr.replace("\n", " ")
 
 
-def test_a_network_folder_without_nodes_is_told(tmp_path, day):
+def test_a_network_folder_without_nodes_is_reported(tmp_path, day):
     copy = NetworkFolder(tmp_path / "network")
     copy.nodes_path.mkdir(parents=True)
     shutil.copyfile(day.network.genesis_path, copy.genesis_path)

@@ -54,7 +54,9 @@ def office():
         run("market statement town --book", *sorted(Path("town-desk").glob("statement-*.xml")))
         run("market proof town --home home0001 --period 2026-04 --to proof.json")
         elsewhere = {"host": "old-server", "folder": "/srv/wattloom/town"}
-        with patch.object(taking, "Facts", lambda **facts: archive.Facts(**facts | elsewhere)):
+        with patch.object(
+            taking, "MarketDescription", lambda **facts: archive.MarketDescription(**facts | elsewhere)
+        ):
             run("market backup town --to town.tar.gz")
     shutil.rmtree("town/run")
     assert list(Path("town/invoices/bank").glob("booked-*.json"))

@@ -77,7 +77,7 @@ def limit(
     lift: Annotated[bool, typer.Option("--lift", help="Lift both limits for this time.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """State a group's import and export limits for a time, in the place of both that it had then."""
+    """State a group's import and export limits for a time. They replace both earlier limits."""
     if bool(import_kw or export_kw) == lift:
         fail("give --import-kw or --export-kw, or --lift without them")
     desk = Desk.of(ledger)

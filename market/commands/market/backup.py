@@ -17,7 +17,7 @@ from market.units import money
 from wattloom.terminal import AsJson, fail, is_address, show_facts, show_progress, tell, warn
 
 if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands should not wait for
-    from market.backup.archive import Facts
+    from market.backup.archive import MarketDescription
     from market.backup.lost_invoices import Resumed
     from market.backup.restoring import Restored
     from market.service.key_replacement import ReplacedKey
@@ -438,11 +438,11 @@ def _all(names: Sequence[object]) -> str:
     return ", ".join(map(str, names))
 
 
-def _moment(facts: "Facts") -> str:
+def _moment(facts: "MarketDescription") -> str:
     return f"{datetime.fromtimestamp(facts.made_at_s, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _shown(facts: "Facts") -> dict[str, object]:
+def _shown(facts: "MarketDescription") -> dict[str, object]:
     return {
         "organisation": facts.organisation,
         "made": _moment(facts),

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from market.data.columns import Channel
 from market.data.curves.recording import Recording
@@ -102,6 +103,36 @@ def described_name(meaning: Meaning, label: str) -> Name:
     )
 
 
+class _Sample(NamedTuple):
+    """A column's place, its header as written, folded and parsed, and its first cells with a value."""
+
+    at: int
+    text: str
+    words: str
+    name: Name
+    cells: list[str]
+    numbers: int
+
+    @property
+    def is_text(self) -> bool:
+        """Whether fewer than half of the cells are numbers."""
+        return 2 * self.numbers < len(self.cells)
+
+
+def _other_known_role(sample: _Sample) -> Meaning | None:
+    """Recognise a second column of homes or of times, or a column with a fixed role."""
+    _, text, words, name, cells, numbers = sample
+    if home_rank(text) is not None and not name.unit:
+        return Meaning(
+            ColumnRole.IGNORE, remark="another column names the home" if cells else "has no values"
+        )
+    if cells and (is_moment(cells[0]) or is_clock(cells[0])):
+        return Meaning(ColumnRole.IGNORE, remark="another time")
+    if fixed := next((role for role, (_, pattern) in FIXED.items() if pattern.search(words)), None):
+        return Meaning(fixed if numbers or not cells else ColumnRole.IGNORE, remark="text")
+    return None
+
+
 class Columns:
     """Assigns each column its role, and records it in the findings."""
 
@@ -191,53 +222,67 @@ class Columns:
 
     def _guess(self, at: int) -> Meaning:
         """Infer a column's role from its name and its first cells."""
-        header, roles = self._header, self._roles
-        words, cells = (
-            fold(header.names[at]),
-            [cell for cell in self._samples[at][:500] if cell.lower() not in GAPS],
-        )
-        numbers = sum(bool(NUMBER.fullmatch(cell)) for cell in cells)
-        name = read_name(header.names[at])
-        if at == roles.home:
+        if at == self._roles.home:
             return Meaning(ColumnRole.HOME)
-        if names_factor(header.names[at]) and numbers and not (name.unit or name.directions):
-            warn_of_factors(self._recording.findings, "a column", header.names[at], self._samples[at])
+        text = self._header.names[at]
+        cells = [cell for cell in self._samples[at][:500] if cell.lower() not in GAPS]
+        numbers = sum(bool(NUMBER.fullmatch(cell)) for cell in cells)
+        sample = _Sample(at, text, fold(text), read_name(text), cells, numbers)
+        return (
+            self._role_by_name(sample)
+            or _other_known_role(sample)
+            or self._role_by_cells(sample)
+            or self._other_quantity(sample)
+            or self._energy_unless_ignored(sample)
+        )
+
+    def _role_by_name(self, sample: _Sample) -> Meaning | None:
+        """Recognise a column that qualifies the values: a factor, quality, unit or kind."""
+        at, text, words, name, _, numbers = sample
+        if names_factor(text) and numbers and not (name.unit or name.directions):
+            warn_of_factors(self._recording.findings, "a column", text, self._samples[at])
             return Meaning(ColumnRole.IGNORE, remark="a factor, which is not applied")
-        if QUALITY.search(words) or any(cells[at : at + 1] == ["MM"] for _, cells in header.titles):
+        if QUALITY.search(words) or any(cells[at : at + 1] == ["MM"] for _, cells in self._header.titles):
             return Meaning(ColumnRole.QUALITY)
         if SUBSTITUTE.fullmatch(words):
             return Meaning(ColumnRole.SUBSTITUTE)
-        if UNITS.fullmatch(words) and roles.unit is None and not numbers:
+        if UNITS.fullmatch(words) and self._roles.unit is None and not numbers:
             return Meaning(ColumnRole.UNIT)
         if TARIFFS.fullmatch(words) and numbers < 10:
             return Meaning(ColumnRole.KIND, remark="tariff")
-        if KINDS.fullmatch(words):
+        return Meaning(ColumnRole.KIND) if KINDS.fullmatch(words) else None
+
+    def _role_by_cells(self, sample: _Sample) -> Meaning | None:
+        """Recognise a column of text whose cells name channels, tariff registers or units."""
+        if PERSONAL.search(sample.words) or not sample.is_text:
+            return None
+        kinds = [kind for kind in map(read_name, sample.cells[:50]) if not kind.unknown]
+        if any(kind.channel or kind.other for kind in kinds):
             return Meaning(ColumnRole.KIND)
-        if home_rank(header.names[at]) is not None and not name.unit:
-            return Meaning(
-                ColumnRole.IGNORE, remark="another column names the home" if cells else "has no values"
-            )
-        if cells and (is_moment(cells[0]) or is_clock(cells[0])):
-            return Meaning(ColumnRole.IGNORE, remark="another time")
-        if fixed := next((role for role, (_, pattern) in FIXED.items() if pattern.search(words)), None):
-            return Meaning(fixed if numbers or not cells else ColumnRole.IGNORE, remark="text")
-        if not PERSONAL.search(words) and 2 * numbers < len(cells):
-            kinds = [kind for kind in map(read_name, cells[:50]) if not kind.unknown]
-            if any(kind.channel or kind.other for kind in kinds):
-                return Meaning(ColumnRole.KIND)
-            if kinds and len(kinds) == len(cells) and all(kind.register for kind in kinds):
-                return Meaning(ColumnRole.KIND, remark="tariff")
-            if roles.unit is None and len(kinds) == len(cells) and all(kind.unit for kind in kinds):
-                return Meaning(ColumnRole.UNIT)
-        if other := (name | self._titles.above[at]).other:
-            if (
-                (name.unit and not name.unit.is_power) or self._home_columns
-            ) and name.other == NO_ENERGY:  # as in max_load_kwh
-                self._recording.findings.warn(f"column {self._labels[at]} does not count: {other}")
-            return Meaning(ColumnRole.IGNORE, remark=other)
+        if len(kinds) != len(sample.cells):
+            return None
+        if all(kind.register for kind in kinds):
+            return Meaning(ColumnRole.KIND, remark="tariff")
+        if self._roles.unit is None and all(kind.unit for kind in kinds):
+            return Meaning(ColumnRole.UNIT)
+        return None
+
+    def _other_quantity(self, sample: _Sample) -> Meaning | None:
+        """Recognise a column whose name or title says that it holds something other than energy."""
+        at, name = sample.at, sample.name
+        if not (other := (name | self._titles.above[at]).other):
+            return None
+        looks_like_energy = (name.unit and not name.unit.is_power) or self._home_columns
+        if looks_like_energy and name.other == NO_ENERGY:  # as in max_load_kwh
+            self._recording.findings.warn(f"column {self._labels[at]} does not count: {other}")
+        return Meaning(ColumnRole.IGNORE, remark=other)
+
+    def _energy_unless_ignored(self, sample: _Sample) -> Meaning:
+        """Take a column for energy, unless it holds text, identifiers or nothing."""
+        at, _, words, name, cells, _ = sample
         is_energy = bool(name.unit or name.directions or name.energy or name.meter_id)
         has_digits = is_energy and any(cell[:1].isdigit() for cell in cells)
-        if cells and not has_digits and 2 * numbers < len(cells):
+        if sample.is_text and not has_digits:
             return Meaning(ColumnRole.IGNORE, remark="text")
         if (
             not is_energy

@@ -49,9 +49,6 @@ class Notation:
         raise NotANumber(f"{text!r} is not a number")
 
 
-DECIMAL_POINT = Notation(".")
-
-
 def shown_mark(cells: Iterable[str]) -> Mark | None:
     """Infer the decimal mark from cells; return None if they show neither or both.
 

@@ -271,7 +271,7 @@ def waits_for_change(sentence: str) -> bool:
 
 
 def files_beyond_connections(town: Town) -> list[FileNote]:
-    """Return the notes on the grid operator's files from which a home's readings are left out as too high."""
+    """Return the notes on the grid operator's files with readings that exceed a home's connection."""
     return [each for each in _operators_notes(town) if any(map(small_connection, each.sentences))]
 
 

@@ -30,7 +30,7 @@ def test_a_suspended_validator_may_go_on_following(four):
     assert observer_admitted(four.committed, node_id("north-1"))
 
 
-def test_so_may_a_node_that_is_offered_a_seat(four):
+def test_a_node_that_is_offered_a_seat_may_follow_the_chain(four):
     four.agree(LISTED)
     assert not observer_admitted(four.committed, node_id("guest-1"))
     four.agree(
@@ -98,7 +98,7 @@ def test_a_list_never_shuts_a_validator_out():
     ledger.agree(SetObservers(admission=Admission.OPEN, add=[WATCHER]))
 
 
-def test_nor_one_that_may_take_its_seat(four):
+def test_a_list_never_shuts_out_a_node_that_is_offered_a_seat(four):
     four.agree(AddValidator(organisation="guest", node="guest-1", public_key=key("guest-1")))
     assert four.proposal_refused(LISTED, NodeIdMissing).details == {"node": "guest-1"}
 

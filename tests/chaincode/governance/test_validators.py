@@ -267,7 +267,7 @@ class TestShares:
         four.misbehave(evidence(key("west-1"), height=1))
         four.proposal_refused(action, ShareTooLarge)
 
-    def test_not_even_by_two_votes_that_were_each_harmless(self, seven):
+    def test_two_votes_that_together_make_one_share_too_large_are_stopped(self, seven):
         second = [AddValidator(organisation="o0", node=f"o0-{n}", public_key=key(f"o0-{n}")) for n in (2, 3)]
         for action in second:
             seven.agree(action)
@@ -275,7 +275,7 @@ class TestShares:
         with pytest.raises(ShareTooLarge):
             seven.take("o0-3")
 
-    def test_nor_by_the_others_leaving(self, seven):
+    def test_a_removal_that_makes_one_share_too_large_is_refused(self, seven):
         seven.agree(AddValidator(organisation="o0", node="o0-2", public_key=key("o0-2")))
         seven.take("o0-2")
         seven.make_blocks(seven.height + 3)
@@ -342,7 +342,7 @@ class TestReinstating:
         again = four.seat_of("west-1")
         assert (again.public_key, again.since_height) == (key("west-1"), four.height)
 
-    def test_or_a_new_one(self, four):
+    def test_a_suspended_validator_can_return_with_a_new_key(self, four):
         four.agree(ReinstateValidator(node="west-1", public_key=key("fresh")))
         four.take("west-1", "fresh")
         assert four.seat_of("west-1").public_key == key("fresh")
@@ -350,7 +350,7 @@ class TestReinstating:
         taken = AddValidator(organisation="guest", node="guest-1", public_key=key("west-1"))
         four.proposal_refused(taken, AlreadyExists)
 
-    def test_but_not_another_nodes(self, four):
+    def test_a_suspended_validator_cannot_return_with_another_nodes_key(self, four):
         action = ReinstateValidator(node="west-1", public_key=key("east-1"))
         four.proposal_refused(action, AlreadyExists)
 
@@ -360,5 +360,5 @@ class TestReinstating:
         four.proposal_refused(ReinstateValidator(node="east-1", public_key=key("east-1")), NotSuspended)
         four.agree(ReinstateValidator(node="east-1", public_key=key("fresh")))
 
-    def test_nor_is_a_node_without_a_seat(self, four):
+    def test_a_node_without_a_seat_cannot_be_reinstated(self, four):
         four.proposal_refused(ReinstateValidator(node="guest-1"), NotFound)

@@ -154,7 +154,7 @@ def test_a_damaged_certificate_is_refused(world):
     ],
     ids=["too early", "too late"],
 )
-def test_validity_is_judged_at_block_time_on_every_use_and_its_end_is_told(world, again, at_s, refusal):
+def test_validity_is_judged_at_block_time_on_every_use_and_its_end_is_reported(world, again, at_s, refusal):
     identity = issue()
     if again:
         world.admit(identity)

@@ -179,7 +179,7 @@ class Flaky:
         pass
 
 
-def test_what_the_ledger_could_not_be_told_is_told_later(folder, new_meter):
+def test_what_could_not_be_sent_to_the_ledger_is_sent_later(folder, new_meter):
     with IdentityThread(folder) as service, connected(service, folder) as client:
         identity = enrolled(client, new_meter())
         renewed = client.renew(identity, key=SigningKey.generate())

@@ -69,7 +69,7 @@ def test_erasing_a_home_leaves_the_others_as_they_were_in_any_layout(tmp_path, l
         ),
     ],
 )
-def test_a_slip_in_the_file_of_customers_is_told_with_line_field_and_remedy(tmp_path, slip, sentence):
+def test_a_mistake_in_the_file_of_customers_is_reported_with_line_field_and_remedy(tmp_path, slip, sentence):
     with pytest.raises(BillingError, match=rf"customers\.yaml, {sentence}"):
         read_customers(write(tmp_path, "name: Ann", slip))
 
@@ -100,7 +100,7 @@ def test_parts_of_a_sharing_key_are_decimal(tmp_path):
         ("inside_cents_per_kwh: 1e30", "line 1, inside_cents_per_kwh: .*up to 10000"),
     ],
 )
-def test_a_slip_in_a_sharing_key_is_told_with_line_field_and_remedy(tmp_path, text, sentence):
+def test_a_mistake_in_a_sharing_key_is_reported_with_line_field_and_remedy(tmp_path, text, sentence):
     (tmp_path / "key.yaml").write_text(text)
     with pytest.raises(BillingError, match=sentence):
         read_key(tmp_path / "key.yaml")

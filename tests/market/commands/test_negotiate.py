@@ -81,7 +81,7 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize(("arguments", "sentence"), MISTAKES.values(), ids=MISTAKES)
-def test_a_mistake_is_told_in_a_sentence(run, arguments, sentence):
+def test_a_mistake_is_reported_in_a_sentence(run, arguments, sentence):
     assert sentence in " ".join(run(*arguments, code=2).split())
 
 

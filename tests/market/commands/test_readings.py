@@ -14,7 +14,7 @@ def write(file, hours):
 
 
 @pytest.mark.parametrize(("missing", "warned"), [(2, False), (3, True)])
-def test_a_gap_that_no_bill_accepts_is_told_when_the_file_is_checked(tmp_path, missing, warned):
+def test_a_gap_that_no_bill_accepts_is_reported_when_the_file_is_checked(tmp_path, missing, warned):
     file = write(tmp_path / "ann.csv", [*range(30), *range(30 + missing, 72)])
     result = call("check", file)
     assert result.exit_code == 0

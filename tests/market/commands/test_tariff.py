@@ -74,7 +74,7 @@ def test_a_tariff_that_changes_the_past_does_not_replace_another(tmp_path):
         ("charges:", "charges", "line 11: is not valid YAML"),
     ],
 )
-def test_a_slip_in_a_tariff_is_told_with_its_remedy(tmp_path, right, wrong, sentence):
+def test_a_mistake_in_a_tariff_is_reported_with_its_remedy(tmp_path, right, wrong, sentence):
     file = tmp_path / "mine.yaml"
     text = (PUBLISHED / "at-upper-austria-2025.yaml").read_text("utf-8")
     assert right in text

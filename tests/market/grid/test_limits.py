@@ -25,7 +25,7 @@ def problems(plan, *, is_dropped=False, **more):
     return figures_of(day, range(0, 3_600, 900), UTC, **more)[0].problems
 
 
-def test_a_shortfall_is_told_with_its_times_power_and_energy_until_it_is_over():
+def test_a_shortfall_is_reported_with_its_times_power_and_energy_until_it_is_over():
     plan = GroupPlan(
         size=1, homes=["a"], flow_wh=[0] * 4, price_nano_per_wh=[0] * 4, shortfall_wh=[0, 500, 250, 0]
     )

@@ -94,7 +94,7 @@ class TestMistakes:
             "status", folder, "--epoch", 1, "--keys", "abacus", code=2
         )
 
-    def test_a_restored_folder_is_told(self, folder):
+    def test_a_restored_folder_is_reported(self, folder):
         folder.with_name("m-9.counter").unlink()
         assert "restored from a backup: 0 trees are discarded" not in run("status", folder, "--epoch", 1)
 

@@ -44,7 +44,7 @@ def test_a_family_sees_and_mends_a_stored_battery_that_is_out_of_bounds(browser,
     assert portal.records.household("bare").battery == mended
 
 
-def test_the_tariff_is_told_by_time_of_day(browser):
+def test_the_tariff_is_shown_by_time_of_day(browser):
     prices = browser.get("/home/devices.json").json["prices"]
     told = [((each["until_s"] - each["from_s"]) // 3600, each["utility_nano_per_wh"]) for each in prices]
     assert told == [(16, 200_000), (5, 350_000), (3, 200_000)]

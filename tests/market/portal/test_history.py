@@ -9,7 +9,7 @@ def day(portal):
     return portal.local(portal.views.bills(portal.town.party("home0001"), 0, 2**40)[0].slot_start_s).date()
 
 
-def test_a_month_beside_a_day_is_told_per_day(sign_in, day):
+def test_a_month_beside_a_day_is_shown_per_day(sign_in, day):
     browser = sign_in("home0001")
     found = browser.get(f"/history.json?first={day}&second={day:%Y-%m}").json
     one, month = found["first"], found["second"]

@@ -51,7 +51,7 @@ def subscribe(app, portal, sign_in, inbox):
     return subscribe
 
 
-def test_a_bill_is_told_once_in_the_readers_language_however_many_send(subscribe, send, inbox):
+def test_a_bill_is_reported_once_in_the_readers_language_however_many_send(subscribe, send, inbox):
     subscribe("bill", language="de")
     with ThreadPoolExecutor(4) as threads:
         list(threads.map(lambda _: send(), range(8)))
@@ -63,7 +63,7 @@ def test_a_bill_is_told_once_in_the_readers_language_however_many_send(subscribe
     assert inbox.link() == "https://energy.example.org/money/day/2024-06-09"
 
 
-def test_silent_devices_are_told_once_and_not_to_who_came_later(subscribe, send, inbox):
+def test_silent_devices_are_reported_once_and_not_to_who_came_later(subscribe, send, inbox):
     subscribe("silence", days_ago=0, home="home0002")
     subscribe("silence")
     send()
@@ -75,7 +75,7 @@ def test_silent_devices_are_told_once_and_not_to_who_came_later(subscribe, send,
 @pytest.mark.parametrize(
     ("wh", "hours", "notices"), [(1_100, 24, 1), (200, 24, 1), (800, 24, 0), (500, 5, 0)]
 )
-def test_a_whole_day_far_from_the_usual_is_told(subscribe, send, inbox, portal, wh, hours, notices):
+def test_a_whole_day_far_from_the_usual_is_reported(subscribe, send, inbox, portal, wh, hours, notices):
     portal.records.put_households([Household(home="odd", meter="odd")])
     midnight = portal.slots_of(portal.local(portal.now_s()).date()).start
     for back, row in enumerate([[wh] * hours, *[[500] * 24] * 6], start=1):
@@ -143,7 +143,7 @@ def test_address_and_sent_notices_are_exported_and_erased(subscribe, send, porta
     assert not any(files_with(tmp_path, word) for word in words)
 
 
-async def test_an_invoice_of_the_service_is_told(subscribe, inbox, app, portal, tmp_path):
+async def test_an_invoice_of_the_service_is_reported(subscribe, inbox, app, portal, tmp_path):
     subscribe("invoice", home="ann")
     town = make_town(tmp_path / "other", [structs.replace(each, since=FIRST, until=FIRST) for each in HOMES])
     (town.path / "customers.yaml").write_text(CUSTOMERS)

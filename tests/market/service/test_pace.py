@@ -26,7 +26,7 @@ def test_ticks_must_keep_their_rhythm_and_never_let_set_points_expire(taken_s, s
     assert judge_ticks(taken_s).state == state
 
 
-def test_slow_work_is_told_with_its_remedy_until_the_work_is_quick_again():
+def test_slow_work_is_reported_with_its_remedy_until_the_work_is_quick_again():
     tasks, times_s = Supervisor(), iter([0, 600, 900, 1_500, 1_800, 1_801])
     watch = Stopwatch(tasks, lambda taken_s: judge_slots(taken_s, 900), rounds=2, seconds=times_s.__next__)
     checks = []

@@ -270,7 +270,7 @@ def test_a_second_source_is_in_no_sealed_tariff(tmp_path):
 @pytest.mark.parametrize(
     ("second", "told"),
     [
-        ("http://example.org/prices", "second_prices: could be changed on its way"),
+        ("http://example.org/prices", "second_prices: is not encrypted"),
         ("https://api.energy-charts.info/price?bzn=DE-LU", "second_prices: is of the bidding zone DE-LU"),
     ],
 )

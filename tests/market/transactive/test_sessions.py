@@ -29,7 +29,7 @@ async def test_an_ended_session_is_followed_by_one_look(tmp_path):
     assert [view.progress.phase in (Phase.SETTLED, Phase.VOID) for view in views] == [True]
 
 
-async def test_what_the_ledger_refuses_is_told(tmp_path):
+async def test_what_the_ledger_refuses_is_reported(tmp_path):
     async with (
         marketplace(tmp_path / "ledger", small_community()) as market,
         market.officer("coordinator") as client,

@@ -67,7 +67,7 @@ def test_any_node_of_abci_2_is_welcome(abci_version):
     "other",
     [{"abci_version": "1.0.0"}, {"abci_version": "20.0"}, {"abci_version": ""}, {"block_version": 12}],
 )
-def test_a_node_of_another_version_is_told_which_one_to_use(other):
+def test_a_node_of_another_version_is_reported_which_one_to_use(other):
     info = wire.RequestInfo(**{**VERSIONS, **other})
     with pytest.raises(PeerRefused, match=r"use CometBFT v0\.38 or v0\.39"):
         call(wire.Request(info=info))

@@ -159,7 +159,7 @@ def test_waiting_ends_with_the_time_given(server):
     assert server.wait(0.01) is None
 
 
-def test_the_last_connection_to_close_is_told(address):
+def test_the_last_connection_to_close_is_reported(address):
     told = Told()
     with AbciServer(Mirror(), address, on_hang_up=told):
         with Peer(address) as first, Peer(address) as second:

@@ -53,7 +53,7 @@ def test_a_client_reads_what_it_knows_of_results_answers_and_events(client):
         client.submit("notes:write", {"name": "n", "colour": "red"})
 
 
-def test_so_does_the_streaming_client(gateway, ca_pem, community):
+def test_a_streaming_client_reads_what_it_knows_of_results_answers_and_events(gateway, ca_pem, community):
     with StreamingClient(
         [gateway.address], ca_certificate=ca_pem, identity=community.member("anna")
     ) as found:

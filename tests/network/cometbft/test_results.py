@@ -73,7 +73,7 @@ def test_long_fields_are_not_indexed(bench):
         assert all(len(each.value) <= MAX_INDEXED_CHARS for each in event.attributes if each.index)
 
 
-def test_parameters_are_told_only_where_they_change(bench):
+def test_parameters_are_reported_only_where_they_change(bench):
     executed = bench.block()
     assert not block_response(executed, rules_before=1, with_events=True).HasField("consensus_param_updates")
     changed = replace(executed, limits=ConsensusLimits(block_max_bytes=2 << 20))

@@ -147,6 +147,6 @@ def test_a_node_that_does_not_answer_in_time_is_unavailable():
         "tcp://[",
     ],
 )
-def test_what_is_no_address_is_told(address):
+def test_what_is_no_address_is_reported(address):
     with pytest.raises(RpcAddressWrong, match=r"unix:///run/rpc\.sock"):
         RpcClient(address)

@@ -166,7 +166,7 @@ def test_a_last_block_that_the_node_had_not_executed_yet_is_verified_all_the_sam
         assert audit_rpc(address).height == known.last
 
 
-def test_results_that_are_missing_in_the_middle_are_told(day, known):
+def test_results_that_are_missing_in_the_middle_are_reported(day, known):
     def forgetful(method, params, result):
         if method == "block_results" and params.get("height") == str(known.traded):
             return Refusal("could not find results")
@@ -179,7 +179,7 @@ def test_results_that_are_missing_in_the_middle_are_told(day, known):
         audit_rpc(address)
 
 
-def test_progress_is_told_for_each_height(day):
+def test_progress_is_reported_for_each_height(day):
     told = []
     last = audit_rpc(day.rpc(), progress=lambda *both: told.append(both)).height
     assert told == [(height, last) for height in range(1, last + 1)]
@@ -412,18 +412,18 @@ def test_a_state_above_the_last_block_is_found(stopped, tmp_path, engine_program
 # ---- What cannot be read ----
 
 
-def test_a_running_nodes_folder_is_told_to_be_one(day):
+def test_a_running_nodes_folder_is_reported_to_be_one(day):
     with pytest.raises(NodeRuns, match="stop the node, or name its RPC address"):
         audit_node(day.network.nodes()[0])
 
 
-def test_a_folder_without_blocks_is_told(stopped, tmp_path):
+def test_a_folder_without_blocks_is_reported(stopped, tmp_path):
     shutil.copytree(stopped.path, tmp_path / "node", ignore=shutil.ignore_patterns("blockstore.db"))
     with pytest.raises(NodeUnreadable, match=r"blockstore\.db holds no blocks"):
         audit_node(NodeFolder(tmp_path / "node"))
 
 
-def test_a_damaged_store_is_told(stopped, tmp_path):
+def test_a_damaged_store_is_reported(stopped, tmp_path):
     shutil.copytree(stopped.path, tmp_path / "node")
     folder = NodeFolder(tmp_path / "node")
     (folder.engine_data_path / "blockstore.db" / "CURRENT").write_text("nothing\n")
@@ -431,7 +431,7 @@ def test_a_damaged_store_is_told(stopped, tmp_path):
         audit_node(folder)
 
 
-def test_a_machine_without_the_engine_is_told(stopped, monkeypatch):
+def test_a_machine_without_the_engine_is_reported(stopped, monkeypatch):
     monkeypatch.setenv("WATTLOOM_ENGINE", "/nowhere/cometbft")
     with pytest.raises(EngineMissing):
         audit_node(stopped)
@@ -460,7 +460,7 @@ def test_a_node_that_has_dropped_its_first_blocks_names_the_height(day):
         audit_rpc(address)
 
 
-def test_a_node_that_goes_away_is_told(day):
+def test_a_node_that_goes_away_is_reported(day):
     asked = []
 
     def leaving(method, params, result):

@@ -42,7 +42,7 @@ def test_fewer_than_four_validators_are_warned_of(tmp_path):
     assert "1 validator" in shown.stderr
 
 
-def test_a_mistake_in_the_file_is_told_with_its_field_and_nothing_is_made(tmp_path):
+def test_a_mistake_in_the_file_is_reported_with_its_field_and_nothing_is_made(tmp_path):
     (tmp_path / "yaml").write_text("organisatons: [a]")
     assert_mistake(
         run("init", tmp_path / "network", "--spec", tmp_path / "yaml"), "organisatons", "organisations"
@@ -50,14 +50,14 @@ def test_a_mistake_in_the_file_is_told_with_its_field_and_nothing_is_made(tmp_pa
     assert not (tmp_path / "network").exists()
 
 
-def test_a_folder_that_is_taken_and_one_that_is_no_network_are_told(tmp_path):
+def test_a_folder_that_is_taken_and_one_that_is_no_network_are_reported(tmp_path):
     (tmp_path / "mine").write_text("x")
     assert_mistake(run("init", tmp_path), "not empty")
     for command in ("up", "down", "status", "logs"):
         assert_mistake(run(command, tmp_path), "wattloom network init")
 
 
-def test_a_folder_of_another_kind_is_told_with_the_commands_that_fit(made, tmp_path):
+def test_a_folder_of_another_kind_is_reported_with_the_commands_that_fit(made, tmp_path):
     solo = Community().create_ledger(tmp_path / "ledger")
     node = made.nodes()[0]
     assert_mistake(run("status", solo.path), "solo ledger", "wattloom ledger")
@@ -69,7 +69,7 @@ def test_a_folder_of_another_kind_is_told_with_the_commands_that_fit(made, tmp_p
             assert_mistake(shown, "not a solo ledger", "wattloom network")
 
 
-def test_a_node_that_is_not_there_is_told(made):
+def test_a_node_that_is_not_there_is_reported(made):
     for command in ("start", "stop", "restart", "logs"):
         assert_mistake(run(command, made.path, "x"), "no node x", "a-1")
 
@@ -128,7 +128,7 @@ def test_a_backup_is_made_and_restored(make, tmp_path):
     assert_mistake(run("restore", network.path, tmp_path / "it"), "height 5", "height 0")
 
 
-def test_a_full_disk_is_told_and_leaves_nothing_in_the_way_of_the_next_attempt(small_disk, tmp_path):
+def test_a_full_disk_is_reported_and_leaves_nothing_in_the_way_of_the_next_attempt(small_disk, tmp_path):
     at, ballast = small_disk, small_disk / "ballast"
     Community().authority.save(tmp_path / "ca")
     (tmp_path / "yaml").write_text("organisations: [a]")

@@ -179,7 +179,7 @@ def test_a_folder_that_is_no_network_says_how_to_make_one(tmp_path):
         NetworkFolder.open(tmp_path)
 
 
-def test_a_node_that_is_not_there_is_told_with_those_that_are(made):
+def test_a_node_that_is_not_there_is_reported_with_those_that_are(made):
     with pytest.raises(FolderError, match="a-1, b-1, c-1, d-1"):
         made.node("e-1")
 

@@ -286,7 +286,7 @@ def test_a_confirmed_folder_keeps_its_genesis_and_its_last_vote(parts, north, tm
     assert contents(north) == before
 
 
-def test_mistakes_are_told_in_a_sentence(parts, north, founding_file, tmp_path):
+def test_mistakes_are_reported_in_a_sentence(parts, north, founding_file, tmp_path):
     spec, out = tmp_path / "consortium.yaml", tmp_path / "out.json"
     spec.write_text(AGREED)
     assert_mistake(run("prepare", tmp_path / "a", "--spec", spec, "--organisation", "hill"), "north, east")

@@ -180,7 +180,7 @@ def test_an_organisation_whose_own_node_is_down_acts_through_the_others(five, pr
     assert ready.stdout.count("NO: it does not answer") == 1
 
 
-def test_the_ledger_s_refusal_is_told_with_its_code_and_a_sentence(five, propose):
+def test_the_ledger_s_refusal_is_reported_with_its_code_and_a_sentence(five, propose):
     number = propose(LISTED)
     vote(five, number, "a")
     for command, words in (
@@ -209,13 +209,13 @@ def test_the_ledger_s_refusal_is_told_with_its_code_and_a_sentence(five, propose
         ('{"type": "remove_validator", "node": ""}', ["$.node"]),
     ],
 )
-def test_a_malformed_action_is_told_with_its_field_before_anything_is_sent(made, action, words):
+def test_a_malformed_action_is_reported_with_its_field_before_anything_is_sent(made, action, words):
     stdin = action.encode("utf-8", "surrogateescape")
     shown = run("propose", made.path, "-", "--as", "a", stdin=stdin)
     assert_mistake(shown, *words)
 
 
-def test_other_wrong_input_is_told(made, tmp_path):
+def test_other_wrong_input_is_reported(made, tmp_path):
     action = json.dumps(LISTED)
     for command, words in (
         (["propose", made.path, tmp_path / "none.json", "--as", "a"], ["none.json", "No such file"]),
@@ -235,7 +235,7 @@ def test_other_wrong_input_is_told(made, tmp_path):
         assert_mistake(run(*command, stdin=action), *words)
 
 
-def test_a_folder_without_nodes_is_told(make):
+def test_a_folder_without_nodes_is_reported(make):
     network = make()
     for node in network.nodes():
         node.settings_path.unlink()
@@ -243,7 +243,7 @@ def test_a_folder_without_nodes_is_told(make):
         assert_mistake(run(command[0], network.path, *command[1:]), "holds no node")
 
 
-def test_a_folder_without_an_administrator_s_key_is_told(make):
+def test_a_folder_without_an_administrator_s_key_is_reported(make):
     network = make()
     for organisation in "abcd":
         network.admin_path(organisation).rename(network.path / f"away-{organisation}")
@@ -252,7 +252,7 @@ def test_a_folder_without_an_administrator_s_key_is_told(make):
 
 
 @pytest.mark.usefixtures("impatient")
-def test_that_no_node_answers_is_told(made):
+def test_it_is_reported_if_no_node_answers(made):
     for command in (["proposals"], ["vote", 1, "--as", "a"], ["withdraw", 1, "--as", "a"]):
         shown = run(command[0], made.path, *command[1:])
         assert_mistake(shown, "no node's gateway answers", status=1)

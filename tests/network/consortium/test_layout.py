@@ -37,7 +37,7 @@ def test_a_place_for_sockets_that_another_made_is_refused(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["t" * 90, "Müll"])
-def test_a_temporary_folder_where_no_socket_can_be_is_told(tmp_path, monkeypatch, name):
+def test_a_temporary_folder_where_no_socket_can_be_is_reported(tmp_path, monkeypatch, name):
     temporary = tmp_path / name
     temporary.mkdir()
     monkeypatch.setattr("tempfile.tempdir", str(temporary))
@@ -56,14 +56,14 @@ def test_settings_are_read_as_they_were_written(make):
     ("content", "words"),
     [(b"{", "truncated"), (b"{}", "missing required field"), (b'{"nodes": 1}', "unknown field `nodes`")],
 )
-def test_settings_that_cannot_be_read_are_told_with_their_field(make, content, words):
+def test_settings_that_cannot_be_read_are_reported_with_their_field(make, content, words):
     node = make().nodes()[0]
     node.settings_path.write_bytes(content)
     with pytest.raises(FolderError, match=words):
         node.settings()
 
 
-def test_a_missing_genesis_or_one_that_is_none_is_told(make):
+def test_a_missing_genesis_or_one_that_is_none_is_reported(make):
     node = make().nodes()[0]
     node.genesis_path.write_text("{}")
     with pytest.raises(FolderError, match="genesis"):

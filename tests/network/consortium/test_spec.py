@@ -116,14 +116,14 @@ def test_fewer_than_four_validators_are_allowed_and_warned_of(validators):
         ("? [a, b]\n: 1", "the file", "not valid YAML"),
     ],
 )
-def test_a_mistake_is_told_with_its_field_and_the_remedy(text, field, word):
+def test_a_mistake_is_reported_with_its_field_and_the_remedy(text, field, word):
     with pytest.raises(FieldError) as refusal:
         parse_spec(text)
     assert refusal.value.field == field
     assert word in refusal.value.what
 
 
-def test_a_missing_file_and_one_that_is_no_text_are_told(tmp_path):
+def test_a_missing_file_and_one_that_is_no_text_are_reported(tmp_path):
     with pytest.raises(FieldError, match="No such file"):
         load_spec(tmp_path / "nowhere.yaml")
     (tmp_path / "picture").write_bytes(b"\x89PNG\r\n\x00\xff")

@@ -73,7 +73,7 @@ def test_a_node_that_was_stopped_still_tells_where_it_stands(running, stopped_no
     assert node.height > 0
 
 
-def test_a_node_that_runs_and_does_not_answer_is_told(running):
+def test_a_node_that_runs_and_does_not_answer_is_reported(running):
     node = running.node("c-1")
     mark = processes.process_of(node)
     os.killpg(mark.pid, signal.SIGSTOP)
@@ -97,7 +97,7 @@ def test_a_node_whose_state_is_not_the_chain_s_is_named(running, stopped_node):
     assert all(node.agrees is not False for node in found.nodes[:3])
 
 
-def test_why_a_node_ended_by_itself_is_told(running, stopped_node):
+def test_why_a_node_ended_by_itself_is_reported(running, stopped_node):
     stopped_node.stopped_path.write_bytes(b'{"reason":"the disk is full","height":7,"at_s":1}')
     found = network_status(running)
     assert "d-1: stopped by itself: the disk is full" in found.alarms
@@ -118,7 +118,7 @@ def test_a_network_that_does_not_run_is_an_alarm_for_each_node(make):
     assert (found.validators, found.alarms) == (0, [f"{name}-1: is stopped" for name in "abcd"])
 
 
-def test_certificates_that_are_missing_expired_or_end_soon_are_told(make):
+def test_certificates_that_are_missing_expired_or_end_soon_are_reported(make):
     network, now_s = make(), int(time.time())
     tls = TlsAuthority.load(network.tls_path)
     for name, begins_s, days in (("a-1", now_s - 2 * DAY_S, 1), ("b-1", now_s, 10), ("c-1", 0, 0)):
@@ -134,7 +134,9 @@ def test_certificates_that_are_missing_expired_or_end_soon_are_told(make):
     assert len(alarms) == 3
 
 
-def test_fewer_than_four_validators_and_a_chain_that_stands_still_are_told(make, engine_program, monkeypatch):
+def test_fewer_than_four_validators_and_a_chain_that_stands_still_are_reported(
+    make, engine_program, monkeypatch
+):
     monkeypatch.setattr(status, "STALLED_AFTER_S", 3)
     network = make("{organisations: [a, b]}")
     try:

@@ -19,10 +19,10 @@ from network.describing.results import readable, show_result
         ("sharing", None, ("sharing", "-")),
     ],
 )
-def test_values_are_told_in_units_that_people_read(name, value, told):
+def test_values_are_shown_in_units_that_people_read(name, value, told):
     assert readable(name, value) == told
 
 
-def test_a_result_without_facts_is_told_in_a_word(capsys):
+def test_a_result_without_facts_is_shown_in_a_word(capsys):
     show_result({"items": [], "bookmark": ""}, empty="nothing")
     assert capsys.readouterr().out == "nothing\n"

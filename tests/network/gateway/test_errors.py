@@ -32,7 +32,7 @@ def test_an_unforeseen_error_says_nothing_of_itself():
     assert not status.details
 
 
-def test_no_refusal_is_told_as_success_or_as_a_fault_of_the_transport():
+def test_no_refusal_is_reported_as_success_or_as_a_fault_of_the_transport():
     assert set(STATUSES.values()).isdisjoint(
         {grpc.StatusCode.OK, grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.CANCELLED}
     )

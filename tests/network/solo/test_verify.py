@@ -107,7 +107,7 @@ def test_a_day_on_which_everything_happened_is_clean(scratch):
     assert found.genesis_hash == scratch.genesis_hash
 
 
-def test_progress_is_told_for_each_height(scratch):
+def test_progress_is_reported_for_each_height(scratch):
     told = []
     verify_ledger(scratch.folder, rules=WITH_TRIALS, progress=lambda *both: told.append(both))
     assert told == [(height, scratch.heights) for height in range(1, scratch.heights + 1)]

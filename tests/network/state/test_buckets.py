@@ -69,6 +69,6 @@ def test_buckets_are_named_by_contract_and_four_hex_digits():
     assert store_name("accounts", 0x2A) == b"accounts.002a"
 
 
-def test_a_damaged_record_is_told():
+def test_a_damaged_record_is_reported():
     with pytest.raises(StateCorrupt, match="bucket record"):
         decode(bytes(32) + b"\xc1")

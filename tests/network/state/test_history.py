@@ -87,7 +87,7 @@ def test_the_history_reaches_as_far_back_as_heights_are_kept(store):
     assert ledger.world.history("accounts", "a") == [(6, b"6"), (7, b"7")]
 
 
-def test_a_missing_way_back_is_told(store):
+def test_a_missing_way_back_is_reported(store):
     ledger = Ledger(store)
     for height in range(1, 5):
         ledger.change({"accounts": {"a": b"%d" % height}})

@@ -327,7 +327,7 @@ def test_a_killed_writer_leaves_the_last_height_that_it_told(tmp_path, heights):
         verify_state_proof(proof.encode(), bytes.fromhex(last_root), "accounts", f"fresh/{last_height}", b"x")
 
 
-def test_a_stored_root_that_its_buckets_do_not_make_is_told_on_opening(ledger):
+def test_a_stored_root_that_its_buckets_do_not_make_is_reported_on_opening(ledger):
     ledger.change({"accounts": {"a": b"1"}})
     with ledger.store.batch() as batch:
         (name, record), *_ = list(batch.items("buckets"))

@@ -50,7 +50,7 @@ def test_a_community_is_billed_by_one_command(tmp_path):
         (None, "error: {folder}/key.yaml: cannot be read"),
     ],
 )
-def test_a_slip_in_a_key_is_told_with_its_place(tmp_path, key, sentence):
+def test_a_mistake_in_a_key_is_reported_with_its_place(tmp_path, key, sentence):
     readings = write_readings(tmp_path, "2026-06-01", {"ann": (1, 0), "bob": (0, 1)})
     if key is not None:
         (tmp_path / "key.yaml").write_text(key)

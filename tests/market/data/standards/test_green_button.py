@@ -155,7 +155,7 @@ def test_readings_of_unusual_duration_keep_their_energy(tmp_path):
     ],
     ids=["no direction", "negative reverse", "no links", "new panels", "revised"],
 )
-def test_what_a_feed_leaves_open_is_told(tmp_path, text, kwh, says):
+def test_what_a_feed_leaves_open_is_reported(tmp_path, text, kwh, says):
     found = read(tmp_path, text)
     assert totals(found) == {"ann": kwh}
     assert says in warnings(found)

@@ -41,7 +41,7 @@ def test_a_customer_who_is_removed_and_entered_again_is_told_of_another_iban(tow
 
 
 @pytest.mark.long
-def test_a_new_iban_is_told_also_to_the_address_that_the_clerk_has_just_replaced(
+def test_a_new_iban_is_reported_also_to_the_address_that_the_clerk_has_just_replaced(
     staff, portal, town, tmp_path
 ):
     carl, now_s = staff("carl"), int(time.time())

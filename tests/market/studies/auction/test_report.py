@@ -63,7 +63,7 @@ def test_every_number_that_the_paper_reports_stands_beside_ours(whole, written):
     assert set(paper_claims().differs) == set(written[1]["differs"])
 
 
-def test_no_run_is_made_twice_and_each_is_told(whole):
+def test_no_run_is_made_twice_and_each_is_reported(whole):
     plan, found, told = whole
     runs = {line.partition(": day")[0] for line in told}
     assert len(runs) == len(plan.setups()) == len(set(plan.setups()))

@@ -69,7 +69,7 @@ def test_choices_that_there_are_not_are_mistakes_of_the_user(auction, arguments)
     assert auction(*arguments).exit_code == EXIT_USAGE
 
 
-def test_tariffs_that_allow_no_auction_are_told_with_a_remedy(auction, monkeypatch):
+def test_tariffs_that_allow_no_auction_are_reported_with_a_remedy(auction, monkeypatch):
     tariffs = SlotTariff(0.2, 1.0, 0.15), SlotTariff(0.1, 1.0)
     homes = [rigid_home(f"h{number}", [1.0, 1.0]) for number in range(2)]
     odd = [

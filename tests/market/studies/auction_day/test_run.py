@@ -50,7 +50,7 @@ def test_prices_lie_between_what_the_grid_pays_and_charges(kept):
     assert (day.price[traded] <= day.grid[traded]).all()
 
 
-def test_every_step_is_told_and_every_slot_counted(kept):
+def test_every_step_is_reported_and_every_slot_counted(kept):
     _, _, steps, slots = kept
     assert [step.split()[0] for step in steps] == ["every", "the", "homes", "homes", "meters", "the"]
     assert slots == [0, 1, 2, 3]

@@ -53,7 +53,7 @@ def test_a_day_of_the_built_in_community_writes_its_page_figures_and_ledger(demo
     assert (tmp_path / "kept/genesis.json").is_file()
 
 
-def test_second_order_coordination_is_told_with_its_rounds_and_exchanges(demo):
+def test_second_order_coordination_is_shown_with_its_rounds_and_exchanges(demo):
     result = demo("--homes", 3, "--coordination", "second-order")
     assert result.exit_code == 0
     assert re.search(r"3 homes found prices in \d+ rounds, \d+ exchanges", result.stdout)

@@ -115,7 +115,7 @@ def test_a_residual_of_exactly_zero_can_be_drawn():
     ].startswith("<svg")
 
 
-def test_comfort_is_told_in_degrees_and_apart_from_money():
+def test_comfort_is_shown_in_degrees_and_apart_from_money():
     assert comfort_of(day_result()) == (
         "Rooms were 0.5 °C from the temperature that their people prefer, on average; without trading 0.5 °C."
     )
@@ -177,7 +177,7 @@ def test_the_json_has_every_key_that_is_promised_and_survives_a_round_trip():
     assert told["cost_with_trading"] == pytest.approx(7.2)
 
 
-def test_a_plan_made_off_the_ledger_is_told_with_what_it_took():
+def test_a_plan_made_off_the_ledger_is_shown_with_what_it_took():
     planning = PlanningDay(
         homes=10, rounds=17, exchanges=33, drop_outs=1, bytes_received=5, bytes_sent=6, seconds=0.5
     )
@@ -185,7 +185,7 @@ def test_a_plan_made_off_the_ledger_is_told_with_what_it_took():
     assert as_json(day_result(planning=planning))["planning"]["rounds"] == 17
 
 
-def test_bills_are_told_in_dollars_and_exactly():
+def test_bills_are_shown_in_dollars_and_exactly():
     told = as_json(day_result(homes=(home_day(bill_nano=2**53 + 1), home_day("bob", bill_nano=-(2**53) - 1))))
     assert told["bills"]["ann"] == pytest.approx((2**53 + 1) / 1e9)
     assert sum(map(int, told["bills_nano"].values())) == 0

@@ -50,7 +50,7 @@ def test_a_large_loss_is_found_beside_a_small_one_with_a_smaller_bound():
         assert "nobody loses" in failed(unbalanced)
 
 
-def test_what_failed_is_told_with_its_figures():
+def test_what_failed_is_reported_with_its_figures():
     (check,) = (each for each in check_day(with_first_home(bill_nano=500_000_001)) if not each.holds)
     assert check.detail == "they sum to 1 nano"
 

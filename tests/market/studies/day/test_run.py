@@ -77,7 +77,7 @@ def test_a_bill_is_the_trade_at_the_price_that_is_shown(kept):
         assert home.bill_nano == pytest.approx(shown_nano, abs=half_nano_per_wh)
 
 
-def test_every_step_is_told_and_every_iteration_shown_in_order(kept):
+def test_every_step_is_reported_and_every_iteration_shown_in_order(kept):
     day, _, steps, views = kept
     assert [step.split()[0] for step in steps] == ["the", "every", "the", "homes", "homes", "the"]
     assert views[-1].progress.phase is Phase.SETTLED

@@ -11,7 +11,7 @@ def test_every_figure_that_is_described_is_drawn_and_every_drawn_one_described(m
     assert set(load_paper(model).words.figures) == set(PANELS[model])
 
 
-def test_what_a_paper_reports_is_told_in_percent():
+def test_what_a_paper_reports_is_shown_in_percent():
     hvac = load_paper("hvac-2020")
     assert (hvac.iterations, hvac.saving_percent) == (26, 23.0)
     assert sorted(hvac.user_savings_percent)[::9] == [15.0, 50.0]
@@ -47,7 +47,7 @@ def test_a_count_whose_threshold_the_paper_does_not_state_stands_alone():
     assert told["iterations to a primal residual of 1e-6 kWh"] == (None, None, 3, None)
 
 
-def test_the_residual_is_told_at_the_papers_count_where_the_run_came_that_far():
+def test_the_residual_is_shown_at_the_papers_count_where_the_run_came_that_far():
     told = lines(findings(printed=run(iterations=26, primal_kwh=[1.0] * 25 + [0.625])))
     assert told["primal residual after 26 iterations"] == (1e-6, 0.625, None, None)
 
@@ -79,7 +79,7 @@ def test_savings_and_losers_are_those_of_each_way_of_billing():
     assert told["gain of all"] == (23.0, 9.375, 9.375, 9.375)
 
 
-def test_savings_are_told_in_dollars_where_the_paper_reports_none():
+def test_savings_are_shown_in_dollars_where_the_paper_reports_none():
     told = lines(findings("vpp-2021", gains=gains(**{CLEARING: [0.25, -0.25]})))
     assert told["least gain of a user"] == (None, 0.5, 0.25, 0.5)
     assert told["users worse off than alone"] == (None, 0, 0, 0)

@@ -124,7 +124,7 @@ def test_every_kind_of_device_and_service_shows_in_the_series(measured):
         assert rows.sum() > 0.1
 
 
-def test_each_step_is_told(measured):
+def test_each_step_is_reported(measured):
     *_, told = measured
     assert told[0].startswith("every home plans alone")
     assert any("as printed: iterating, iteration 3" in step for step in told)

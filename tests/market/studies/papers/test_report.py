@@ -181,7 +181,7 @@ def test_every_paper_says_why_our_numbers_are_others(written):
         assert all(reason in page.texts for reason in paper["differs"])
 
 
-def test_every_repaired_formula_is_told_with_its_reason(written):
+def test_every_repaired_formula_is_shown_with_its_reason(written):
     page, *_ = written
     for model in MODELS:
         repairs = load_model(model).repairs
