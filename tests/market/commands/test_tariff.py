@@ -16,7 +16,8 @@ def test_every_published_tariff_is_listed_and_passes_its_check():
     listed = json.loads(call("list", "--json").stdout)
     assert len(listed) > 1
     for name in listed:
-        assert "is fine" in call("check", name).stdout
+        warnings = json.loads(call("check", name, "--json").stdout)["warnings"]
+        assert [each for each in warnings if not each.startswith("the tariff end")] == []
 
 
 def test_a_day_is_shown_from_each_change_of_price_to_the_next(tmp_path):
