@@ -18,7 +18,7 @@ from wattloom.errors import WattloomError
 
 def read_override(source: PageBackend, figures: AgentDay) -> Override | None:
     """Parse the form; None ends the button in force. May raise `FormError`."""
-    asked = request.form.get("button")
+    asked = request.form.get("button", "")
     if asked == "none":
         return None
     if asked not in ([*Button] if figures.has_battery else [Button.PAUSE]):
