@@ -1,10 +1,11 @@
 """Build the optimisation problem of one home from its household, forecasts and trades."""
 
 import numpy as np
+from msgspec import UNSET
 
 from chaincode.transactive.congestion import WORTH
 from market.agents.grid.envelopes import Envelopes
-from market.agents.plan.meter_prices import at_one_meter
+from market.agents.plan.meter_prices import SPREAD_PER_KWH, at_one_meter
 from market.homes.checks import FloatArray
 from market.homes.devices.device import Device
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
@@ -30,11 +31,11 @@ def build_home_problem(
     resale: bool = False,
     envelope: Envelopes | None = None,
     held_wh: FloatArray | None = None,
+    goes_on: bool = False,
 ) -> Home:
     """Return the home's optimisation problem over T slots, from its load and generation, (T,) each.
 
-    What its battery holds at the end is worth nothing, so plan further than you act. A heat pump is left out
-    while nobody knows the weather.
+    A heat pump is left out while nobody knows the weather.
 
     Parameters
     ----------
@@ -42,6 +43,7 @@ def build_home_problem(
     resale : whether its battery may give neighbours energy that it has bought
     envelope : (T,), its share of the grid's limits; they weigh more than any price, and less than comfort
     held_wh : (T,), what its battery is to hold above its reserve at the end of each slot, as far as it can
+    goes_on : whether what its battery holds at the end is worth storing spare sun for; else it is worthless
     """
     net_kwh = load_kwh - sun_kwh
     if trades_wh is not None:
@@ -78,6 +80,7 @@ def build_home_problem(
                 wear_per_kwh=has.wear_per_kwh,
                 end_share=low_share,
                 held_kwh=held_kwh,
+                end_value_per_kwh=_end_value_per_kwh(has, tariff, net_kwh.size) if goes_on else None,
             )
         )
     peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
@@ -85,6 +88,8 @@ def build_home_problem(
     bounds = None
     if envelope is not None and envelope.groups.any():
         bounds = _bounds(envelope, trades_wh, wide_kwh=2 * limit_kwh, penalty_per_kwh=WORTH * dearest)
+    elif household.export_limit_kw is not UNSET:
+        bounds = _export_bounds(household.export_limit_kw * slot_s / 3600, tariff, trades_wh, net_kwh.size)
     dearest *= 1 + WORTH  # with the highest congestion price
     if (pump := household.heat_pump) is not None and outlook.outdoor_c is not None:
         devices.append(pump.over(outlook.outdoor_c, indoor_c=state.indoor_c, dearest_per_kwh=dearest))
@@ -108,6 +113,20 @@ def build_home_problem(
         own_sun=own_sun,
         envelope=bounds,
     )
+
+
+def _end_value_per_kwh(has: HomeBattery, tariff: SlotTariff, slots: int) -> float:
+    """Return a value of stored energy at which spare sun is just worth storing, and nothing worth buying."""
+    buy, sell = (float(each(slots).min()) for each in (tariff.energy_prices, tariff.feed_in_prices))
+    storing = (max(sell, 0.0) + has.wear_per_kwh + SPREAD_PER_KWH) / has.efficiency
+    return max(min(storing, (buy - has.wear_per_kwh - SPREAD_PER_KWH) * has.efficiency), 0.0)
+
+
+def _export_bounds(limit_kwh: float, tariff: SlotTariff, trades_wh: Ints | None, slots: int) -> Envelope:
+    """Return bounds beyond which export loses what it earns on average, because it is curtailed."""
+    lower_kwh = np.full(slots, -limit_kwh) - (0 if trades_wh is None else trades_wh / WH_PER_KWH)
+    earned_per_kwh = max(float(tariff.feed_in_prices(slots).mean()), SPREAD_PER_KWH)
+    return Envelope(lower_kwh, np.full(slots, 2 * tariff.grid_limit_kw), earned_per_kwh)
 
 
 def _held_kwh(

@@ -1,15 +1,18 @@
 """Simulated devices for replays: a battery with losses and limits, a car, a heat pump, and their meter.
 
-They obey set points as far as physics allows. In normal mode the battery follows an inverter's
-self-consumption rule, the car charges as soon as it is home, and the heat pump keeps the low end of its band.
-A battery with modes only charges at full power, and still stores spare sun while it holds.
-Devices that would together draw more than the connection give way: first battery, then car, then heat pump.
+They obey set points as far as physics allows, and know nothing of the family's settings: a battery that is
+told to discharge passes its reserve, and a car that is told to charge passes its need. In normal mode the
+battery follows an inverter's self-consumption rule, the car charges as soon as it is home, and the heat pump
+keeps the low end of its band. A battery with modes only charges at full power, and still stores spare sun
+while it holds. A load manager keeps the connection's limit: it cuts first battery, then car, then heat pump.
+Above an export limit the inverter curtails solar power, and reports only the rest.
 """
 
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
+from typing import Final
 
 from market.agents.control.slot_energy import whole_wh
 from market.agents.ports import DeviceError, SetPoints, Telemetry
@@ -20,6 +23,9 @@ from market.local_time import Ints
 from market.units import WH_PER_KWH
 
 NORMAL_MODE = SetPoints(until_s=0)
+
+CAR_SPARE_WH: Final = 30_000
+"""Room in a steered car beyond its need. A car that nobody steers leaves full, so it has no such room."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -39,19 +45,32 @@ class SimulatedDevices:
     Use and sun are constant within a slot. At its end the state is rounded as a reading keeps it, so devices
     that begin from a reading go on exactly as those that made it. Without weather there is no heat pump.
 
+    Parameters
+    ----------
+    floor_share : the level at which the inverter stops discharging in normal mode; None: the family's reserve
+    heat_loss : the heat that the house loses, as a multiple of what plans assume
+
     Attributes
     ----------
     counted_s, counted_wh : when the last slot that is over began, and the meter's import less export in it
     """
 
     def __init__(
-        self, household: Household, around: Surroundings, *, state: DeviceState | None = None, at_s: int
+        self,
+        household: Household,
+        around: Surroundings,
+        *,
+        state: DeviceState | None = None,
+        at_s: int,
+        floor_share: float | None = None,
+        heat_loss: float = 1.0,
     ) -> None:
         state = state or DeviceState()
         self.counted_s = self.counted_wh = 0
         self._home, self._around, self._at_s = household, around, at_s
         self._pump = None if around.outdoor_c is None else household.heat_pump
-        self._points, self._meter_wh = NORMAL_MODE, 0.0
+        self._points, self._meter_wh, self._car_spare_wh = NORMAL_MODE, 0.0, 0
+        self._floor_share, self._k_per_kw = floor_share, HOUSE_K_PER_KW / heat_loss
         capacity_wh = 0.0 if household.battery is None else household.battery.capacity_kwh * WH_PER_KWH
         self._stored_wh, self._car_wh = min(state.stored_wh, capacity_wh), float(state.car_wh)
         usual_c = 0.0 if self._pump is None else self._pump.low_c
@@ -85,6 +104,8 @@ class SimulatedDevices:
     def apply(self, set_points: SetPoints) -> None:
         """Obey set points from the last reading on, until they expire."""
         self._points = set_points
+        if set_points.car_w is not None:
+            self._car_spare_wh = CAR_SPARE_WH
 
     def release(self) -> None:
         """Return to normal mode."""
@@ -142,18 +163,23 @@ class SimulatedDevices:
             cut_w = max(min(over_w, power_w), 0.0)
             powers_w[place], over_w = power_w - cut_w, over_w - cut_w
         battery_w, car_w, pump_w = powers_w
-        return self._load_w, self._sun_w, battery_w, car_w, pump_w
+        used_w, limit_w = self._load_w + car_w + pump_w, self._home.export_limit_w
+        battery_w = max(battery_w, -used_w - limit_w)
+        return self._load_w, min(self._sun_w, used_w + battery_w + limit_w), battery_w, car_w, pump_w
 
     def _battery_w(self, asked_w: float | None, spare_w: float, hours: float) -> float:
         if (battery := self._home.battery) is None:
             return 0.0
+        floor_share = battery.reserve_share if self._floor_share is None else self._floor_share
         if asked_w is None:
             asked_w = spare_w
         elif battery.has_modes_only:
             asked_w = math.inf if asked_w > 0 else spare_w if asked_w < 0 else max(spare_w, 0.0)
+        else:
+            floor_share = 0.0
         capacity_wh, most_w = battery.capacity_kwh * WH_PER_KWH, battery.power_kw * WH_PER_KWH
         room_w = max(capacity_wh - self._stored_wh, 0.0) / battery.efficiency / hours
-        left_w = max(self._stored_wh - battery.reserve_share * capacity_wh, 0.0) * battery.efficiency / hours
+        left_w = max(self._stored_wh - floor_share * capacity_wh, 0.0) * battery.efficiency / hours
         return max(min(asked_w, most_w, room_w), -min(most_w, left_w))
 
     def _car_w(self, asked_w: float | None, hours: float) -> float:
@@ -161,18 +187,18 @@ class SimulatedDevices:
         if car is None or not self._is_plugged_in or (asked_w is not None and asked_w < car.least_w):
             return 0.0
         wished_wh = wish.need_wh if wish is not None and wish.holds(self._at_s) else 0
-        room_w = (max(car.need_kwh * WH_PER_KWH, wished_wh) - self._car_wh) / hours
+        room_w = (max(car.need_kwh * WH_PER_KWH, wished_wh) + self._car_spare_wh - self._car_wh) / hours
         return max(min(math.inf if asked_w is None else asked_w, car.power_kw * WH_PER_KWH, room_w), 0.0)
 
     def _pump_w(self, target_c: float | None) -> float:
         """Return the steady power that brings the rooms to a temperature by the end of the slot."""
         if self._pump is None:
             return 0.0
-        kept = _kept_heat(self._ends_s - self._at_s)
+        kept = self._kept_heat(self._ends_s - self._at_s)
         tends_to_c = ((self._pump.low_c if target_c is None else target_c) - kept * self._indoor_c) / (
             1 - kept
         )
-        needed_kw = (tends_to_c - self._outdoor_c) / (HOUSE_K_PER_KW * HEAT_PER_KWH)
+        needed_kw = (tends_to_c - self._outdoor_c) / (self._k_per_kw * HEAT_PER_KWH)
         return min(max(needed_kw, 0.0), self._pump.power_kw) * WH_PER_KWH
 
     def _advance(
@@ -186,8 +212,8 @@ class SimulatedDevices:
             gain = battery.efficiency if battery_w > 0 else 1 / battery.efficiency
             self._stored_wh = max(self._stored_wh + battery_w * gain * hours, 0.0)
         if self._pump is not None:
-            tends_to_c = self._outdoor_c + HOUSE_K_PER_KW * HEAT_PER_KWH * pump_w / WH_PER_KWH
-            self._indoor_c = tends_to_c + _kept_heat(for_s) * (self._indoor_c - tends_to_c)
+            tends_to_c = self._outdoor_c + self._k_per_kw * HEAT_PER_KWH * pump_w / WH_PER_KWH
+            self._indoor_c = tends_to_c + self._kept_heat(for_s) * (self._indoor_c - tends_to_c)
         self._at_s += for_s
         if self._at_s == self._ends_s:
             self.counted_s = self._ends_s - self._around.starts.step
@@ -197,7 +223,6 @@ class SimulatedDevices:
                 self._indoor_c = round(self._indoor_c, 3)
             self._begin_slot()
 
-
-def _kept_heat(for_s: int) -> float:
-    """Return the share of the difference between indoors and outdoors that is left after some seconds."""
-    return math.exp(-for_s / 3600 / (HOUSE_KWH_PER_K * HOUSE_K_PER_KW))
+    def _kept_heat(self, for_s: int) -> float:
+        """Return the share of the difference between indoors and outdoors that is left after some seconds."""
+        return math.exp(-for_s / 3600 / (HOUSE_KWH_PER_K * self._k_per_kw))

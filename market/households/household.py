@@ -1,5 +1,6 @@
 """A household with its meters, devices and consents. Only its pseudonym reaches the ledger."""
 
+import math
 from datetime import date
 from enum import StrEnum
 from typing import Annotated, NamedTuple
@@ -78,6 +79,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     feed_in_meter : ID of its newest meter for energy sent to the grid, if that is a separate meter
     former_meters : the meters before these, the oldest first
     connection_kw : grid connection limit, in either direction
+    export_limit_kw : the export above which the inverter curtails solar power; left out of JSON if unset
     car_wish : "charge now" or "ready by"; it overrides the car's usual times
     wants_erasure : its records are erased once its last day has its final bill
     leaves_by : the day after it asked for erasure; its last day may be corrected up to this one
@@ -106,6 +108,12 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     agent_orders: bool = False
     consents: tuple[Consent, ...] = ON_JOINING
     own_agent: str = ""
+    export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
+
+    @property
+    def export_limit_w(self) -> float:
+        """The export above which the inverter curtails solar power, W; infinite without a limit."""
+        return math.inf if self.export_limit_kw is UNSET else 1_000 * self.export_limit_kw
 
     @property
     def is_hosted(self) -> bool:

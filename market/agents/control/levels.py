@@ -5,7 +5,8 @@ d[t](v), and the level at which stored energy is worth just v follows backwards 
 
     level[t - 1](v) = clip(level[t](v) - d[t](v), reserve, capacity)
 
-This needs forecasts and prices, and no solver.
+Energy that is left at the end is worth what it would cost to replace. This needs forecasts and prices, and no
+solver.
 """
 
 from collections.abc import Sequence
@@ -15,13 +16,18 @@ import numpy as np
 
 from market.agents.control.expected_price import ExpectedPrice
 from market.agents.control.peak_rule import Habit
+from market.agents.control.risk import levels_at_mean_value, value_edges
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.households.household import HomeBattery
+from market.tariffs.times import Bools
 from market.units import WH_PER_KWH
 
 TIE_PER_KWH: Final = 1e-5
 """A tiny price offset that breaks ties between slots of equal price."""
+
+FILL_TIES, KEEP_TIES = TIE_PER_KWH * np.array([[1, -1, -1, -1], [1, -1, 1, 1]])
+"""The offsets of the `FirstSlotPrices`, for the level to fill to and the level to keep."""
 
 EASY_SHARE: Final = 0.4
 """Share of its power at which a battery charges from the grid at a flat price. Full power makes a peak."""
@@ -59,6 +65,7 @@ class Horizon(NamedTuple):
     need_kwh : (scenarios, N, H), the net load without the battery
     least_kwh, most_kwh : the same; the range of energy that envelope and peak charge leave to the battery
     export_kwh : (N, H), the most that it may send through the meter
+    export_limit_kwh : (N, 1), the export above which the inverter curtails solar power
     held_wh : (N, H), the energy to hold above the reserve at the end of each slot
     peak : (N, H), what the peak rule allows
     """
@@ -67,6 +74,7 @@ class Horizon(NamedTuple):
     least_kwh: FloatArray
     most_kwh: FloatArray
     export_kwh: FloatArray
+    export_limit_kwh: FloatArray
     held_wh: FloatArray
     expected: ExpectedPrice
     peak: Habit
@@ -111,70 +119,147 @@ def floors_wh(battery: HomeBattery, held_wh: FloatArray) -> FloatArray:
     return np.minimum(battery.reserve_share * full_wh + held_wh, full_wh)
 
 
+class _Batteries:
+    """The recursion for N batteries. Their properties are (N, 1), and the utility's prices (N, H).
+
+    With `wears_twice`, discharging costs wear as charging does.
+    """
+
+    def __init__(
+        self,
+        batteries: Sequence[HomeBattery],
+        prices: Sequence[HorizonPrices],
+        slot_h: float,
+        *,
+        wears_twice: bool,
+    ) -> None:
+        specs = [
+            (b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries
+        ]
+        self.efficiency, self.wear, power_kw, capacity_kwh, reserve_share = np.array(specs).T[:, :, None]
+        self.most_kwh, self.full_wh = power_kw * slot_h, WH_PER_KWH * capacity_kwh
+        self.reserve_wh, self.discharge_wear = reserve_share * self.full_wh, wears_twice * self.wear
+        self.takes_power = np.array([not each.has_modes_only for each in batteries])[:, None]
+        self.now, self.buy, self.sell, self.fee = map(np.array, zip(*prices, strict=True))
+
+    def filling(self, price: FloatArray) -> FloatArray:
+        """Return the value of a stored kWh above which charging at a price pays."""
+        return np.asarray((price + self.wear) / self.efficiency)
+
+    def keeping(self, price: FloatArray) -> FloatArray:
+        """Return the value of a stored kWh below which discharging at a price pays."""
+        return np.asarray((price - self.discharge_wear) * self.efficiency)
+
+    def end_value(self, cheapest: FloatArray) -> FloatArray:
+        """Return the value of a kWh that is left at the end, if it can be replaced at the prices `cheapest`.
+
+        It is never more than what the kWh saves on average when the home uses it.
+        """
+        replaced = self.filling(np.maximum(cheapest.min(axis=-1, keepdims=True), 0.0))
+        return np.minimum(replaced, self.keeping(self.buy.mean(axis=1, keepdims=True)))[..., 0]
+
+    def rises_wh(self, values: FloatArray, ahead: Horizon, *, covers: bool = False) -> FloatArray:
+        """Return the best change of the level at each of the values (N, V), as (V, scenarios, N, H).
+
+        With `covers`, the battery keeps the energy that the peak rule asks for. Such energy is kept from
+        neighbours, but never bought, nor kept from the home itself.
+        """
+        buy, sell, most_kwh, need_kwh = self.buy, self.sell, self.most_kwh, ahead.need_kwh
+        room_kwh = np.minimum(ahead.most_kwh, ahead.peak.most_kwh(need_kwh, covers=covers))
+        room_kwh, least_kwh = (np.clip(each, -most_kwh, most_kwh) for each in (room_kwh, ahead.least_kwh))
+        out_most_kwh = np.maximum(need_kwh, 0.0) + ahead.export_kwh
+        unsold_kwh = np.clip(-need_kwh - ahead.export_limit_kwh, -most_kwh, most_kwh)
+        # Below the export limit, `unsold_kwh` is the lowest energy that the battery can take.
+        leasts_kwh = np.maximum(least_kwh, unsold_kwh), np.maximum(least_kwh, np.minimum(unsold_kwh, 0.0))
+        power_share = np.where(np.abs(buy - buy[:, :1]) < TIE_PER_KWH, EASY_SHARE, 1.0)
+
+        def rise_wh(value: FloatArray) -> FloatArray:
+            sells_above = value / self.efficiency + self.discharge_wear
+            buys_below = value * self.efficiency - self.wear
+            down_to_kwh, up_to_kwh = (
+                ahead.expected.meter_kwh(each, buy, sell, self.fee) for each in (sells_above, buys_below)
+            )
+            out_kwh = np.minimum(np.maximum(need_kwh - down_to_kwh, 0.0), out_most_kwh) * (buy > sells_above)
+            out_kwh = np.where(self.takes_power & (sell > sells_above), most_kwh, out_kwh)
+            share = power_share * (buy < buys_below)
+            stores_spare = ~self.takes_power | (sell < buys_below)
+            up_to_kwh = np.where((share > 0) & ahead.expected.is_learned, 0.0, up_to_kwh)
+            taken_kwh = np.maximum(most_kwh * share, (up_to_kwh - need_kwh) * stores_spare) - out_kwh
+            taken_kwh = np.minimum(np.maximum(taken_kwh, np.where(buys_below > 0, *leasts_kwh)), room_kwh)
+            return WH_PER_KWH * np.minimum(taken_kwh * self.efficiency, taken_kwh / self.efficiency)
+
+        return np.array([rise_wh(each[:, None]) for each in values.T])
+
+    def levels_wh(self, rises_wh: FloatArray, is_kept: Bools, held_wh: FloatArray) -> FloatArray:
+        """Return the levels (..., N) after the first slot; `is_kept` says where the last slot ends full."""
+        lowest_wh, full_wh = np.minimum(self.reserve_wh + held_wh, self.full_wh), self.full_wh[:, 0]
+        levels_wh = np.where(is_kept, full_wh, self.reserve_wh[:, 0])
+        for slot in range(rises_wh.shape[-1] - 1, 0, -1):
+            levels_wh = np.minimum(
+                np.maximum(levels_wh - rises_wh[..., slot], lowest_wh[:, slot - 1]), full_wh
+            )
+        return levels_wh
+
+
 def levels_of(
-    batteries: Sequence[HomeBattery], prices: Sequence[HorizonPrices], ahead: Horizon, *, slot_h: float
+    batteries: Sequence[HomeBattery],
+    prices: Sequence[HorizonPrices],
+    ahead: Horizon,
+    other_days: Horizon,
+    *,
+    slot_h: float,
 ) -> list[tuple[list[Levels], list[Step]]]:
     """Compute the target levels of N batteries at each of the first slot's four prices, and their `Step`s.
 
     Between slots of one price a battery buys from the grid and feeds in late, when more is known. It stores
     spare energy and covers a need at once, because a later chance may not come. With modes only it never
     feeds in, and always stores spare energy. Only a home that has learned an expected price has steps.
+
+    Levels at the utility's prices come from the scenarios of `other_days`; see `risk`. Levels at the prices
+    between neighbours, where a mistake costs less, come from the mean of the scenarios in `ahead`.
     """
-    specs = [(b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries]
-    efficiency, wear, power_kw, capacity_kwh, reserve_share = np.array(specs).T[:, :, None]
-    most_kwh, full_wh, expected = power_kw * slot_h, WH_PER_KWH * capacity_kwh, ahead.expected
-    takes_power = np.array([not each.has_modes_only for each in batteries])[:, None]
-    now, buy, sell, fee = map(np.array, zip(*prices, strict=True))
-    filling = (now + wear + TIE_PER_KWH * np.array([1, -1, -1, -1])) / efficiency
-    keeping = (now + TIE_PER_KWH * np.array([1, -1, 1, 1])) * efficiency
+    # Between neighbours, measured communities pay less if only charging counts as wear.
+    each, expected = _Batteries(batteries, prices, slot_h, wears_twice=False), ahead.expected
+    filling = each.filling(each.now + FILL_TIES)
+    keeping = each.keeping(each.now + KEEP_TIES)
     between = np.linspace(filling[:, 1], keeping[:, 0], STEPS * int(expected.is_learned.any()), axis=1)
-    values = np.concatenate([filling, keeping, between], axis=1)
-    need_kwh, lack_kwh = ahead.need_kwh, np.maximum(ahead.need_kwh, 0.0)
-    least_kwh, out_most_kwh = np.clip(ahead.least_kwh, -most_kwh, most_kwh), lack_kwh + ahead.export_kwh
-    # Energy for the peak rule is kept from neighbours, but never bought, nor kept from the home itself.
-    rooms_kwh = [
-        np.clip(np.minimum(ahead.most_kwh, ahead.peak.most_kwh(need_kwh, covers=each)), -most_kwh, most_kwh)
-        for each in (False, True)
-    ]
-
-    def rise_wh(value: FloatArray, room_kwh: FloatArray) -> FloatArray:
-        sells_above, buys_below = value / efficiency, value * efficiency - wear
-        down_to_kwh, up_to_kwh = (
-            expected.meter_kwh(each, buy, sell, fee) for each in (sells_above, buys_below)
-        )
-        out_kwh = np.minimum(np.maximum(need_kwh - down_to_kwh, 0.0), out_most_kwh) * (buy > sells_above)
-        out_kwh = np.where(takes_power & (sell > sells_above), most_kwh, out_kwh)
-        share = np.where(buy < buys_below - 2 * TIE_PER_KWH, 1.0, EASY_SHARE * (buy < buys_below))
-        stores_spare = ~takes_power | (sell < buys_below)
-        up_to_kwh = np.where(share > 0, np.where(expected.is_learned, 0.0, up_to_kwh), up_to_kwh)
-        taken_kwh = np.maximum(most_kwh * share, (up_to_kwh - need_kwh) * stores_spare) - out_kwh
-        taken_kwh = np.minimum(np.maximum(taken_kwh, least_kwh), room_kwh)
-        return np.asarray(
-            WH_PER_KWH * np.minimum(taken_kwh * efficiency, taken_kwh / efficiency).mean(axis=0)
-        )
-
-    first_step = filling.shape[1] + keeping.shape[1]
-    gives = np.arange(values.shape[1]) >= first_step - 1  # the steps, and the level to keep when giving
-    rises_wh = np.array(
-        [rise_wh(each[:, None], rooms_kwh[int(at)]) for at, each in zip(gives, values.T, strict=True)]
+    own, given = np.c_[filling[:, 2:], keeping[:, 2]], np.c_[keeping[:, 3], between]
+    rises_wh = np.concatenate([each.rises_wh(own, ahead), each.rises_wh(given, ahead, covers=True)])
+    is_kept = each.end_value(np.minimum(each.buy, each.sell)) > np.c_[own, given].T
+    shared_wh = each.levels_wh(rises_wh.mean(axis=1), is_kept, ahead.held_wh)
+    utility_wh = _at_utility_wh(_Batteries(batteries, prices, slot_h, wears_twice=True), other_days)
+    # Fill and keep, each at the four prices. Neighbours' prices lie between the utility's, and so do levels.
+    fill_wh, keep_wh = (
+        np.r_[utility_wh[at], np.clip(shared_wh[at], *utility_wh[at])] for at in (slice(2), slice(2, 4))
     )
-    reserve_wh = reserve_share * full_wh
-    lowest_wh, highest_wh = np.minimum(reserve_wh + ahead.held_wh, full_wh), full_wh[:, 0]
-    levels_wh = np.where(values > 0, reserve_wh, full_wh).T
-    for slot in range(need_kwh.shape[2] - 1, 0, -1):
-        levels_wh = np.minimum(
-            np.maximum(levels_wh - rises_wh[..., slot], lowest_wh[:, slot - 1]), highest_wh
-        )
-    levels_wh[0] *= levels_wh[0] > reserve_wh[:, 0]  # nothing is bought just for the reserve
+    fill_wh[0] *= fill_wh[0] > each.reserve_wh[:, 0]  # nothing is bought just for the reserve
     # Up to a step's level a kWh is worth between that step's value and the next one's.
     worth = between + np.diff(between, append=between[:, -1:]) / 2
+    first = each.buy[:, :1], each.sell[:, :1], each.fee[:, :1]
     meters_w = [
-        np.broadcast_to(expected.first().meter_kwh(each, buy[:, :1], sell[:, :1], fee[:, :1]), between.shape)
-        * (WH_PER_KWH / slot_h)
-        for each in (worth * efficiency - wear, worth / efficiency)
+        np.broadcast_to(expected.first().meter_kwh(price, *first), between.shape) * (WH_PER_KWH / slot_h)
+        for price in (worth * each.efficiency - each.wear, worth / each.efficiency)
     ]
-    steps = np.stack([levels_wh[first_step:].T, *meters_w], axis=2).round().astype(int).tolist()
+    steps = np.stack([shared_wh[4:].T, *meters_w], axis=2).round().astype(int).tolist()
+    rows = zip(fill_wh.T.tolist(), keep_wh.T.tolist(), steps, expected.is_learned[:, 0], strict=True)
     return [
-        (list(map(Levels, each[:4], each[4:first_step])), [Step(*step) for step in own] if is_learned else [])
-        for each, own, is_learned in zip(levels_wh.T.tolist(), steps, expected.is_learned[:, 0], strict=True)
+        (list(map(Levels, fill, keep)), [Step(*step) for step in own_steps] if is_learned else [])
+        for fill, keep, own_steps, is_learned in rows
     ]
+
+
+def _at_utility_wh(each: _Batteries, days: Horizon) -> FloatArray:
+    """Return the levels (4, N) to fill to and then those to keep, each when buying and when feeding in."""
+    wanted = np.c_[each.filling(each.now + FILL_TIES)[:, :2], each.keeping(each.now + KEEP_TIES)[:, :2]]
+    # A day that lacks energy in total must replace a kWh from the grid, and any other from its own panels.
+    lacks = days.need_kwh.sum(axis=2, keepdims=True) > 0
+    end_value = each.end_value(np.where(lacks, each.buy, np.minimum(each.buy, each.sell)))
+    prices = np.c_[each.buy, each.sell, np.where(np.isfinite(days.export_limit_kwh), 0.0, each.sell[:, :1])]
+    now = each.buy[:, :1], each.sell[:, :1]
+    edges = value_edges(
+        np.c_[each.filling(prices), each.keeping(prices), end_value.T],
+        exact=np.concatenate([*map(each.filling, now), *map(each.keeping, now)], axis=1),
+    )
+    values = (edges[:, 1:] + edges[:, :-1]) / 2
+    levels_wh = each.levels_wh(each.rises_wh(values, days), values.T[:, None] < end_value, days.held_wh)
+    return levels_at_mean_value(wanted, edges, levels_wh)

@@ -18,12 +18,15 @@ from market.agents.control.limiting import Reach, Steered
 from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.steadying import aimed, catch_up_w, may_aim, renew_aim, steadied, steers_battery
 from market.agents.control.switching import ModeChoice, car_can_w, car_goes_on_w, for_rest_of_slot
-from market.agents.control.targets import BatteryTargets, PowerBounds, SlotTargets
+from market.agents.control.targets import BELOW_EXPORT_LIMIT_W, BatteryTargets, PowerBounds, SlotTargets
 from market.agents.grid.promises import MORE_USE
 from market.agents.ports import SetPoints, Telemetry
 
 SHORTEST_S: Final = 120
 """Minimum time for a battery to reach a level, s, so that the end of a slot causes no burst of power."""
+
+CURTAILED_W: Final = 1_000.0
+"""Solar power that is assumed to be curtailed while the meter is at the export limit, W."""
 
 SAME_W: Final = 20.0
 """A battery stays in normal mode if its set point is this close to the inverter's own choice, W."""
@@ -262,6 +265,7 @@ def _battery(
 ) -> _Choice:
     battery, stored_wh = levels.battery, telemetry.stored_wh or 0.0
     hours, lowest_w = _hours_left(targets, telemetry), _lowest_w(targets, levels, telemetry, rest_w)
+    lowest_w = max(lowest_w, _uncurtailed_w(levels, telemetry, rest_w))
     highest_w = _clip(targets.peak_w - rest_w, lowest_w, 1_000 * battery.power_kw)
 
     if levels.peak is not None:
@@ -296,6 +300,15 @@ def _battery(
         expected_w = _clip(min(expected_w, left_w), wanted_w(levels.buying), wanted_w(levels.feeding_in))
         unsignalled_w = max(_clip(expected_w, lowest_w, highest_w), held_w)
     return _Choice(least_w, max(own_w, held_w), most_w, unsignalled_w)
+
+
+def _uncurtailed_w(levels: BatteryTargets, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the lowest battery power at which the home's export stays below its limit."""
+    if (limit_w := levels.export_limit_w) is None:
+        return -math.inf
+    if -telemetry.grid_w > limit_w + BELOW_EXPORT_LIMIT_W / 2:
+        limit_w = max(limit_w - CURTAILED_W, 0.0)
+    return min(-rest_w - limit_w, max(_usual_w(levels, telemetry, rest_w), 0.0))
 
 
 def _hours_left(targets: SlotTargets, telemetry: Telemetry) -> float:

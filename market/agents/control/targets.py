@@ -4,6 +4,7 @@ A plan rests on forecasts, and no slot turns out as forecast. So a battery gets 
 power; see `levels`. Targets are computed in every slot from the newest forecasts, also for a kept plan.
 """
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 from market.agents.control.expected_price import ExpectedPrice
 from market.agents.control.levels import Horizon, HorizonPrices, Levels, Step, floors_wh, levels_of
 from market.agents.control.peak_rule import Habit
+from market.agents.control.risk import possible_days_kwh
 from market.agents.forecast.community import UsualFlow
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
@@ -21,13 +23,16 @@ from market.agents.plan.meter_prices import at_one_meter, is_usual
 from market.agents.plan.planning import SolvedPlan
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
-from market.households.devices import HomeCar
+from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 
 ERRORS: Final = np.array([-0.5, 0.0, 0.5])
-"""Relative errors of the net load in three scenarios. Battery levels are found for their mean."""
+"""Relative errors of the net load in three scenarios. Levels at neighbours' prices are for their mean."""
+
+BELOW_EXPORT_LIMIT_W: Final = 200.0
+"""Distance that a battery keeps from the export limit. At the limit, no sensor shows what is curtailed."""
 
 EXPORT_SHARE: Final = 0.4
 """Share of its home's solar energy that a battery expects to give to neighbours in each later slot."""
@@ -43,6 +48,7 @@ class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
     export_w : the most that it may send through the meter
     steps : against the expected price, for a home without a signal; none: it keeps to the planned exchange
     peak : by the peak rule, the most that it may take from the grid, W, and the share of the need to cover
+    export_limit_w : the export to stay below by charging, so that no solar power is curtailed
     """
 
     battery: HomeBattery
@@ -53,6 +59,7 @@ class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
     export_w: float
     steps: list[Step] = []
     peak: tuple[float, float] | None = None
+    export_limit_w: float | None = None
 
 
 class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
@@ -150,6 +157,7 @@ def targets_of(
     obligations: Sequence[Obligation | None],
     usual: UsualFlow | None = None,
     habits: Sequence[Habit | None] = (),
+    sun_kwh: FloatArray | None = None,
 ) -> list[SlotTargets]:
     """Return the control targets of N homes for the first of their plans' H slots.
 
@@ -162,6 +170,7 @@ def targets_of(
     envelopes : each home's share of the grid's limits
     obligations : what its promises to the grid ask of it
     usual, habits : the community's flow in these slots, and what each battery does alone; if they are known
+    sun_kwh : (N, H), the forecast of sun; None: only the surplus counts as sun
     """
     slot_h = starts.step / 3600
     # 1. Find the net load with car and heat pump, and what the peak rule allows each battery.
@@ -184,24 +193,36 @@ def targets_of(
     batteries = {row: each.battery for row, each in enumerate(homes) if each.battery is not None}
     levels: dict[int, tuple[list[Levels], list[Step]]] = {}
     if rows := list(batteries):
-        scenarios_kwh = need_kwh[rows] + ERRORS[:, None, None] * np.abs(net_kwh[rows])
         expected = ExpectedPrice.of(aims_wh[rows] / WH_PER_KWH, trades_wh[rows] / WH_PER_KWH, usual)
         export_kwh = _export_kwh(
             list(batteries.values()), [plans[row] for row in rows], need_kwh[rows], may_resell=may_resell
         )
         free = Habit(np.full(len(starts), np.inf), *np.zeros((2, len(starts))))
-        least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], scenarios_kwh)
         below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
-        ahead = Horizon(
-            need_kwh=scenarios_kwh,
-            least_kwh=least_kwh,
-            most_kwh=np.minimum(most_kwh, below_peak_kwh),
-            export_kwh=np.where(expected.is_learned, export_kwh, np.inf),
-            held_wh=_held_wh([obligations[row] for row in rows], len(starts)),
-            expected=expected,
-            peak=Habit(*np.array([allowed.get(row, free) for row in rows]).swapaxes(0, 1)),
+
+        def horizon(scenarios_kwh: FloatArray) -> Horizon:
+            least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], scenarios_kwh)
+            return Horizon(
+                need_kwh=scenarios_kwh,
+                least_kwh=least_kwh,
+                most_kwh=np.minimum(most_kwh, below_peak_kwh),
+                export_kwh=np.where(expected.is_learned, export_kwh, np.inf),
+                export_limit_kwh=np.array([[_export_limit_w(homes[row])] for row in rows])
+                * slot_h
+                / WH_PER_KWH,
+                held_wh=_held_wh([obligations[row] for row in rows], len(starts)),
+                expected=expected,
+                peak=Habit(*np.array([allowed.get(row, free) for row in rows]).swapaxes(0, 1)),
+            )
+
+        own_sun_kwh = np.maximum(-net_kwh, 0.0) if sun_kwh is None else sun_kwh
+        found = levels_of(
+            list(batteries.values()),
+            [prices[row] for row in rows],
+            horizon(need_kwh[rows] + ERRORS[:, None, None] * np.abs(net_kwh[rows])),
+            horizon((need_kwh - net_kwh)[rows] + possible_days_kwh(net_kwh[rows], own_sun_kwh[rows])),
+            slot_h=slot_h,
         )
-        found = levels_of(list(batteries.values()), [prices[row] for row in rows], ahead, slot_h=slot_h)
         levels = dict(zip(rows, found, strict=True))
 
     # 4. Add each home's devices and promises to its targets.
@@ -211,18 +232,19 @@ def targets_of(
         battery, car, pump = None, None, home.heat_pump
         if home.battery is not None:
             battery = _battery(home.battery, *levels[row], planned, may_resell=may_resell, slot_h=slot_h)
+            if math.isfinite(limit_w := _export_limit_w(home)):
+                battery = replace(battery, export_limit_w=limit_w)
             if (rule := allowed.get(row)) is not None:
                 charge_w = WH_PER_KWH * float(rule.charge_kwh[0]) / slot_h
                 battery = replace(battery, peak=(round(charge_w), round(float(rule.cover_share[0]), 3)))
         if home.car is not None and planned.car_wh:
             car = _car(home.car, planned, prices[row], slot_h=slot_h)
-        indoor_c = planned.indoor_c
         return replace(
             plain[row],
             peak_w=peaks_w[row],
             battery=battery,
             car=car,
-            heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,
+            heat_pump_c=_heat_pump_c(pump, planned) if pump and planned.indoor_c else None,
             duty=None if obligation is None else _obligation(obligation, battery, need_kwh[row], slot_h),
         )
 
@@ -333,6 +355,10 @@ def _export_kwh(
     return np.asarray(takes_power * EXPORT_SHARE * efficiency * own_sun_kwh)
 
 
+def _export_limit_w(home: Household) -> float:
+    return max(home.export_limit_w - BELOW_EXPORT_LIMIT_W, 0.0)
+
+
 def _held_wh(obligations: Sequence[Obligation | None], slots: int) -> FloatArray:
     """Return the energy that each battery holds back for promises, (N, H)."""
     held_wh = np.zeros((len(obligations), slots))
@@ -391,9 +417,22 @@ def _left_to_battery(
     return lower_kwh - scenarios_kwh, most_kwh
 
 
+def _heat_pump_c(pump: HeatPump, planned: SolvedPlan) -> float:
+    """Return the thermostat's set point.
+
+    While the plan does not heat, it is the low end of the band. At the planned temperature, a house that
+    cools faster than the model would be heated in just the hours that the plan avoids.
+    """
+    if planned.heat_pump_wh[:1] == [0]:
+        return pump.low_c
+    return min(max(planned.indoor_c[0], pump.low_c), pump.high_c)
+
+
 def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: float) -> CarTargets:
     """Return a car's targets. Energy planned for a dearer slot of the same stay may be charged now."""
     levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
+    # A plan counts no more than the car's need, so a car that has taken more is not one that has left.
+    levels_wh[0] = levels_wh[:2].min()
     has_left = np.diff(levels_wh) < 0
     taken_wh = np.where(has_left, levels_wh[1:], np.diff(levels_wh))
     bought_wh = np.clip(planned.beyond_wh, 0, taken_wh)[1:] * (np.cumsum(has_left[1:]) == 0)

@@ -96,6 +96,7 @@ def plan_on(
                 resale=resale,
                 envelope=envelope,
                 held_wh=None if obligation is None else obligation.held_wh,
+                goes_on=True,
             )
         except BadHome as refusal:
             _mark_failed(found[row], households[row], str(refusal))

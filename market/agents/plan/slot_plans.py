@@ -137,6 +137,7 @@ def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
         obligations=obligations,
         usual=exchange.usual,
         habits=() if exchange.usual is None else habits_of(agents, starts),
+        sun_kwh=ahead.sun_kwh,
     )
     return [
         replace(
@@ -230,4 +231,5 @@ def _as_planned(plan: Plan, state: DeviceState, *, unbound_wh: Ints) -> SolvedPl
         steered_wh=plan.steered_wh,
         car_wh=plan.car_wh,
         indoor_c=plan.indoor_c,
+        heat_pump_wh=plan.heat_pump_wh,
     )

@@ -33,7 +33,7 @@ class LearningAgent(Agent):
     """An agent that does not steer the battery until its forecasts are based on 24 hours of readings.
 
     A home without a market receives no past readings from a utility. Without readings, the agent would expect
-    no consumption in the evening, and would feed in solar energy that the inverter would have stored.
+    no consumption and no sun, and would sell or buy energy for the battery at the wrong times.
     """
 
     is_learning = True

@@ -84,6 +84,7 @@ class Battery:
     reserve_price_per_kwh : $ per kWh held ready in a slot, one number or one per slot, >= 0; None: no reserve
     end_share : the least that b[T] / E must be; None: the start's
     held_kwh : (T,), the least level at the end of each slot, for promises to the grid; it must be reachable
+    end_value_per_kwh : $ per kWh by which b[T] is above b[0], deducted from the cost; None: nothing
     """
 
     capacity_kwh: float
@@ -98,6 +99,7 @@ class Battery:
     end_share: float | None = None
     name: str = "battery"
     held_kwh: checks.FloatArray | None = None
+    end_value_per_kwh: float | None = None
 
     def __post_init__(self) -> None:
         with checks.naming(device=self.name):
@@ -152,6 +154,9 @@ class Battery:
         }
         if self.held_kwh is not None:
             data["held_kwh"] = self.held_kwh
+        if self.end_value_per_kwh is not None:
+            data["stored_per_kwh"] = self.end_value_per_kwh * self.charge_efficiency
+            data["drawn_per_kwh"] = self.end_value_per_kwh / self.discharge_efficiency
         if self.reserve_price_per_kwh is None:
             return data
         prices = checks.per_slot(self.reserve_price_per_kwh, setting.slots)
@@ -176,6 +181,8 @@ class Battery:
         ]
         cost = data["wear_per_kwh"] * (charge + discharge)
         series = {"charge_kwh": charge, "discharge_kwh": discharge, "level_kwh": level}
+        if "stored_per_kwh" in data:
+            cost += data["drawn_per_kwh"] * discharge - data["stored_per_kwh"] * charge
         if "held_kwh" in data:
             constraints.append(level >= data["held_kwh"])
         if "paid_slots" not in data:

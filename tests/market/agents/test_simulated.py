@@ -3,7 +3,7 @@ from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.simulated import SimulatedDevices
-from market.households.devices import DeviceState, HeatPump
+from market.households.devices import DeviceState, HeatPump, HomeCar
 from market.households.household import Household
 from tests.market.agents.support import AROUND, BATTERY, at
 
@@ -25,6 +25,19 @@ def test_a_set_point_is_obeyed_up_to_the_batterys_power_and_until_it_expires():
     devices.apply(SetPoints(until_s=at(0.5), battery_w=9_000))
     seen = devices.read(at(1))
     assert (seen.battery_w, devices.counted_wh) == ((2_000 - 500) / 2, 1_250)
+
+
+def test_a_battery_that_is_told_to_discharge_passes_the_familys_reserve():
+    home = replace(HOME, battery=replace(BATTERY, reserve_share=0.2))
+    devices = SimulatedDevices(home, AROUND, state=DeviceState(stored_wh=1_500), at_s=at(0))
+    devices.apply(SetPoints(until_s=at(1), battery_w=-2_000))
+    assert devices.read(at(1)).stored_wh == 0
+
+
+def test_a_steered_car_goes_on_charging_beyond_its_need_also_after_its_release():
+    devices = SimulatedDevices(Household(home="ann", meter="AT1", car=HomeCar()), AROUND, at_s=at(17))
+    devices.apply(SetPoints(until_s=at(20), car_w=3_700))
+    assert [devices.read(at(hour)).car_w for hour in (20, 21)] == [3_700, 3_700]
 
 
 def test_a_heat_pump_holds_the_low_end_of_its_band_and_warms_no_faster_than_it_can():
