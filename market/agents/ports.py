@@ -25,6 +25,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     sun_w : generation, never negative
     battery_w : negative while the battery discharges
     stored_wh : energy in the battery
+    other_batteries_w : the sum of batteries that are only read, with the same sign; part of `load_w`
     by_hand : devices that a person has taken over: "battery", "car" or "heat_pump"
     notes : sentences for the family about readings that are missing
     ages_s : real seconds since a reading was reported, by its field's name, where the link knows that
@@ -50,6 +51,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     faults: dict[str, str] = {}
     left_out: tuple[str, ...] = ()
     budgeted: tuple[str, ...] = ()
+    other_batteries_w: float | None = None
 
     @property
     def load_w(self) -> float:

@@ -29,6 +29,7 @@ from market.devices.links import (
     device_label,
 )
 from market.devices.obedience import Obedience, describe_power, describe_set_point
+from market.devices.other_batteries import OtherBatteries
 from market.devices.plausibility import Plausibility, too_old
 from market.devices.record import DeviceRecord
 from wattloom.logs import log
@@ -111,6 +112,7 @@ class Guard:
         self._plausibility, self._obedience = Plausibility(pace), Obedience(pace)
         self._record, self._budgets = record, Budgets(record, pace)
         self._unseen = UnseenDischarge(None if dry_run else record, pace)
+        self._others = OtherBatteries(pace)
         self._now: Telemetry | None = None
         self._in_force: SetPoints | None = None
         self._release_due_s: int | None = 0
@@ -143,6 +145,7 @@ class Guard:
             now = self.link.read(at_s)
             self._ask_traits()
             self._note_manual_overrides(now)
+            self._others.observe(now, None if self._is_checking else battery_set_w)
             self._plausibility.check(now, self.household)
             if (battery := self.household.battery) is not None:
                 # After a fault, the battery's release may have failed.
@@ -285,6 +288,7 @@ class Guard:
         A discharge must preserve the reserve even if the battery is at the lowest level that it could have by
         now.
         """
+        wanted = self._others.limited(wanted, now)
         if (wanted.battery_w or 0.0) >= 0:
             return self._clamped(wanted, now)
         counted = lowered(now, self._unseen.counted_wh)
@@ -406,6 +410,7 @@ class Guard:
             *(f"{each} was changed by hand, and is left alone" for each in alone),
             *(f"{each} is not steered until it has passed `wattloom home check`" for each in waiting),
             *self._pause_notes(),
+            *self._others.notes(now.at_s),
             *(self._unseen.notes(battery, self.traits[BATTERY].reading_s) if battery else ()),
             *now.notes,
         )

@@ -37,6 +37,7 @@ _READINGS: Final = (
     "sun_w",
     "battery_w",
     "stored_wh",
+    "other_batteries_w",
     "car_w",
     "heat_pump_w",
     "indoor_c",

@@ -67,7 +67,15 @@ class Plausibility:
         _check_ranges(now, household)
         self._check_level(now, household)
         powers_w = [
-            each or 0.0 for each in (now.grid_w, now.sun_w, now.battery_w, now.car_w, now.heat_pump_w)
+            each or 0.0
+            for each in (
+                now.grid_w,
+                now.sun_w,
+                now.battery_w,
+                now.other_batteries_w,
+                now.car_w,
+                now.heat_pump_w,
+            )
         ]
         largest_w = max(map(abs, powers_w))
         if self._lasts("unit", 0 < largest_w < LOOKS_LIKE_KW, now.at_s, 5 * SKEW_S):
@@ -82,7 +90,7 @@ class Plausibility:
             raise DeviceError(
                 f"the readings do not add up: with grid {now.grid_w:,.0f} W, sun {now.sun_w:,.0f} W and"
                 f" battery {now.battery_w or 0:,.0f} W the home would use {used_w:,.0f} W; check the sign and"
-                " unit of grid and battery power, and that all solar power is counted"
+                " unit of grid and battery power, and that all solar power and batteries are counted"
             )
 
     def _check_level(self, now: Telemetry, household: Household) -> None:
@@ -127,6 +135,7 @@ def _check_ranges(now: Telemetry, household: Household) -> None:
         ("grid power", now.grid_w, -most_w, most_w, "W"),
         ("solar power", now.sun_w, -NOISE_W, most_w, "W"),
         ("battery power", now.battery_w, -battery_w, battery_w, "W"),
+        ("the other batteries' power", now.other_batteries_w, -most_w, most_w, "W"),
         ("the battery's level", now.stored_wh, 0.0, stored_wh, "Wh"),
         ("charging power", now.car_w, -NOISE_W, most_w, "W"),
         ("the heat pump's power", now.heat_pump_w, -NOISE_W, most_w, "W"),

@@ -135,6 +135,14 @@ class BatteryEntities(DeviceEntities, frozen=True, kw_only=True):
             )
 
 
+class OtherBattery(_Table, frozen=True, kw_only=True):
+    """A further battery in Home Assistant, which is only read; its fields are those of `BatteryEntities`."""
+
+    power: Sensor
+    power_minus: Sensor | None = None
+    power_positive: BatterySign
+
+
 class CarEntities(DeviceEntities, frozen=True, kw_only=True):
     """A charger in Home Assistant.
 
@@ -199,8 +207,12 @@ class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
     battery: BatteryEntities | None = None
     car: CarEntities | None = None
     heat_pump: HeatPumpEntities | None = None
+    other_batteries: Annotated[tuple[OtherBattery, ...], Meta(max_length=8)] = ()
 
     def __post_init__(self) -> None:
+        powers = [each.power for each in (self.battery, *self.other_batteries) if each is not None]
+        if len(set(powers)) < len(powers):
+            raise WrongField("other_batteries", "names a battery twice; give each its own power sensor")
         if mistake := url_mistake(self.url):
             raise WrongField("url", mistake)
 
@@ -306,5 +318,9 @@ def _tables(name: str, fields: dict[str, Any]) -> Iterator[str]:
 
 
 def _toml(value: object) -> str:
-    """Format a string, number or list as a TOML value, for which JSON's notation serves."""
+    """Format a value as TOML. Strings and numbers are written as in JSON."""
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{name} = {_toml(each)}" for name, each in value.items()) + "}"
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(map(_toml, value))}]"
     return json.dumps(value, ensure_ascii=False)

@@ -121,6 +121,7 @@ class HomeAssistantDevices:
             sun_w=self._sun_w(rest_w=grid_w - (battery_w or 0.0) - (car_w or 0.0)),
             battery_w=battery_w,
             stored_wh=self._stored_wh(),
+            other_batteries_w=self._other_batteries_w(),
             car_w=car_w,
             car_is_plugged_in=is_plugged_in,
             heat_pump_w=self._measure("heat_pump_w", WATTS, pump.power if pump else None),
@@ -166,6 +167,16 @@ class HomeAssistantDevices:
     def close(self) -> None:
         """End the connection."""
         self._api.close()
+
+    def _other_batteries_w(self) -> float | None:
+        """Return the sum of the other batteries that have a reading; None if none has."""
+        powers_w = [
+            power_w if each.power_positive == "charging" else -power_w
+            for each in self._settings.other_batteries
+            if (power_w := self._measure("other_batteries_w", WATTS, each.power, each.power_minus))
+            is not None
+        ]
+        return sum(powers_w) if powers_w else None
 
     def _renew_package(self) -> None:
         """Keep the package in the home's folder up to date, since warnings tell the family to install it."""

@@ -7,6 +7,7 @@ settles is not asked, and all else is.
 import difflib
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -44,6 +45,9 @@ MODEL: Final = {
     "heat_pump.power_kw": "Most electric power of the heat pump, in kW",
 }
 """The device parameters that planning needs, each with the question that asks for it."""
+
+OTHER_BATTERY: Final = "other_battery_"
+"""The answers about further batteries begin with this and a number, as in `other_battery_1.power`."""
 
 UNASKED: Final = {
     "battery.efficiency",
@@ -138,6 +142,8 @@ def answers_of(settings: HomeAssistantSettings) -> dict[str, str]:
             answers[name] = value
         elif name == "sun_forecast":
             answers[name] = ",".join(value)
+    for number, battery in enumerate(settings.other_batteries, start=1):
+        answers |= {f"{OTHER_BATTERY}{number}.{k}": v for k, v in msgspec.to_builtins(battery).items()}
     return answers
 
 
@@ -165,6 +171,8 @@ def finish(
     model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
     require_bounds(model)
     entities = _tables({name: value for name, value in given.items() if name not in of_model})
+    others = [entities.pop(name) for name in sorted(entities) if name.startswith(OTHER_BATTERY)]
+    entities["other_batteries"] = [each for each in others if "power" in each]
     settings = fill_record(entities | dict(link), HomeAssistantSettings)
     try:
         wirings_of(settings, folder)
@@ -263,6 +271,24 @@ class _Dialogue:
                 before = getattr(getattr(self._known, device), name.partition(".")[2], None)
                 default = None if before is None else str(before)
                 self._ask(SetupQuestion(name=name, text=text, default=default, is_assumed=before is not None))
+        if device == "battery" and chosen != READ_ONLY:
+            self._other_batteries()
+
+    def _other_batteries(self) -> None:
+        """Determine the batteries that are only read. Few homes have one, so only a form offers them."""
+        among = [each.entity_id for each in self._found.candidates["battery.power"]]
+        for number in count(1):
+            name = f"{OTHER_BATTERY}{number}.power"
+            if not (self._takes_defaults or name in self.answers):
+                return
+            if not (
+                entity_id := self._entity(name, "Power of a further battery", among=among, is_optional=True)
+            ):
+                return
+            self._choice(f"{name}_positive", f"A positive {entity_id} means", ("charging", "discharging"))
+            if f"{name}_minus" in self.answers or any(word in entity_id for word in _ONE_WAY):
+                text = f"Sensor for the other direction, if {entity_id} is never negative"
+                self._entity(f"{name}_minus", text, among=among, is_optional=True)
 
     def _profile(self, device: str) -> str:
         name, (custom, telling) = f"{device}.profile", _CUSTOM[device]

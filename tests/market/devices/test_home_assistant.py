@@ -131,6 +131,15 @@ def test_a_sleeping_inverter_is_a_fault_only_while_the_sun_is_high(rig, opened):
         assert (seen.sun_w, seen.notes) == (0, notes)
 
 
+def test_a_further_battery_is_read_with_its_sign(rig, opened):
+    def with_other_battery(table):
+        table["other_batteries"] = [{"power": table["sun"], "power_positive": "discharging"}]
+
+    rig.house.set(sun_w=900, is_plugged_in=False)
+    settle(rig)
+    assert opened(with_other_battery).read(EVENING_S).other_batteries_w == -900
+
+
 def test_only_changes_are_written_and_closing_releases(rig, opened):
     devices = opened()
     for tick in range(5):

@@ -10,8 +10,8 @@ from market.commands.home.device_picker import pick_devices
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.candidates import Candidate
 from market.devices.home_assistant.discovery import Survey
-from market.devices.home_assistant.setup import answers_of
-from market.devices.settings import DevicesSettings
+from market.devices.home_assistant.setup import all_questions, answers_of
+from market.devices.settings import DevicesSettings, OtherBattery
 from market.households.devices import HomeCar
 from market.households.household import HomeBattery
 
@@ -162,3 +162,18 @@ def test_a_heat_pump_without_an_outdoor_temperature_is_warned_of(tmp_path, capsy
     )
     assert entities.weather == (weather or None)  # a script gets only what it names
     assert ("not steered without an outdoor temperature" in capsys.readouterr().out) == (not weather)
+
+
+def test_a_further_battery_is_named_by_options_and_kept_when_devices_are_picked_anew(tmp_path):
+    other = {"other_battery_1.power": "sensor.grid", "other_battery_1.power_positive": "charging"}
+    entities, model = by_options(GIVEN | other)
+    assert entities.other_batteries == (OtherBattery(power="sensor.grid", power_positive="charging"),)
+    assert other.items() <= answers_of(entities).items()
+    asked = [each.name for each in all_questions(FOUND, GIVEN | other, KNOWN, tmp_path)]
+    assert "other_battery_2.power" in asked
+    devices = DevicesSettings(link="home-assistant", home_assistant=entities)
+    settings = HomeSettings(portal="https://example.org", battery=model.battery, devices=devices)
+    (tmp_path / "home.toml").write_text(settings_text(settings))
+    assert read_settings(tmp_path / "home.toml") == settings
+    with pytest.raises(HomeError, match="names a battery twice"):
+        by_options(GIVEN | other | {"other_battery_1.power": "sensor.akku"})
