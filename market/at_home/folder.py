@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import IO, Final
 
 import msgspec
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from identity import files
 from identity.credentials import SigningKey
@@ -113,7 +113,10 @@ class HomeFolder:
 
     def store(self, settings: HomeSettings, facts: MarketFacts | OwnFacts) -> HomeStore:
         """Open `home.db`, the store of the home's readings, plan and bills."""
-        return HomeStore(self.path / "home.db", self.household(facts.member, settings.model))
+        household = self.household(facts.member, settings.model)
+        if isinstance(facts, OwnFacts):
+            household = replace(household, export_limit_kw=facts.export_limit_kw)
+        return HomeStore(self.path / "home.db", household)
 
     def household(self, member: MemberFacts, model: HomeEquipment) -> Household:
         """Build the `Household` that the agent at home plans for.

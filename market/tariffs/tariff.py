@@ -3,7 +3,7 @@
 Prices are without VAT, which stands on the invoice alone.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import date, tzinfo
@@ -34,7 +34,7 @@ from market.tariffs.charges import (
 from market.tariffs.errors import NoPrice as NoPrice
 from market.tariffs.errors import TariffError as TariffError
 from market.tariffs.spot import Spot, SpotPrices, in_slots
-from market.tariffs.times import Calendar, TimeWindow, Validity, first_time
+from market.tariffs.times import DAY_NAMES, Calendar, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
 
 
@@ -118,9 +118,16 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         """
         if self.spot is None:
             return self
-        priced = copy(self)
-        vars(priced)["_spot_prices"] = prices
-        return priced
+        return self._with(_spot_prices=prices)
+
+    def with_holidays(self, holidays: Container[date]) -> "Tariff":
+        """Return a copy in which these days have Sunday's prices. They are neither compared nor stored."""
+        return self._with(_holidays=holidays)
+
+    def _with(self, **attached: object) -> "Tariff":
+        changed = copy(self)
+        vars(changed).update(vars(self) | attached)
+        return changed
 
     def find(self, name: str) -> NamedTariff | None:
         """Return one of its `tariffs`, whatever the case of the name's letters."""
@@ -142,7 +149,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
 
     def calendar(self, starts_s: Sequence[int] | Ints) -> Calendar:
         """Return the local time of slots; raise `NoPrice` unless the tariff covers all of them."""
-        found = Calendar.of(starts_s, self.zone)
+        found = self._local(starts_s)
         outside = np.flatnonzero((found.day < self.first) | (found.day >= self.end))
         if outside.size:
             day = date.fromordinal(int(found.day[outside[0]]))
@@ -153,8 +160,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
 
     def nearest(self, starts_s: Sequence[int] | Ints) -> Calendar:
         """Return the slots' local time for planning; days outside the tariff become its nearest day."""
-        found = Calendar.of(starts_s, self.zone)
-        found = self._with_spot_prices(found, starts_s, exact=False)
+        found = self._with_spot_prices(self._local(starts_s), starts_s, exact=False)
         return replace(found, day=np.clip(found.day, self.first, self.end - 1))
 
     def assumed_on(self, calendar: Calendar) -> Calendar:
@@ -202,6 +208,15 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
             spans = (*self.charges, *self.feed_in, *self.peak, *self.fixed)
         days = {day for span in spans for day in (span.first, span.end) if self.first < day < self.end}
         return sorted({self.first, *days})
+
+    def _local(self, starts_s: Sequence[int] | Ints) -> Calendar:
+        found = Calendar.of(starts_s, self.zone)
+        if (holidays := vars(self).get("_holidays")) is None:
+            return found
+        days = [day for day in np.unique(found.day).tolist() if date.fromordinal(day) in holidays]
+        return replace(
+            found, weekday=np.where(np.isin(found.day, days), DAY_NAMES.index("sunday"), found.weekday)
+        )
 
     def _with_spot_prices(self, found: Calendar, starts_s: Sequence[int] | Ints, *, exact: bool) -> Calendar:
         """Add the slots' spot prices: those that are billed, or those that plans assume."""

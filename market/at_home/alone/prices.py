@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from identity import files
 from market.at_home.alone.tariff import TOKEN_FILE
@@ -16,7 +17,7 @@ from market.at_home.store import HomeStore
 from market.local_time import Ints, local_time, time_zone
 from market.tariffs.errors import NoPrice
 from market.tariffs.sources import PriceSource
-from market.tariffs.spot import by_clock
+from market.tariffs.spot import block_means, by_clock
 from market.tariffs.stored_prices import LOOK_BACK_DAYS
 from market.tariffs.tariff import Tariff
 from wattloom.form import WrongField
@@ -58,7 +59,9 @@ class HomePrices:
     ) -> None:
         assert tariff.spot is not None  # noqa: S101 - for the type checker
         self._store, self._zone, self._real_s = store, tariff.zone, real_s
-        self._source = PriceSource(tariff.spot, folder, zone=tariff.zone, currency=tariff.currency)
+        # Quarter hours are stored, so that a change of `hourly` also applies to the days that have arrived.
+        quarterly, self._quarters = replace(tariff.spot, hourly=False), 4 if tariff.spot.hourly else 1
+        self._source = PriceSource(quarterly, folder, zone=tariff.zone, currency=tariff.currency)
         series, kept = (tariff.spot.prices, tariff.time_zone, tariff.currency), store.note(NOTE, _Kept)
         if kept is None or kept.series != series:
             kept = _Kept(series=series, asked_s=kept.asked_s if kept else 0.0)
@@ -68,7 +71,7 @@ class HomePrices:
         """Return the exchange's prices of a day; raise `NoPrice` if they have not arrived."""
         if (prices := self._kept.nano_per_wh.get(day)) is None:
             raise NoPrice(f"the spot prices of {day} have not arrived")
-        return np.array(prices, dtype=np.int64)
+        return block_means(np.array(prices, dtype=np.int64), self._quarters)
 
     def expected(self, day: date, /) -> Ints | None:
         """Return a day's prices, or an estimate if they have not arrived.

@@ -29,6 +29,9 @@ DAYS_NOTE, STEERED_NOTE = "day_savings", "steered_days"
 SHOWN_DAYS: Final = 30
 """Number of recent days whose savings are kept and added up."""
 
+STOPPED_W: Final = 200
+"""A home that feeds in less than this on average may have stopped its export, W."""
+
 CATCH_UP_DAYS: Final = 7
 """Maximum age in days of a day that is still estimated, for example after the agent was switched off."""
 
@@ -107,7 +110,10 @@ class SavingsBook:
         # low.
         nano_per_wh = prices.utility.min() if ahead_wh > 0 else prices.utility.mean()
         ahead_nano = round(ahead_wh * home.battery.efficiency * float(nano_per_wh))
-        saved_nano = _cost_nano(normal.net_wh, prices) - real.cost_nano
+        # Many homes stop their export at negative prices, so it counts only in slots that show real export.
+        is_stopped = (prices.feed_in < 0) & (np.array(lived.net_wh) > -STOPPED_W * slots.step / 3600)
+        least_wh = np.where(is_stopped, np.minimum(lived.net_wh, 0), normal.net_wh)
+        saved_nano = _cost_nano(np.maximum(normal.net_wh, least_wh).tolist(), prices) - real.cost_nano
         saved_nano += wear_nano(home, normal) - wear_nano(home, lived) + ahead_nano - before.ahead_nano
         return replace(real, saved_nano=saved_nano, is_steered=True, ahead_wh=ahead_wh, ahead_nano=ahead_nano)
 
@@ -126,18 +132,21 @@ def self_consumption(home: Household, around: Surroundings, start_wh: int, *, lo
     """
     assert home.battery is not None  # noqa: S101 - for the type checker
     lowest_share = lowest_wh / (home.battery.capacity_kwh * WH_PER_KWH)
-    battery = replace(home.battery, reserve_share=min(home.battery.reserve_share, lowest_share))
     slots, state = around.starts, DeviceState(stored_wh=max(start_wh, 0))
     devices = SimulatedDevices(
-        replace(home, battery=battery, car=None, heat_pump=None), around, state=state, at_s=slots.start
+        replace(home, car=None, heat_pump=None),
+        around,
+        state=state,
+        at_s=slots.start,
+        floor_share=min(home.battery.reserve_share, lowest_share),
     )
-    net_wh, stored_wh = [], []
+    net_wh, sun_wh, stored_wh = [], [], []
     for start_s in slots:
-        stored_wh.append(round(devices.read(start_s + slots.step).stored_wh or 0))
+        seen = devices.read(start_s + slots.step)
+        sun_wh.append(round(seen.sun_w * slots.step / 3600))
+        stored_wh.append(round(seen.stored_wh or 0))
         net_wh.append(devices.counted_wh)
-    return Reading(
-        net_wh=net_wh, load_wh=list(around.load_wh), sun_wh=list(around.sun_wh), stored_wh=stored_wh
-    )
+    return Reading(net_wh=net_wh, load_wh=list(around.load_wh), sun_wh=sun_wh, stored_wh=stored_wh)
 
 
 def _cost_nano(net_wh: Sequence[int], prices: SlotPrices) -> int:

@@ -1,12 +1,14 @@
 """The `[tariff]` table of `home.toml`: the prices that a family without a market pays, with VAT."""
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
+from functools import cache
 from typing import Annotated, Any, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import asdict
 
 from market.agents.pairing import MemberFacts
 from market.local_time import SlotCalendar
@@ -57,16 +59,26 @@ Cents = Annotated[float, Meta(ge=-HIGHEST_CENTS, le=HIGHEST_CENTS, description="
 
 
 class PricePeriod(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Hours with a price of their own; see `TimeWindow` for the formats."""
+    """Hours or dates with a price of their own; see `TimeWindow` for the formats.
 
-    hours: Annotated[str, Meta(description="quarter hours such as 22:00-06:00")]
+    A period that has only dates replaces the usual price on those days, and other periods still apply.
+    """
+
+    hours: Annotated[str, Meta(description="quarter hours such as 22:00-06:00")] | None = None
     days: str | None = None
     months: str | None = None
+    valid_from: date | None = None
+    valid_until: date | None = None
     cents_per_kwh: Cents
 
     def __post_init__(self) -> None:
-        TimeWindow(hours=self.hours, days=self.days, months=self.months)
-        _require_cents("cents_per_kwh", self.cents_per_kwh)
+        if self.window == TimeWindow():
+            raise WrongField("hours", "is missing; write such as 22:00-06:00, or add valid_from")
+
+    @property
+    def window(self) -> TimeWindow:
+        """The times at which the price holds."""
+        return TimeWindow(**{name: getattr(self, name) for name in TimeWindow.__struct_fields__})
 
 
 class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -78,6 +90,10 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     spot_source : a key of `SOURCES`, or a URL, file or folder as in a utility's tariff; empty: no spot price
     spot_vat_percent : the VAT on the spot price, which sources quote without it
     feed_in_follows_spot : the spot price, without VAT, is added to `feed_in_cents_per_kwh`
+    feed_in_periods : like `periods`, for `feed_in_cents_per_kwh`
+    hourly : the supplier bills the mean spot price of each hour
+    holidays : the country or region whose public holidays have Sunday's prices, by ISO 3166
+    export_limit_kw : the export above which the inverter curtails solar power
     """
 
     time_zone: Annotated[str, Meta(description="a time zone such as Europe/Berlin")]
@@ -88,17 +104,29 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     periods: Annotated[tuple[PricePeriod, ...], Meta(max_length=MOST_PERIODS)] = ()
     spot_source: Annotated[str, Meta(max_length=2_000)] = ""
     bidding_zone: Annotated[str, Meta(max_length=40)] = ""
-    spot_vat_percent: Annotated[float, Meta(ge=0, le=100)] | msgspec.UnsetType = msgspec.UNSET
+    spot_vat_percent: Annotated[float, Meta(ge=0, le=100)] | UnsetType = UNSET
     feed_in_follows_spot: bool = False
+    feed_in_periods: Annotated[tuple[PricePeriod, ...], Meta(max_length=MOST_PERIODS)] | UnsetType = UNSET
+    hourly: bool | UnsetType = UNSET
+    holidays: Annotated[str, Meta(max_length=40, description="a code such as AT or DE-BY")] | UnsetType = (
+        UNSET
+    )
+    export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
-        _require_cents("cents_per_kwh", self.cents_per_kwh)
+        _require_cents("cents_per_kwh", self.cents_per_kwh, "periods", self.periods)
         if not self.feed_in_follows_spot:
-            _require_cents("feed_in_cents_per_kwh", self.feed_in_cents_per_kwh)
+            periods = self.feed_in_periods or ()
+            _require_cents("feed_in_cents_per_kwh", self.feed_in_cents_per_kwh, "feed_in_periods", periods)
+        if (self.export_limit_kw or 0) > self.connection_kw:
+            raise WrongField(
+                "export_limit_kw", f"is above connection_kw; write {self.connection_kw:g} or less, in kW"
+            )
         if self.spot_source:
             self._require_spot_fields()
-        elif self.feed_in_follows_spot:
-            raise WrongField("feed_in_follows_spot", "needs spot prices; add spot_source")
+        elif self.feed_in_follows_spot or self.hourly:
+            field = "feed_in_follows_spot" if self.feed_in_follows_spot else "hourly"
+            raise WrongField(field, "needs spot prices; add spot_source")
         elif self.cents_per_kwh <= 0:
             raise WrongField("cents_per_kwh", "must be above 0; write what a kWh from the grid costs you")
         try:
@@ -123,37 +151,42 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         spot = factor = None
         if self.spot_source:
             token_file = TOKEN_FILE if self.needs_token else ""
-            spot = Spot(prices=self.spot_place, fallback_cents_per_kwh=FALLBACK_CENTS, token_file=token_file)
+            spot = Spot(
+                prices=self.spot_place,
+                fallback_cents_per_kwh=FALLBACK_CENTS,
+                token_file=token_file,
+                hourly=bool(self.hourly),
+            )
             factor = _exact(1 + (self.spot_vat_percent or 0) / 100)
-
-        def charge(cents_per_kwh: float, **window: Any) -> Charge:  # noqa: ANN401 - fields of `TimeWindow`
-            return Charge(
+        charges = [
+            Charge(
                 name="Energy",
                 part=ChargePart.ENERGY,
                 energy_from=EnergyFrom.UTILITY,
-                cents_per_kwh=_exact(cents_per_kwh),
                 spot_factor=factor,
-                **window,
+                **line,
             )
-
-        feed_in = Rate(
-            cents_per_kwh=_exact(self.feed_in_cents_per_kwh),
-            spot_factor=Decimal(1) if self.feed_in_follows_spot else None,
-        )
-        return Tariff(
+            for line in _lines(self.cents_per_kwh, self.periods)
+        ]
+        feed_in = [
+            Rate(spot_factor=Decimal(1) if self.feed_in_follows_spot else None, **line)
+            for line in _lines(self.feed_in_cents_per_kwh, self.feed_in_periods or ())
+        ]
+        tariff = Tariff(
             name="spot prices" if spot else "prices by time of day" if self.periods else "one fixed price",
             source="the family's own settings",
             currency=self.currency,
             time_zone=self.time_zone,
             valid_from=_VALID_FROM,
             vat_percent=Decimal(0),
-            charges=(charge(self.cents_per_kwh), *(charge(**msgspec.to_builtins(p)) for p in self.periods)),
-            feed_in=(feed_in,),
+            charges=tuple(charges),
+            feed_in=tuple(feed_in),
             spot=spot,
         )
+        return tariff.with_holidays(_public_holidays(self.holidays)) if self.holidays else tariff
 
     def _require_spot_fields(self) -> None:
-        if self.spot_vat_percent is msgspec.UNSET or 0 < self.spot_vat_percent < 1:
+        if self.spot_vat_percent is UNSET or 0 < self.spot_vat_percent < 1:
             raise WrongField("spot_vat_percent", "is needed in per cent; write such as 19, or 0 for none")
         if (zones := SOURCES.get(self.spot_source)) is None:
             if not {"/", "."} & set(self.spot_source):
@@ -175,6 +208,7 @@ class OwnFacts:
     def __init__(self, own: OwnTariff) -> None:
         self.tariff: Final = own.as_tariff()
         self.time_zone: Final = own.time_zone
+        self.export_limit_kw: Final = own.export_limit_kw
         self.calendar: Final = SlotCalendar(self.tariff.zone, QUARTER_S)
         self.member: Final = MemberFacts(
             home=HOME,
@@ -196,16 +230,51 @@ def _exact(number: float) -> Decimal:
     return Decimal(f"{number:.4f}")
 
 
-def _require_cents(field: str, cents: float) -> None:
-    if 0 < cents < 1:
-        raise WrongField(
-            field, f"is {cents:g}, less than one cent; for {cents:g} a kWh, write {100 * cents:g}"
+def _lines(usual_cents: float, periods: Sequence[PricePeriod]) -> list[dict[str, Any]]:
+    """Return the fields of a tariff's lines: the periods, and the usual price on days that they leave it."""
+    dated = sorted((each.window for each in periods if not each.window.part_of_week), key=lambda w: w.first)
+    firsts = [_VALID_FROM.toordinal(), *(each.end for each in dated)]
+    ends = [*(each.first for each in dated), TimeWindow().end]
+    usual = [
+        (TimeWindow(valid_from=date.fromordinal(first), valid_until=date.fromordinal(end - 1)), usual_cents)
+        for first, end in zip(firsts, ends, strict=True)
+        if first < end
+    ]
+    lines = usual if dated else [(TimeWindow(), usual_cents)]
+    lines += [(each.window, each.cents_per_kwh) for each in periods]
+    return [asdict(window) | {"cents_per_kwh": _exact(cents)} for window, cents in lines]
+
+
+@cache
+def _public_holidays(code: str) -> Container[date]:
+    import holidays  # only homes that name their holidays pay for this import
+
+    country, _, region = code.upper().partition("-")
+    try:
+        regions = holidays.country_holidays(country).subdivisions
+    except (NotImplementedError, TypeError):
+        raise WrongField("holidays", f"is {code!r}; write a country or region such as AT or DE-BY") from None
+    if region and region not in regions:
+        known = ", ".join(
+            [country, *(f"{country}-{each}" for each in regions if each.isupper() or each.isdigit())]
         )
+        raise WrongField("holidays", f"is {code!r}; write one of {known}")
+    return holidays.country_holidays(country, subdiv=region or None)
+
+
+def _require_cents(field: str, usual_cents: float, list_field: str, periods: Sequence[PricePeriod]) -> None:
+    """Refuse prices that look like euros."""
+    in_periods = {(list_field, at, "cents_per_kwh"): each.cents_per_kwh for at, each in enumerate(periods)}
+    for place, cents in [((field,), usual_cents), *in_periods.items()]:
+        if 0 < cents < 1:
+            raise WrongField(
+                place, f"is {cents:g}, less than one cent; for {cents:g} a kWh, write {100 * cents:g}"
+            )
 
 
 def _in_own_fields(wrong: WrongField) -> WrongField:
     """Convert an error in the generated `Tariff`, so that it names the field in the family's settings."""
-    if wrong.place[0] == "charges":
+    if field := {"charges": "periods", "feed_in": "feed_in_periods"}.get(str(wrong.place[0])):
         overlap = wrong.what.partition(";")[0].replace(f" from {_VALID_FROM}", "")
-        return WrongField("periods", f"{overlap}; change their hours or days")
+        return WrongField(field, f"{overlap}; change their hours or days, or give the older a valid_until")
     return WrongField("spot_source", wrong.what) if wrong.place[0] == "prices" else wrong

@@ -35,7 +35,10 @@ AMOUNTS: Final = ("cents_per_kwh", "periods")
 NONE: Final = "none"
 DEFAULTS: Final = {"currency": "EUR", "spot_source": NONE, "periods": NONE, "connection_kw": "14"}
 
-_PERIOD: Final = re.compile(r"(?:(?P<days>\D+?) +)?(?P<hours>[\d:]+-[\d:]+) +(?P<cents_per_kwh>\S+)")
+_PERIOD: Final = re.compile(
+    r"(?:(?P<days>\D+?) +)?(?:(?P<hours>[\d:]+-[\d:]+) +)?(?P<cents_per_kwh>[^\s:]+)"
+    r"(?: +from +(?P<valid_from>\S+))?(?: +until +(?P<valid_until>\S+))?"
+)
 
 
 def own_tariff(
@@ -56,6 +59,8 @@ def own_tariff(
             values[name] = _asked(name, values)
         elif name not in values:
             raise HomeError(f"{_question(name, values)}: add --set {PREFIX}{name}=VALUE")
+    if not _spot_source(values) and f"{PREFIX}hourly" not in given:
+        values.pop("hourly", None)
     while True:
         try:
             return _checked(values, folder, may_ask=may_ask)
@@ -77,8 +82,15 @@ def _asked(name: str, values: Mapping[str, Any]) -> object:
 
 
 def _periods_text(periods: Iterable[Mapping[str, Any]]) -> str:
+    words = {
+        "days": "{}",
+        "hours": "{}",
+        "cents_per_kwh": "{:g}",
+        "valid_from": "from {}",
+        "valid_until": "until {}",
+    }
     return "; ".join(
-        f"{each.get('days', '')} {each['hours']} {each['cents_per_kwh']:g}".lstrip() for each in periods
+        " ".join(word.format(each[name]) for name, word in words.items() if name in each) for each in periods
     )
 
 
@@ -92,8 +104,12 @@ def _question(name: str, values: Mapping[str, Any]) -> str:
 
 def _checked(values: Mapping[str, Any], folder: Path, *, may_ask: bool) -> OwnTariff:
     """Build the tariff from the answers, and ask for a token if its source needs one; raise `WrongField`."""
-    periods = _periods(values["periods"]) if isinstance(values["periods"], str) else values["periods"]
-    tariff = tariff_of({**values, "spot_source": _spot_source(values), "periods": periods})
+    lists = {
+        name: _periods(name, text)
+        for name in ("periods", "feed_in_periods")
+        if isinstance(text := values.get(name), str)
+    }
+    tariff = tariff_of({**values, "spot_source": _spot_source(values), **lists})
     if tariff.needs_token and not (folder / TOKEN_FILE).exists():
         if not may_ask:
             raise HomeError(
@@ -103,11 +119,12 @@ def _checked(values: Mapping[str, Any], folder: Path, *, may_ask: bool) -> OwnTa
     return tariff
 
 
-def _periods(text: str) -> list[dict[str, str]]:
+def _periods(field: str, text: str) -> list[dict[str, str]]:
     periods = []
     for part in () if text == NONE else text.split(";"):
-        if (found := _PERIOD.fullmatch(part.strip())) is None:
-            remedy = 'write hours and cents, such as "22:00-06:00 21; weekend 06:00-22:00 25", or none'
-            raise WrongField("periods", f"has {part.strip()!r}; {remedy}")
+        found = _PERIOD.fullmatch(part.strip())
+        if found is None or not (found["hours"] or found["valid_from"] or found["valid_until"]):
+            remedy = 'write hours and cents, such as "weekend 06:00-22:00 25; 34 from 2027-01-01", or none'
+            raise WrongField(field, f"has {part.strip()!r}; {remedy}")
         periods.append({name: value for name, value in found.groupdict().items() if value})
     return periods

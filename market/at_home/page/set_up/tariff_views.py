@@ -19,7 +19,8 @@ from wattloom.form import WrongField
 FIXED, TIME_OF_DAY, SPOT = "fixed", "time-of-day", "spot"
 
 NUMBERS: Final = ("cents_per_kwh", "feed_in_cents_per_kwh", "connection_kw")
-PERIOD_FIELDS: Final = ("from", "until", "days", "cents_per_kwh")
+PERIOD_FIELDS: Final = ("from", "until", "cents_per_kwh")
+OPTIONAL_PERIOD_FIELDS: Final = ("days", "months", "valid_from", "valid_until")
 
 OTHER_SOURCE: Final = "other"
 """The choice of a source whose URL the family enters."""
@@ -47,7 +48,7 @@ def save() -> ResponseReturnValue:
         return onward()
     given = answers()
     try:
-        the_home().put_tariff(_tariff_of(given), given.get("token", ""))
+        the_home().put_tariff(_tariff_of(given, the_home().stored_tariff()), given.get("token", ""))
     except WrongField as wrong:
         field = tariff_labels(is_spot=given.get("kind") == SPOT).get(str(next(iter(wrong.place), "")))
         problem = gettext("Check the field “%(field)s”.", field=field) if field else gettext("Not possible")
@@ -84,13 +85,16 @@ def _place() -> dict[str, str]:
     return {}
 
 
-def _tariff_of(given: Mapping[str, str]) -> OwnTariff:
+def _tariff_of(given: Mapping[str, str], stored: OwnTariff | None) -> OwnTariff:
     fields: dict[str, object] = {name: as_number(given.get(name, "")) for name in NUMBERS}
     fields |= {"time_zone": given.get("time_zone", ""), "currency": given.get("currency", "").upper()}
     if missing := next((name for name, value in fields.items() if not value), None):
         raise WrongField(missing, "is empty")
+    fields["export_limit_kw"] = as_number(given.get("export_limit_kw", ""))
+    if stored is not None and stored.feed_in_periods:  # the form does not show them
+        fields["feed_in_periods"] = msgspec.to_builtins(stored.feed_in_periods)
     if given.get("kind") in {TIME_OF_DAY, SPOT}:
-        fields["periods"] = _periods_of(given)
+        fields |= {"periods": _periods_of(given), "holidays": given.get("holidays", "").upper()}
     if given.get("kind") == TIME_OF_DAY and not fields["periods"]:
         raise WrongField("periods", "are empty; enter at least one, or choose the fixed price")
     if given.get("kind") == SPOT:
@@ -102,6 +106,7 @@ def _tariff_of(given: Mapping[str, str]) -> OwnTariff:
             "bidding_zone": given.get("bidding_zone", "") if source in SOURCES else "",
             "spot_vat_percent": as_number(given.get("spot_vat_percent", "")),
             "feed_in_follows_spot": "feed_in_follows_spot" in given,
+            "hourly": "hourly" in given or "",
         }
     return tariff_of(fields)
 
@@ -109,11 +114,14 @@ def _tariff_of(given: Mapping[str, str]) -> OwnTariff:
 def _periods_of(given: Mapping[str, str]) -> list[dict[str, str]]:
     periods = []
     for at in range(MOST_PERIODS):
-        start, end, days, cents = (given.get(f"periods.{at}.{name}", "") for name in PERIOD_FIELDS)
+        start, end, cents = (given.get(f"periods.{at}.{name}", "") for name in PERIOD_FIELDS)
+        period = {
+            name: each for name in OPTIONAL_PERIOD_FIELDS if (each := given.get(f"periods.{at}.{name}"))
+        }
+        if start or end:
+            period["hours"] = f"{start}-{end}".replace("00:00-00:00", "00:00-24:00")  # browsers have no 24:00
         if start or end or cents:
-            period = {"hours": f"{start}-{end}", "cents_per_kwh": as_number(cents)}
-            period["hours"] = period["hours"].replace("00:00-00:00", "00:00-24:00")  # browsers have no 24:00
-            periods.append(period | ({"days": days} if days else {}))
+            periods.append(period | {"cents_per_kwh": as_number(cents)})
     return periods
 
 
@@ -122,12 +130,12 @@ def _form_of(tariff: OwnTariff) -> dict[str, str]:
     stored = msgspec.to_builtins(tariff)
     given = {name: f"{each:.10g}" if isinstance(each, float) else str(each) for name, each in stored.items()}
     given["kind"] = SPOT if tariff.spot_source else TIME_OF_DAY if tariff.periods else FIXED
-    if not tariff.feed_in_follows_spot:
-        del given["feed_in_follows_spot"]
+    given = {name: each for name, each in given.items() if stored.get(name) is not False}
     if tariff.spot_source and tariff.spot_source not in SOURCES:
         given |= {"spot_source": OTHER_SOURCE, "spot_url": tariff.spot_source}
     for at, period in enumerate(tariff.periods):
-        start, _, end = period.hours.replace("24:00", "00:00").partition("-")
-        values = start, end, period.days or "", f"{period.cents_per_kwh:.10g}"
+        start, _, end = (period.hours or "").replace("24:00", "00:00").partition("-")
+        values = start, end, f"{period.cents_per_kwh:.10g}"
         given |= {f"periods.{at}.{name}": each for name, each in zip(PERIOD_FIELDS, values, strict=True)}
+        given |= {f"periods.{at}.{name}": str(getattr(period, name) or "") for name in OPTIONAL_PERIOD_FIELDS}
     return given

@@ -11,7 +11,7 @@ from market.agents.ports import DeviceError
 from market.at_home.addon.remedies import STARTING, with_buttons
 from market.at_home.utility import NotAdmitted, PortalAway, WrongClock
 from market.devices.check_report import CheckStep
-from market.devices.home_assistant.setup import CUSTOM, READ_ONLY, SetupChoice, SetupQuestion
+from market.devices.home_assistant.setup import CUSTOM, OTHER_BATTERY, READ_ONLY, SetupChoice, SetupQuestion
 from market.portal.formats import power
 from market.portal.language import gettext, language
 from market.portal.today.why import device_name
@@ -95,6 +95,8 @@ def question_text(question: SetupQuestion) -> str:
         "high_c": gettext("Highest room temperature, in °C"),
     }
     name, field = question.name, question.name.partition(".")[2]
+    if name.startswith(OTHER_BATTERY) and field == "power":
+        return gettext("Power of a further battery, which is only read")
     if name in texts or field in texts:
         return texts.get(name) or texts[field]
     if name.endswith("_positive"):
@@ -124,6 +126,8 @@ def tariff_labels(*, is_spot: bool) -> dict[str, str]:
         "spot_vat_percent": gettext("VAT on the spot price, in per cent"),
         "token": gettext("Token of the source"),
         "connection_kw": gettext("Highest power of your grid connection, in kW"),
+        "export_limit_kw": gettext("Export limit of your inverter, if it has one, in kW"),
+        "holidays": gettext("Country or region, if its public holidays have Sunday's prices"),
         "time_zone": gettext("Time zone"),
         "currency": gettext("Currency"),
     }

@@ -12,7 +12,7 @@ from market.agents.ports import DeviceError
 from market.at_home.addon import home as addon_home
 from market.at_home.addon.home import AddonHome
 from market.at_home.addon.remedies import STARTING, with_buttons
-from market.at_home.alone.tariff import TOKEN_FILE, PricePeriod
+from market.at_home.alone.tariff import TOKEN_FILE, OwnFacts, PricePeriod
 from market.at_home.folder import HomeFolder
 from market.at_home.page.set_up.app import create_addon_page
 from market.at_home.reserve import reserve_share
@@ -164,3 +164,18 @@ def test_no_message_about_devices_names_a_command_or_the_settings_file():
     naming = [each for each in texts if re.search(r"wattloom home|home\.toml", each)]
     assert len(naming) > 2
     assert [each for each in naming if re.search(r"wattloom home|home\.toml", with_buttons(each))] == []
+
+
+def test_the_form_takes_dates_holidays_hourly_means_and_an_export_limit_and_shows_them_again(client, home):
+    contract = {"holidays": "AT", "export_limit_kw": "5.4", "periods.0.valid_from": "2027-01-01"}
+    form = ENTSOE | contract | {"spot_source": "awattar", "hourly": "on", "periods.0.cents_per_kwh": "21"}
+    assert "write one of DE, DE-BB" in client.post("/set-up/tariff", data=form | {"holidays": "DE-X"}).text
+    assert client.post("/set-up/tariff", data=form).status_code == 303
+    home.folder.put_settings(home.draft)
+    tariff = home.stored_tariff()
+    assert (tariff.hourly, tariff.holidays, tariff.export_limit_kw) == (True, "AT", 5.4)
+    assert home.folder.store(home.draft, OwnFacts(tariff)).known.export_limit_w == 5_400
+    home.draft, home.is_alone, home._is_admitted = None, True, True
+    shown = client.get("/set-up/tariff").text
+    assert all(f'name="{name}" value="{value}"' in shown for name, value in contract.items())
+    assert 'name="hourly" checked' in shown

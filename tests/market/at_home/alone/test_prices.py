@@ -1,5 +1,6 @@
 """When a home without a market asks for spot prices, and what it plans with meanwhile."""
 
+import json
 from datetime import date, datetime, timedelta
 from itertools import pairwise
 from zoneinfo import ZoneInfo
@@ -86,3 +87,27 @@ def test_the_prices_of_another_source_are_not_used_and_old_ones_are_dropped(home
     assert home.started().expected(TODAY + timedelta(days=11)) is not None
     home.url += "&zone=other"
     assert home.started().expected(TODAY + timedelta(days=11)) is None
+
+
+def test_a_change_to_hourly_means_also_applies_to_prices_that_have_arrived(tmp_path):
+    quarters = {
+        "unix_seconds": [*range(MIDNIGHT_S, MIDNIGHT_S + 86_400, 900)],
+        "price": [130, 110, 90, 70] * 24,
+    }
+    (tmp_path / "spot.json").write_text(json.dumps(quarters | {"unit": "EUR / MWh"}))
+    store = HomeStore(tmp_path / "home.db", Household(home="home", meter="home"))
+    fields = {
+        "cents_per_kwh": 18,
+        "feed_in_cents_per_kwh": 8,
+        "spot_vat_percent": 0,
+        "spot_source": "./spot.json",
+    }
+
+    def prices(*, hourly):
+        return HomePrices(
+            OwnTariff(time_zone="Europe/Berlin", hourly=hourly, **fields).as_tariff(), store, tmp_path
+        )
+
+    assert prices(hourly=True).fetch(MIDNIGHT_S)
+    assert prices(hourly=True).of_day(TODAY).tolist() == [100_000] * 96
+    assert prices(hourly=False).of_day(TODAY)[:2].tolist() == [130_000, 110_000]

@@ -7,7 +7,6 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.ledger import Alone
 from market.agents.ports import Telemetry
@@ -119,25 +118,24 @@ def test_the_page_says_what_was_saved_and_nothing_of_a_market(saved_nano, is_ste
     assert family.browser().get("/today.json").json["alone"]["total_nano"] == saved_nano
 
 
-def test_a_new_home_stores_its_sun_as_the_inverter_would_until_it_has_seen_a_whole_day():
+def test_a_new_home_leaves_its_battery_to_the_inverter_until_it_has_seen_a_whole_day():
     home = Household(home="home", meter="home", battery=BATTERY)
     slots = range(CALENDAR.slots_of(FIRST)[15], CALENDAR.slots_of(THIRD)[3], 3_600)
     hours = [(15 + each) % 24 for each in range(len(slots))]
     around = Surroundings(slots, TARIFF.zone, [600] * len(slots), [2_500 * (9 <= h < 15) for h in hours])
 
-    def evening_level_wh(kind):
-        devices = SimulatedDevices(home, around, state=DeviceState(), at_s=slots.start)
-        agent, levels = kind(home, Alone(CALENDAR, FIXED.as_tariff()), MemoryStore([home]), devices), {}
-        observe([agent], slots.start)
-        for start_s in slots:
-            plan_slot([agent], start_s)
-            live_through([agent], start_s)
-            close_slots([agent], start_s + 3_600)
-            levels[start_s] = agent.telemetry.stored_wh
-        assert agent.targets.battery is not None  # on the third day
-        return levels[CALENDAR.slots_of(SECOND)[14]]
-
-    assert evening_level_wh(LearningAgent) == 10_000 > evening_level_wh(Agent)
+    devices = SimulatedDevices(home, around, state=DeviceState(), at_s=slots.start)
+    agent, steered_s = (
+        LearningAgent(home, Alone(CALENDAR, FIXED.as_tariff()), MemoryStore([home]), devices),
+        [],
+    )
+    observe([agent], slots.start)
+    for start_s in slots:
+        plan_slot([agent], start_s)
+        steered_s += [start_s] * (agent.targets.battery is not None)
+        live_through([agent], start_s)
+        close_slots([agent], start_s + 3_600)
+    assert CALENDAR.day(steered_s[0]) == THIRD
 
 
 @pytest.mark.parametrize(("sun_w", "battery_w", "car_w"), [(0, -4_600, 0), (4_600, 0, 4_000)])
@@ -152,3 +150,26 @@ def test_the_car_of_a_new_home_takes_spare_sun_but_does_not_empty_the_battery(su
     plan_slot([agent], at_s)
     agent.steer(at_s)
     assert (agent.set_points.battery_w, round(agent.set_points.car_w)) == (None, car_w)
+
+
+@pytest.mark.parametrize(
+    ("noon_cents", "limit", "exported_wh", "saved_cents"),
+    [
+        (8, {}, 3_000, -6),
+        (8, {"export_limit_kw": 3}, 3_000, 24 - 6),
+        (-10, {}, 3_000, 24 - 6 + 30),
+        (-10, {}, 0, 24 - 6),
+    ],
+)
+def test_the_simulated_day_counts_no_export_that_would_have_been_curtailed(
+    tmp_path, noon_cents, limit, exported_wh, saved_cents
+):
+    """The real battery sells 3 kWh at night for 24 cents, and takes them back at noon. Wear costs 6 cents."""
+    days, noon = Days(tmp_path, level_wh=10_000), PricePeriod(hours="12:00-13:00", cents_per_kwh=noon_cents)
+    days.store.known = replace(days.store.known, **limit)
+    sun_wh, net_wh = [0] * 24, [-3_000] + [0] * 23
+    sun_wh[12], net_wh[12] = exported_wh + 3_000, -exported_wh
+    day = Reading(net_wh=net_wh, load_wh=[0] * 24, sun_wh=sun_wh, stored_wh=[7_000] * 12 + [10_000] * 12)
+    days.store.put_readings(CALENDAR.slots_of(FIRST).start, {"home": day}, source=Source.LIVE)
+    days.book().note_steering(FIRST)
+    assert days.saved_cents(SECOND, replace(FIXED, feed_in_periods=(noon,)).as_tariff()) == [saved_cents]

@@ -71,6 +71,18 @@ def test_settings_without_portal_and_tariff_name_both(tmp_path):
             "^periods: two prices .* at 05:00",
         ),
         (FIXED | {"periods": [NIGHT] * 120}, "^periods: .* at most 12"),
+        (
+            FIXED | {"periods": [NIGHT | {"cents_per_kwh": "0.21"}]},
+            r"^periods\[0\].cents_per_kwh: .* write 21",
+        ),
+        (FIXED | {"periods": [{"cents_per_kwh": "21"}]}, r"^periods\[0\].hours: is missing"),
+        (
+            FIXED | {"periods": [{"cents_per_kwh": "21", "valid_from": "2027-01-01"}] * 2},
+            "older a valid_until",
+        ),
+        (FIXED | {"holidays": "Bavaria"}, "^holidays: .* such as AT or DE-BY"),
+        (FIXED | {"hourly": "yes"}, "^hourly: needs spot prices"),
+        (FIXED | {"export_limit_kw": "5400"}, "^export_limit_kw: "),
         (FIXED | {"feed_in_follows_spot": "yes"}, "add spot_source"),
         (SPOT | {"spot_source": "awatar"}, "^spot_source: is unknown"),
         (SPOT | {"spot_source": "http://example.org/prices"}, "^spot_source: .* write https"),
@@ -83,3 +95,31 @@ def test_settings_without_portal_and_tariff_name_both(tmp_path):
 def test_a_mistake_names_its_field_and_the_remedy(answers, sentence):
     with pytest.raises(WrongField, match=sentence):
         tariff_of(answers)
+
+
+def test_prices_change_on_their_dates_and_hours_still_apply(tmp_path):
+    periods = [
+        {"cents_per_kwh": "35", "valid_from": "2026-06-03", "valid_until": "2026-06-04"},
+        NIGHT | {"valid_until": "2026-06-03"},
+        NIGHT | {"cents_per_kwh": "19", "valid_from": "2026-06-04"},
+    ]
+    feed_in = [{"cents_per_kwh": "6", "valid_from": "2026-06-05"}]
+    settings = HomeSettings(tariff=tariff_of(FIXED | {"periods": periods, "feed_in_periods": feed_in}))
+    (tmp_path / "home.toml").write_text(settings_text(settings))
+    tariff = read_settings(tmp_path / "home.toml").tariff.as_tariff()
+    assert [cents(tariff, day, 12) for day in (2, 3, 4, 5)] == [
+        (32.1, 7.94),
+        (35, 7.94),
+        (35, 7.94),
+        (32.1, 6),
+    ]
+    assert [cents(tariff, *each)[0] for each in ((3, 23), (4, 0))] == [21, 19]
+
+
+@pytest.mark.parametrize(("holidays", "at_noon"), [("DE-BY", 25), ("at", 25), ("DE-BE", 32.1), ("", 32.1)])
+def test_corpus_christi_has_sundays_prices_where_it_is_a_public_holiday(holidays, at_noon):
+    own = tariff_of(SPOT | {"periods": [WEEKEND], "holidays": holidays})
+    tariff = own.as_tariff().with_spot(DayPrices(np.zeros(96, dtype=int), Origin.EXCHANGE))
+    assert [cents(tariff, day, 12)[0] for day in (3, 4)] == [32.1, at_noon]
+    noon_s = int(datetime(2026, 6, 4, 12, tzinfo=tariff.zone).timestamp())
+    assert tariff.prices_at(tariff.nearest([noon_s])).utility[0] == round(at_noon * 10_000)
