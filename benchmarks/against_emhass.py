@@ -1,9 +1,9 @@
 """Homes without a market under a spot tariff, steered by their agent and by EMHASS.
 
-    python -m benchmarks.against_emhass HOMES.csv PRICES.csv --emhass-python emhass/bin/python --days 5
+    python -m benchmarks.against_emhass HOMES.csv PRICES.csv --emhass-python emhass/bin/python
 
 Both steer the same simulated battery, plan 24 hours ahead in each slot, and get the same prices and the same
-forecasts, which are the agent's. For both, what the battery holds at the end of a plan is worth nothing.
+forecasts, which are the agent's. Each season pairs a week of Australian homes with a week of German prices.
 """
 
 import json
@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from datetime import date, timedelta, tzinfo
 from pathlib import Path
 from typing import Annotated, Any, Final, Protocol
 
@@ -30,12 +31,11 @@ from market.communities.measurements import read_homes
 from market.homes.community_solver import CommunitySolver
 from market.households.devices import DeviceState
 from market.households.household import HomeBattery, Household
-from market.local_time import SlotCalendar
+from market.local_time import Ints, SlotCalendar, time_zone
 from market.tariffs.sources import PriceSource
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH, to_wh
 from wattloom import DAY_S
-from wattloom.terminal import show_table
 
 BATTERY: Final = HomeBattery(capacity_kwh=10, power_kw=5, reserve_share=0.1)
 HOME: Final = Household(home="home", meter="home", battery=BATTERY, connection_kw=20)
@@ -43,6 +43,16 @@ CAPACITY_WH: Final = BATTERY.capacity_kwh * WH_PER_KWH
 START: Final = DeviceState(stored_wh=round(BATTERY.reserve_share * CAPACITY_WH))
 
 SURCHARGE_CENTS, FEED_IN_CENTS, VAT_PERCENT = 18, 8, 19
+
+SEASONS: Final = {
+    "winter": (date(2012, 7, 16), date(2025, 1, 13)),
+    "spring": (date(2012, 10, 22), date(2025, 4, 21)),
+    "summer": (date(2013, 1, 21), date(2025, 7, 21)),
+    "autumn": (date(2013, 4, 22), date(2025, 10, 13)),
+}
+"""The Mondays on which the steered days and their prices begin. No clock changes in these weeks."""
+
+ROOFS_KW, HISTORY_DAYS, SLOT_S, PRICE_ZONE = (3, 10), 7, 3_600, "Europe/Berlin"
 
 BALANCED_W: Final = 10
 """A planned exchange with the grid below this power counts as none, W."""
@@ -155,12 +165,12 @@ def steer_by_emhass(
 def cost(
     tariff: Tariff, around: Surroundings, slots: range, net_wh: Sequence[int], devices: SimulatedDevices
 ) -> float:
-    """Return the cost of energy and wear, less what is left in the battery at the mean purchase price."""
+    """Return the cost of energy and wear, less what is left in the battery at the lowest purchase price."""
     prices, meter_wh, first = tariff.prices(slots), np.array(net_wh), around.starts.index(slots.start)
     need_wh = (np.array(around.load_wh) - np.array(around.sun_wh))[first : first + len(slots)]
     left_wh = (devices.read(slots.stop).stored_wh or 0) - START.stored_wh
     nano = meter_wh @ np.where(meter_wh > 0, prices.utility, prices.feed_in)
-    nano -= left_wh * BATTERY.efficiency * prices.utility.mean()
+    nano -= left_wh * BATTERY.efficiency * prices.utility.min()
     return float(nano / NANO + np.abs(meter_wh - need_wh).sum() * BATTERY.wear_per_kwh / WH_PER_KWH)
 
 
@@ -176,54 +186,78 @@ def _inputs_of(agent: Agent, tariff: Tariff, starts: range) -> dict[str, Any]:
     }
 
 
-def main(
-    homes: Annotated[
-        Path, typer.Argument(help="Meter file with use and generation, without a change of clocks.")
-    ],
-    prices: Annotated[Path, typer.Argument(help="Spot prices of the same days, and of the day after.")],
-    emhass_python: Annotated[Path, typer.Option(help="Python of an environment that has EMHASS.")],
-    days: Annotated[int, typer.Option(min=1, help="Number of days that are steered.")] = 7,
-    history: Annotated[int, typer.Option(min=1, help="Number of days before them, for the forecasts.")] = 7,
-) -> None:
-    """Print what the homes pay under each way to steer, and the CPU time of a plan."""
-    CommunitySolver.uses_batches = False  # as at home
-    measured = read_homes(homes, days=history + days)
-    first_s, slot_s = measured.slot_start_s, measured.slot_s
-    starts = range(first_s, first_s + measured.slots * slot_s, slot_s)
-    slots = starts[history * DAY_S // slot_s :]
-    zone_name = str(measured.zone).removeprefix("UTC") or "UTC"
+@dataclass(frozen=True)
+class MovedPrices:
+    """The `SpotPrices` of days that lie `later` than the measured ones, at the same times of day."""
+
+    source: PriceSource
+    later: timedelta
+
+    def of_day(self, day: date, /) -> Ints:
+        """Return the prices that stand for a measured day."""
+        return self.source.of_day(day + self.later)
+
+    expected = of_day
+
+
+def _tariff(prices: Path, zone: tzinfo, later: timedelta) -> Tariff:
     tariff = OwnTariff(
-        time_zone=zone_name,
+        time_zone=str(zone).removeprefix("UTC") or "UTC",
         cents_per_kwh=SURCHARGE_CENTS,
         feed_in_cents_per_kwh=FEED_IN_CENTS,
         spot_source=str(prices.resolve()),
         spot_vat_percent=VAT_PERCENT,
     ).as_tariff()
     assert tariff.spot is not None
-    tariff = tariff.with_spot(PriceSource(tariff.spot, Path(), zone=tariff.zone, currency=tariff.currency))
-    ledger = Alone(SlotCalendar(measured.zone, slot_s), tariff)
-    results = {way: Result() for way in (INVERTER, AGENT, AS_PLANNED, WITH_INVERTER)}
-    with running_emhass(emhass_python, slot_s) as plan:
-        for home in measured.homes:
-            around = Surroundings(starts, measured.zone, to_wh(home.load_kwh), to_wh(home.pv_kwh))
-            inputs = steer_by_agent(ledger, around, slots, results[AGENT])
-            for way in (INVERTER, AS_PLANNED, WITH_INVERTER):
-                net_wh, devices = steer_by_emhass(way, plan, around, slots, inputs, results[way])
-                results[way].costs.append(cost(tariff, around, slots, net_wh, devices))
-    names = ["steered by", "cost, EUR", "homes a cent below the agent", "plan: mean, ms", "99th percentile"]
-    rows = [[way, *_cells(each, results[AGENT])] for way, each in results.items()]
-    show_table(names, rows, title=f"{len(measured.homes)} homes, {days} days, {len(slots)} plans each")
+    source = PriceSource(tariff.spot, Path(), zone=time_zone(PRICE_ZONE), currency=tariff.currency)
+    return tariff.with_spot(MovedPrices(source, later))
 
 
-def _cells(result: Result, agent: Result) -> list[str]:
-    cheaper = sum(own <= other - 0.01 for own, other in zip(result.costs, agent.costs, strict=True))
-    plans_ms = 1_000 * np.array(result.plans_s)
-    times = (
-        [f"{each:.1f}" for each in (plans_ms.mean(), np.percentile(plans_ms, 99))]
-        if result.plans_s
-        else ["", ""]
-    )
-    return [f"{sum(result.costs):.2f}", str(cheaper), *times]
+def main(
+    homes: Annotated[Path, typer.Argument(help="Meter file with use, generation and the panels' rating.")],
+    prices: Annotated[Path, typer.Argument(help="Spot prices of the weeks in SEASONS, and the days after.")],
+    emhass_python: Annotated[Path, typer.Option(help="Python of an environment that has EMHASS.")],
+    most_homes: Annotated[int, typer.Option(min=1, help="Number of homes, from the start of the file.")] = 4,
+    days: Annotated[int, typer.Option(min=1, help="Number of days that are steered in each season.")] = 7,
+    as_planned: Annotated[bool, typer.Option(help="Also apply EMHASS's battery power as planned.")] = False,
+) -> None:
+    """Print a line of JSON for each season and roof: the homes' costs under each way to steer."""
+    CommunitySolver.uses_batches = False  # as at home
+    others = [INVERTER, WITH_INVERTER, *([AS_PLANNED] if as_planned else [])]
+    with running_emhass(emhass_python, SLOT_S) as plan:
+        for season, (first, priced) in SEASONS.items():
+            measured = read_homes(homes, day=first - timedelta(days=HISTORY_DAYS), days=HISTORY_DAYS + days)
+            if measured.slot_s != SLOT_S:
+                raise typer.BadParameter("give a meter file with hourly values")
+            starts = range(measured.slot_start_s, measured.slot_start_s + measured.slots * SLOT_S, SLOT_S)
+            slots, tariff = (
+                starts[HISTORY_DAYS * DAY_S // SLOT_S :],
+                _tariff(prices, measured.zone, priced - first),
+            )
+            for roof_kw in ROOFS_KW:
+                results = {way: Result() for way in (AGENT, *others)}
+                for home in measured.homes[:most_homes]:
+                    if not home.pv_kw:
+                        raise typer.BadParameter(
+                            f"the meter file has no rating of the panels of {home.home_id}"
+                        )
+                    sun_wh = to_wh(home.pv_kwh * roof_kw / home.pv_kw)
+                    around = Surroundings(starts, measured.zone, to_wh(home.load_kwh), sun_wh)
+                    ledger = Alone(SlotCalendar(measured.zone, SLOT_S), tariff)
+                    inputs = steer_by_agent(ledger, around, slots, results[AGENT])
+                    for way in others:
+                        net_wh, devices = steer_by_emhass(way, plan, around, slots, inputs, results[way])
+                        results[way].costs.append(cost(tariff, around, slots, net_wh, devices))
+                figures = {way: _figures(each) for way, each in results.items()}
+                print(json.dumps({"season": season, "roof_kw": roof_kw} | figures), flush=True)
+
+
+def _figures(result: Result) -> dict[str, object]:
+    costs: dict[str, object] = {
+        "cost": round(sum(result.costs), 2),
+        "by_home": np.round(result.costs, 2).tolist(),
+    }
+    return costs | ({"plan_ms": round(1_000 * float(np.mean(result.plans_s)), 1)} if result.plans_s else {})
 
 
 if __name__ == "__main__":
