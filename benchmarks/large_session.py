@@ -158,10 +158,10 @@ class _Day:
                 clients[name] = await stack.enter_async_context(endpoint.client(identity, number=number))
             await self._prepare(clients, feeders)
             host = clients["coordinator"]
-            first, began_s, used_s = (await host.describe()).height + 1, time.monotonic(), _cpu_s()
+            first, began_s, used_s = (await host.describe()).height + 1, time.monotonic(), cpu_s()
             plans = await self._plan(clients)
             view = await until_ended(host, SESSION)
-            seconds, cpu_s = time.monotonic() - began_s, np.subtract(_cpu_s(), used_s).tolist()
+            seconds, spent_s = time.monotonic() - began_s, np.subtract(cpu_s(), used_s).tolist()
             last = (await host.describe()).height
             block_bytes = sum([len(each.block) async for each in host.blocks(first, to_height=last)])
             groups = (await read_limits(host, ORGANISATION, self.slots)).groups
@@ -174,8 +174,8 @@ class _Day:
             "retries": self.retries,
             "converged": view.progress.converged,
             "seconds": round(seconds, 1),
-            "this_process_cpu_s": round(cpu_s[0], 1),
-            "validators_cpu_s": round(cpu_s[1], 1),
+            "this_process_cpu_s": round(spent_s[0], 1),
+            "validators_cpu_s": round(spent_s[1], 1),
             "peak_mb": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1_024,
             "block_bytes_a_home": block_bytes // len(self.homes),
             "shortfall_kwh": sum(sum(map(abs, each.plan.shortfall_wh)) for each in groups if each.plan)
@@ -257,7 +257,7 @@ def _parties(homes: Sequence[Home]) -> list[str]:
     return [f"{ORGANISATION}.{home.home_id}" for home in homes]
 
 
-def _cpu_s() -> tuple[float, float]:
+def cpu_s() -> tuple[float, float]:
     """Return the CPU time of this process, which includes a solo ledger, and of the validators."""
     children = psutil.Process().children(recursive=True)
     return time.process_time(), sum(sum(each.cpu_times()[:2]) for each in children)
