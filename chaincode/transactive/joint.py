@@ -30,7 +30,7 @@ from chaincode.transactive.grid_limits import limits_over
 from chaincode.transactive.grid_records import Congestion
 from chaincode.transactive.joint_records import JOINT_PAGES, EnterJoint, Entrant, JointSession, new_joint_id
 from chaincode.transactive.masked_records import MAX_MASKED_HOMES, MIN_AGENTS, Invitation, Masking
-from chaincode.transactive.messages import Receipt, SessionId
+from chaincode.transactive.messages import Opened, Receipt, SessionId
 from chaincode.transactive.records import Phase, Prices, Progress, Roster, Session
 from chaincode.transactive.rounding import PICO_PER_KWH_IN_NANO_PER_WH, clamp
 from chaincode.transactive.terms import MAX_SLOTS, SLOTS_S, Terms, check_terms
@@ -210,8 +210,9 @@ def _admit(
     ctx.state.put(keys.progress(session_id), progress)
     if len(joint.entrants) in (1, len(joint.members)):
         masked.await_deadline(ctx, session_id, progress, circle_rounds.TIMER)
-    opened = sessions.announcement(session, agents, progress)
-    ctx.emit("opened", replace(opened, hosted=entrant.hosted, organisation=entrant.organisation))
+    opened: Opened = sessions.announcement(session, agents, progress)
+    opened = replace(opened, hosted=entrant.hosted, organisation=entrant.organisation)
+    ctx.emit("opened", opened)
     return progress
 
 

@@ -446,5 +446,5 @@ def _next_prices(
     mu: Int64Array, pooled: Int64Array, terms: Terms, *, rho_nano: int, homes: int
 ) -> Int64Array:
     cap = terms.price_cap_nano_per_wh * PICO_PER_KWH_IN_NANO_PER_WH
-    prices = next_exchange_prices(mu, pooled, rho_nano=rho_nano, homes=homes)
+    prices = next_exchange_prices(mu.values, pooled.values, rho_nano=rho_nano, homes=homes)
     return Int64Array(clamp(price, -cap, cap) for price in prices)
