@@ -122,6 +122,9 @@ def _rejected(problem: str) -> IdentityError:
     return IdentityRejected(Code.CERTIFICATE_MEMBERSHIP, f"membership: {problem}")
 
 
+MARKET_CA: Final = encode_membership("market-ca", {})
+"""The membership extension that marks a market's issuing CA, whose powers the ledger limits."""
+
 _CRITICAL: Final = {
     ExtensionOID.BASIC_CONSTRAINTS.dotted_string: True,
     ExtensionOID.KEY_USAGE.dotted_string: True,

@@ -10,7 +10,7 @@ from typing import ClassVar, Final
 from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from identity.certificate_profile import MEMBERSHIP_OID, encode_membership, name_problem
+from identity.certificate_profile import MARKET_CA, MEMBERSHIP_OID, encode_membership, name_problem
 from identity.credentials import ClientIdentity, Credential, MeterIdentity, SigningKey, load_pem
 from identity.errors import InvalidRequest
 from identity.parsing import EPOCH, MAX_CERTIFICATE_BYTES, parse
@@ -190,10 +190,7 @@ class Authority(Credential):
     ) -> "Authority":
         """Create an intermediate CA that issues only leaf certificates; `key` is as in `create`."""
         _require_authority_name(common_name)
-        if not parse(self.certificate).extensions.path_length:
-            raise InvalidRequest(
-                "path length: this authority allows none below it; create it with path_length=1"
-            )
+        self._require_room_below()
         key = key or SigningKey.generate()
         chain = self._certify(
             common_name,
@@ -203,6 +200,34 @@ class Authority(Credential):
             not_after_s=self._end_within(not_before_s, days),
         )
         return Authority(key=key, chain=chain)
+
+    def issue_market_authority(self, key: SigningKey | None = None) -> "Authority":
+        """Create a market's issuing CA, which is valid exactly as long as this root; `key` is as in `create`.
+
+        From rules 4 on, the ledger accepts its certificates only for officers, homes and meters.
+        """
+        self._require_room_below()
+        own, key = parse(self.certificate), key or SigningKey.generate()
+        mark = x509.UnrecognizedExtension(x509.ObjectIdentifier(MEMBERSHIP_OID), MARKET_CA)
+        chain = self._certify(
+            "market CA",
+            key.public_key,
+            extensions=[*authority_extensions(0), (mark, False)],
+            not_before_s=own.not_before_s,
+            not_after_s=own.not_after_s,
+        )
+        return Authority(key=key, chain=chain)
+
+    @property
+    def allows_intermediate(self) -> bool:
+        """Whether its certificate allows a CA below it."""
+        return bool(parse(self.certificate).extensions.path_length)
+
+    def _require_room_below(self) -> None:
+        if not self.allows_intermediate:
+            raise InvalidRequest(
+                "path length: this authority allows none below it; create it with path_length=1"
+            )
 
     def issue_client(
         self,

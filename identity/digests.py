@@ -103,3 +103,9 @@ def seat_statement(chain_id: str, *, organisation: str, node: str, block_hash: s
     """
     names = (chain_id.encode(), organisation.encode(), node.encode())
     return with_lengths(b"wattloom/governance/seat/v1", *names, bytes.fromhex(block_hash))
+
+
+def replacement_statement(chain_id: str, *, organisation: str, ca_certificate: bytes, until_s: int) -> bytes:
+    """Return what a validator key signs to ask for a new CA; like `seat_statement`, it is never a vote."""
+    texts = (chain_id.encode(), organisation.encode(), str(until_s).encode())
+    return with_lengths(b"wattloom/governance/authority/v1", *texts, sha256(ca_certificate).digest())

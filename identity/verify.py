@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from identity import digests
-from identity.certificate_profile import decode_membership, name_problem
+from identity.certificate_profile import MARKET_CA, decode_membership, name_problem
 from identity.errors import Code, IdentityRejected
 from identity.existence import receipts
 from identity.existence.receipts import EXPONENT, MODULUS_BYTES, PSS_SALT_BYTES, Receipt, check_path, modulus
@@ -252,6 +252,12 @@ def verify_anchor(certificate: bytes, *, at_s: int) -> Anchor:
         not_after_s=root.not_after_s,
         public_key=root.spki,
     )
+
+
+def is_market_authority(certificate: bytes) -> bool:
+    """Tell whether a certificate is marked as a market's issuing CA; its chain is not verified."""
+    extensions = parse(certificate).extensions
+    return extensions.is_authority and extensions.membership == MARKET_CA
 
 
 def unsafe_organisation(leaf: bytes) -> str:

@@ -124,6 +124,14 @@ JOINT_COMMUNITIES: Final = 4
 LOG_HEADS: Final = 4
 """An organisation can record the head of its change log in `registry`."""
 
+CAS_REPLACEABLE: Final = 4
+"""The other members can replace an organisation's CA without the old key, which ends all its certificates.
+A home can remove an agent that a registrar has revoked from its list of agents.
+"""
+
+MARKET_CAS_LIMITED: Final = 4
+"""A market's issuing CA certifies no administrator, and its clients manage only the market's own parties."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

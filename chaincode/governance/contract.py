@@ -4,7 +4,18 @@ The vote that passes a proposal also carries it out.
 """
 
 from chaincode.api import Context, Contract, Page
-from chaincode.governance import admission, clock, keys, proposals, quorum, rules, seats, validators
+from chaincode.api.versions import CAS_REPLACEABLE
+from chaincode.governance import (
+    admission,
+    authorities,
+    clock,
+    keys,
+    proposals,
+    quorum,
+    rules,
+    seats,
+    validators,
+)
 from chaincode.governance.messages import (
     PageRequest,
     Parameters,
@@ -129,6 +140,7 @@ governance.transaction(roles=[ADMIN])(add_manufacturer)
 governance.transaction(roles=[ADMIN])(validators.take_seat)
 governance.transaction(roles=[ADMIN])(rules.declare_software)
 governance.transaction(roles=[ADMIN], since=3)(clock.move_clock)
+governance.transaction(roles=[ADMIN], since=CAS_REPLACEABLE)(authorities.approve_authority)
 governance.timer(proposals.expire)
 governance.timer(validators.lapse)
 governance.query()(read_proposal)

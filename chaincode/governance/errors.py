@@ -13,6 +13,7 @@ ChaincodeError
 |-- TooManyValidators   the ledger has as many seats as it takes
 |-- ShareTooLarge       an organisation could stop the ledger alone
 |-- KeyNotProven        the node has not signed the offer of its seat with its validator key
+|-- AuthorityNotSigned  no active validator of the organisation has signed its new CA
 |-- NotSuspended        the seat is active
 |-- NodeIdMissing       observers are listed, and a validator has no node id
 |-- TooManyObservers    the list is full
@@ -154,6 +155,20 @@ class KeyNotProven(ChaincodeError):
         super().__init__(
             f"{node} has not signed the offer with the key that the members voted for: run "
             "`wattloom network take-seat` where its folder is",
+            node=node,
+        )
+
+
+class AuthorityNotSigned(ChaincodeError):
+    """The request for a new CA lacks the signature of an active validator of that organisation."""
+
+    code = "AUTHORITY_NOT_SIGNED"
+
+    def __init__(self, *, organisation: str, node: str) -> None:
+        super().__init__(
+            f"{node} is not an active validator of {organisation}, or has not signed this request: "
+            f"{organisation} must run `wattloom network replace-ca` where its validator's folder is",
+            organisation=organisation,
             node=node,
         )
 

@@ -82,3 +82,8 @@ def withdrawn(organisation: str, number: int) -> str:
 def vote(number: int, organisation: str) -> str:
     """`vote/<number>/<organisation>`."""
     return keys.join("vote", keys.number(number), organisation)
+
+
+def approval(organisation: str, approver: str) -> str:
+    """`approval/<organisation>/<approver>`: a member's approval of the organisation's new CA."""
+    return keys.join("approval", organisation, approver)

@@ -6,6 +6,7 @@ The key needs no certificate: the home vouches for it, and can end it without it
 from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Mandate, Page
+from chaincode.api.versions import CAS_REPLACEABLE
 from chaincode.registry import keys
 from chaincode.registry.errors import CertificateRefused, MembershipRefusal
 from chaincode.registry.membership import admit, rejections_as
@@ -76,10 +77,14 @@ def revoke_agent(ctx: Context, request: ClientId) -> None:
     """
     # READ
     agent = ctx.state.get(keys.client(request.client_id), Client)
+    # One that a registrar has revoked stays in the list, which a thief of the CA could fill with them.
+    is_listed = ctx.rules_version >= CAS_REPLACEABLE and ctx.state.exists(
+        keys.agent(agent.party_id, agent.client_id)
+    )
     # CHECK
     if agent.mandate is None or agent.party_id != ctx.caller.party_id:
         raise Forbidden(needed="the home that has authorised it")
-    if agent.status is ClientStatus.REVOKED:
+    if agent.status is ClientStatus.REVOKED and not is_listed:
         raise AlreadyExists(key=f"registry:{keys.revocation(agent.organisation, agent.client_id)}")
     # WRITE
     ctx.state.put(keys.client(agent.client_id), replace(agent, status=ClientStatus.REVOKED))

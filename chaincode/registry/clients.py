@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument
 from chaincode.api.records import organisation_of
-from chaincode.registry import keys
+from chaincode.registry import keys, origins
 from chaincode.registry.errors import ClientRevoked
 from chaincode.registry.records import (
     Binding,
@@ -12,6 +12,7 @@ from chaincode.registry.records import (
     Client,
     ClientId,
     ClientStatus,
+    Parties,
     Revocation,
 )
 
@@ -48,6 +49,7 @@ def replace_client(ctx: Context, request: Binding) -> None:
     AlreadyExists : it acts through this certificate already
     ClientRevoked : the certificate is revoked
     InvalidArgument : the certificate is another party's
+    Forbidden : a market's issuing CA has certified the caller, and the party is not delegated to it
     """
     # READ
     key = keys.party(request.party_id)
@@ -63,7 +65,8 @@ def replace_client(ctx: Context, request: Binding) -> None:
 
 
 def check_bindable(ctx: Context, request: Binding) -> None:
-    """Raise `ClientRevoked` or `InvalidArgument` unless the party may act through this certificate."""
+    """Raise `ClientRevoked`, `InvalidArgument` or `Forbidden` unless the caller may make this binding."""
+    origins.require_manageable(ctx, request.party_id)
     if ctx.state.exists(keys.revocation(organisation_of(request.party_id), request.client_id)):
         raise ClientRevoked(client_id=request.client_id)
     new = ctx.state.find(keys.client(request.client_id), Client)
@@ -78,6 +81,38 @@ def bind(ctx: Context, request: Binding) -> None:
     if new is not None:
         ctx.state.put(keys.client(new.client_id), replace(new, status=ClientStatus.ACTIVE))
     ctx.state.put(keys.party(request.party_id), request)
+    if organisation_of(request.party_id) == ctx.caller.organisation:
+        origins.set_delegated(ctx.state, request.party_id, is_delegated=origins.is_limited(ctx))
+
+
+def delegate_parties(ctx: Context, request: Parties) -> None:
+    """Let the clients of a market's issuing CA revoke and rebind the certificates of these parties.
+
+    A party that first acts through a certificate of that CA is delegated without this call. A delegation
+    ends when a registrar of the root CA binds the party to another certificate.
+
+    Raises
+    ------
+    Forbidden : a market's issuing CA has certified the caller, or a party is of another organisation
+    InvalidArgument : a party has the name or the role of an administrator
+    """
+    # CHECK
+    if origins.is_limited(ctx):
+        raise Forbidden(needed="a registrar of the root CA")
+    for party_id in request.party_ids:
+        require_own(ctx, organisation_of(party_id))
+        client = acting_client(ctx, party_id)
+        is_administrator = client and client.role == origins.ADMIN_ROLE and not _is_outdated(ctx, client)
+        if is_administrator or origins.is_administrators_name(party_id):
+            raise InvalidArgument(reason=f"{party_id} is an administrator, which no market may manage")
+    # WRITE
+    for party_id in request.party_ids:
+        origins.set_delegated(ctx.state, party_id, is_delegated=True)
+    ctx.emit("parties_delegated", request)
+
+
+def _is_outdated(ctx: Context, client: Client) -> bool:
+    return origins.is_outdated(ctx.state, client.organisation, client.authorised_by or client.client_id)
 
 
 def read_standing(ctx: Context, request: Binding) -> CertificateStanding:
@@ -87,7 +122,9 @@ def read_standing(ctx: Context, request: Binding) -> CertificateStanding:
     """
     revocation = keys.revocation(organisation_of(request.party_id), request.client_id)
     bound = ctx.state.find(keys.party(request.party_id), Binding)
-    return CertificateStanding(accepted=not ctx.state.exists(revocation) and bound in (None, request))
+    known = ctx.state.find(keys.client(request.client_id), Client)
+    has_ended = ctx.state.exists(revocation) or (known is not None and _is_outdated(ctx, known))
+    return CertificateStanding(accepted=not has_ended and bound in (None, request))
 
 
 def unbind(ctx: Context, party_id: str) -> None:
@@ -103,17 +140,31 @@ def revoke_client(ctx: Context, request: ClientId) -> None:
     Raises
     ------
     AlreadyExists : it is revoked already
+    Forbidden : a market's issuing CA has certified the caller, and the certificate is not delegated to it
     """
     # READ
     organisation = ctx.caller.organisation
     key = keys.revocation(organisation, request.client_id)
+    limited_key, is_limited = (
+        keys.limited_revocation(organisation, request.client_id),
+        origins.is_limited(ctx),
+    )
     client = ctx.state.find(keys.client(request.client_id), Client)
     # CHECK
     if client is not None:
         require_own(ctx, client.organisation)
-    if ctx.state.exists(key):
+        if is_limited and not origins.is_of_market(
+            ctx.state, organisation, client.party_id, client.client_id
+        ):
+            raise Forbidden(needed="a registrar of the root CA, which has issued this certificate")
+    confirms_market = not is_limited and ctx.state.exists(limited_key)
+    if ctx.state.exists(key) and not confirms_market:
         raise AlreadyExists(key=f"registry:{key}")
     # WRITE
+    if confirms_market:
+        ctx.state.delete(limited_key)
+    elif is_limited and client is None:  # its issuer shows only at its first use
+        ctx.state.put(limited_key, request)
     revocation = Revocation(
         client_id=request.client_id, organisation=organisation, revoked_at_s=ctx.block_time_s
     )

@@ -4,13 +4,14 @@ Organisations and manufacturers are added by `governance`.
 """
 
 from chaincode.api import Contract
-from chaincode.api.versions import LOG_HEADS
+from chaincode.api.versions import CAS_REPLACEABLE, LOG_HEADS, MARKET_CAS_LIMITED
 from chaincode.registry import agents, change_logs, clients, homes, meter_registration, organisations
 
 registry = Contract("registry", summary="Organisations, clients, homes, manufacturers and meters.")
 
 registry.transaction(roles=["registrar"])(clients.replace_client)
 registry.transaction(roles=["registrar"])(clients.revoke_client)
+registry.transaction(roles=["registrar"], since=MARKET_CAS_LIMITED)(clients.delegate_parties)
 registry.transaction(roles=["registrar"])(homes.register_home)
 registry.transaction(roles=["registrar"])(homes.change_home)
 registry.transaction(roles=["registrar"])(meter_registration.enrol_meters)
@@ -24,6 +25,7 @@ registry.transaction(roles=["home"])(agents.revoke_agent)
 registry.query(roles=["home"])(agents.list_agents)
 registry.query(roles=["utility"], since=2)(agents.read_mandates)
 registry.query()(clients.read_standing)
+registry.query(since=CAS_REPLACEABLE)(organisations.read_replacement)
 registry.query()(homes.read_home)
 registry.query(since=3)(homes.read_former_home)
 registry.query(roles=["registrar", "auditor"])(homes.list_homes)

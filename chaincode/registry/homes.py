@@ -8,7 +8,7 @@ from msgspec import UNSET, UnsetType
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.versions import MOVES_REVERSIBLE
-from chaincode.registry import keys
+from chaincode.registry import keys, origins
 from chaincode.registry.clients import acting_client, bind, require_overseer, require_own, unbind
 from chaincode.registry.records import (
     Binding,
@@ -196,7 +196,10 @@ def move_out(ctx: Context, request: HomeId) -> None:
     bound = ctx.state.find(keys.party(request.party_id), Binding)
     # CHECK
     require_own(ctx, organisation_of(request.party_id))
+    origins.require_manageable(ctx, request.party_id)
     # WRITE
+    if origins.is_limited(ctx):  # the home may never have acted
+        origins.set_delegated(ctx.state, request.party_id, is_delegated=True)
     ctx.state.delete(keys.home(request.party_id))
     client_id = NO_CERTIFICATE if bound is None else bound.client_id
     _remember(ctx, home, client_id=client_id if ctx.rules_version >= MOVES_REVERSIBLE else UNSET)
@@ -226,6 +229,7 @@ def move_back(ctx: Context, request: Home) -> Home:
     require_own(ctx, organisation_of(request.party_id))
     if ctx.state.exists(key):
         raise AlreadyExists(key=f"registry:{key}")
+    origins.require_manageable(ctx, request.party_id)
     former = ctx.state.get(keys.former_home(request.party_id), FormerHome)
     if not former.client_id or bound is None or bound.client_id != NO_CERTIFICATE:
         raise InvalidArgument(

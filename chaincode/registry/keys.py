@@ -87,3 +87,23 @@ def former_authority(organisation: str, certificate_id: str) -> str:
 def log_head(organisation: str, hour: int) -> str:
     """`log_head/<organisation>/<hour since 1970>`: the head of an organisation's change log."""
     return keys.join("log_head", organisation, f"{hour:07d}")
+
+
+def replacement(organisation: str) -> str:
+    """`replacement/<organisation>`: the last replacement of its CA by vote."""
+    return keys.join("replacement", organisation)
+
+
+def origin(organisation: str, certificate_id: str) -> str:
+    """`origin/<organisation>/<SHA-256>`: the generation and the kind of CA that a certificate comes from."""
+    return keys.join("origin", organisation, certificate_id)
+
+
+def delegation(party_id: str) -> str:
+    """`delegation/<party>`: a party whose certificates a market's clients may revoke and rebind."""
+    return keys.join("delegation", party_id)
+
+
+def limited_revocation(organisation: str, client_id: str) -> str:
+    """`limited_revocation/<organisation>/<client>`: a market has revoked this certificate before its use."""
+    return keys.join("limited_revocation", organisation, client_id)

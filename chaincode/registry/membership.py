@@ -1,7 +1,7 @@
 """Membership: finds or verifies the client behind a certificate, at a block's time.
 
-The application calls `admit` for every transaction; a known client costs two reads. Rejections by `identity`
-become refusals here.
+The application calls `admit` for every transaction; a known client costs three reads. Rejections by
+`identity` become refusals here.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -15,7 +15,8 @@ from chaincode.api.context import LEDGER_ROLE
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.records import Name, PartyId, decode, is_bearer
 from chaincode.api.state import Overlay, Reader, State
-from chaincode.registry import keys
+from chaincode.api.versions import MARKET_CAS_LIMITED, NEWEST_RULES
+from chaincode.registry import keys, origins
 from chaincode.registry.errors import (
     CertificateExpired,
     CertificateNotYetValid,
@@ -31,7 +32,7 @@ from chaincode.registry.records import Binding, Client, ClientStatus, FormerAuth
 from identity.digests import client_id as handle
 from identity.errors import Code, IdentityRejected
 from identity.parsing import parse
-from identity.verify import Member, unsafe_organisation, verify_anchor, verify_client
+from identity.verify import Member, is_market_authority, unsafe_organisation, verify_anchor, verify_client
 
 __all__ = ["REGISTRY", "Client", "MembershipRefusal", "admit", "find_client"]
 
@@ -91,7 +92,9 @@ def _decode_client(value: bytes) -> Client:
     return decode(value, Client)
 
 
-def admit(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int) -> Client:
+def admit(
+    overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int, rules_version: int = NEWEST_RULES
+) -> Client:
     """Authenticate a certificate and return its client. On first use, verify its chain and store it.
 
     The caller must discard the overlay's new writes unless the transaction's signature is also valid.
@@ -100,7 +103,7 @@ def admit(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int
     ----------
     creator : SHA-256 of the certificate
     chain : from the certificate to its organisation's CA on first use, else empty or not looked at
-    at_s : the block's time
+    at_s, rules_version : the block's time and rules
 
     Raises
     ------
@@ -108,13 +111,16 @@ def admit(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int
     """
     client = find_client(overlay, creator)
     if client is None:
-        return _first_use(overlay, creator, chain, at_s=at_s)
+        return _first_use(overlay, creator, chain, at_s=at_s, rules_version=rules_version)
     if overlay.get(REGISTRY, keys.organisation(client.organisation)) is None:
         raise UnknownOrganisation(organisation=client.organisation)
     if client.status is ClientStatus.REVOKED or not _is_authorised(overlay, client):
         raise ClientRevoked(client_id=client.client_id)
+    state = State(overlay, REGISTRY, read_only=True)
+    if origins.is_outdated(state, client.organisation, client.authorised_by or client.client_id):
+        raise ClientRevoked(client_id=client.client_id)
     if client.status is ClientStatus.REPLACED:
-        bound = State(overlay, REGISTRY, read_only=True).get(keys.party(client.party_id), Binding)
+        bound = state.get(keys.party(client.party_id), Binding)
         raise PartyBound(party_id=client.party_id, client_id=bound.client_id)
     if at_s < client.not_before_s:
         raise CertificateNotYetValid(client_id=client.client_id, at_s=at_s, valid_from_s=client.not_before_s)
@@ -131,7 +137,9 @@ def _is_authorised(overlay: Overlay, client: Client) -> bool:
     return home is not None and _decode_client(home).status is ClientStatus.ACTIVE
 
 
-def _first_use(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int) -> Client:
+def _first_use(
+    overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int, rules_version: int
+) -> Client:
     if not chain:  # (1) the certificate that the creator names
         raise UnknownCreator(client_id=creator.hex())
     if handle(chain[0]) != creator.hex():
@@ -146,21 +154,50 @@ def _first_use(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s
         raise UnknownOrganisation(organisation=name)
     authority = _authority_of(state, organisation, chain, at_s=at_s)
     client = _client_of(_verified(chain, authority, at_s=at_s))  # (3) which vouches for it, now
-    if state.exists(keys.revocation(client.organisation, client.client_id)):  # (4) and has not taken it back
+    is_limited = rules_version >= MARKET_CAS_LIMITED and is_market_authority(chain[1])
+    if is_limited:  # (4) within the limits of a market's issuing CA
+        _require_market_member(client)
+    if _is_revoked(state, client, is_limited=is_limited):  # (5) and has not taken it back
         raise ClientRevoked(client_id=client.client_id)
     binding = Binding(party_id=client.party_id, client_id=client.client_id)
     bound = state.find(keys.party(client.party_id), Binding)
-    if bound is not None and bound != binding:  # (5) for a party that acts through no other
+    if bound is not None and bound != binding:  # (6) for a party that acts through no other
         raise PartyBound(party_id=client.party_id, client_id=bound.client_id)
     state.put(keys.client(client.client_id), client)
     state.put(keys.party(client.party_id), binding)
+    _note_origin(state, client, is_limited=is_limited)
     return client
+
+
+def _require_market_member(client: Client) -> None:
+    if client.role not in origins.MARKET_ROLES or origins.is_administrators_name(client.party_id):
+        sentence = f"a market's issuing CA cannot certify {client.party_id} as {client.role}: use the root CA"
+        raise CertificateRefused(reason=Code.CERTIFICATE_MEMBERSHIP, sentence=sentence)
+
+
+def _is_revoked(state: State, client: Client, *, is_limited: bool) -> bool:
+    """Tell whether a new certificate is revoked. A market's revocation counts only for its own members."""
+    if state.exists(keys.limited_revocation(client.organisation, client.client_id)):
+        is_delegated = state.exists(keys.delegation(client.party_id)) and client.role != origins.ADMIN_ROLE
+        return is_limited or is_delegated
+    return state.exists(keys.revocation(client.organisation, client.client_id))
+
+
+def _note_origin(state: State, client: Client, *, is_limited: bool) -> None:
+    """Record who manages a new client, and delete a market's revocation that did not apply to it."""
+    origins.note_origin(state, client.organisation, client.client_id, is_limited=is_limited)
+    if is_limited or client.role == origins.ADMIN_ROLE:
+        origins.set_delegated(state, client.party_id, is_delegated=is_limited)
+    if state.exists(void := keys.limited_revocation(client.organisation, client.client_id)):
+        state.delete(void)
+        state.delete(keys.revocation(client.organisation, client.client_id))
 
 
 def _authority_of(state: State, organisation: Organisation, chain: Sequence[bytes], *, at_s: int) -> bytes:
     """Return the CA to verify a chain against: the current one, or a former one that is still accepted."""
-    former = state.find(keys.former_authority(organisation.organisation, handle(chain[-1])), FormerAuthority)
-    if former is not None and at_s <= former.accept_until_s:
+    name, root_id = organisation.organisation, handle(chain[-1])
+    former = state.find(keys.former_authority(name, root_id), FormerAuthority)
+    if former is not None and at_s <= former.accept_until_s and not origins.is_outdated(state, name, root_id):
         return former.ca_certificate
     return organisation.ca_certificate
 

@@ -2,13 +2,21 @@
 
 `governance` admits and dismisses with its own context. A new CA changes nothing for known clients; other
 certificates of the old CA are accepted until a stated time, so that members can replace them one by one.
+A CA that the members replace by vote ends at once, together with all certificates from before.
 """
 
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound
-from chaincode.registry import keys
+from chaincode.registry import keys, origins
 from chaincode.registry.errors import CertificateRefused
 from chaincode.registry.membership import check_authority, rejections_as
-from chaincode.registry.records import FormerAuthority, Manufacturer, Organisation, Succession
+from chaincode.registry.records import (
+    FormerAuthority,
+    Manufacturer,
+    Organisation,
+    OrganisationId,
+    Replacement,
+    Succession,
+)
 from identity.digests import client_id, succession_statement
 from identity.errors import Code
 from identity.signatures import VerifyingKey
@@ -110,8 +118,7 @@ def rotate_authority(ctx: Context, request: Succession) -> None:
     if request.ca_certificate == present or ctx.state.exists(
         _former_authority_key(name, request.ca_certificate)
     ):
-        sentence = "the organisation has, or has had, this CA: make a new one"
-        raise CertificateRefused(reason=Code.CERTIFICATE_UNTRUSTED, sentence=sentence)
+        raise _used_before()
     with rejections_as(CertificateRefused):
         statement = succession_statement(request.ca_certificate)
         VerifyingKey.from_certificate(present).verify(request.signature, statement)
@@ -122,9 +129,58 @@ def rotate_authority(ctx: Context, request: Succession) -> None:
         accept_until_s=ctx.block.machine_s(request.accept_until_s),
     )
     ctx.state.put(_former_authority_key(name, present), former)
+    origins.note_origin(ctx.state, name, client_id(present))
     organisation = Organisation(organisation=name, ca_certificate=request.ca_certificate)
     ctx.state.put(keys.organisation(name), organisation)
     ctx.emit("authority_rotated", organisation)
+
+
+def check_replacement(ctx: Context, new: Organisation) -> None:
+    """Raise `CertificateRefused` unless this is a valid CA of the organisation that it has not had before.
+
+    It may be the current CA, because a thief could otherwise block the replacement by rotating to it first.
+    """
+    state, name = ctx.within(REGISTRY).state, new.organisation
+    check_authority(new.ca_certificate, organisation=name, at_s=ctx.block.machine_s(ctx.block_time_s))
+    last = state.find(keys.replacement(name), Replacement)
+    is_done = last is not None and last.certificate_id == client_id(new.ca_certificate)
+    if is_done or state.exists(_former_authority_key(name, new.ca_certificate)):
+        raise _used_before()
+
+
+def replace_authority(ctx: Context, new: Organisation) -> None:
+    """Install a CA that `check_replacement` has accepted, and end all earlier CAs and their certificates."""
+    # READ
+    registry, name = ctx.within(REGISTRY), new.organisation
+    present = registry.state.get(keys.organisation(name), Organisation).ca_certificate
+    # WRITE
+    if present != new.ca_certificate:
+        former = FormerAuthority(organisation=name, ca_certificate=present, accept_until_s=0)
+        registry.state.put(_former_authority_key(name, present), former)
+    replacement = Replacement(
+        organisation=name,
+        certificate_id=client_id(new.ca_certificate),
+        generation=origins.generation_of(registry.state, name) + 1,
+        replaced_at_s=ctx.block_time_s,
+    )
+    registry.state.put(keys.organisation(name), new)
+    registry.state.put(keys.replacement(name), replacement)
+    registry.emit("authority_replaced", replacement)
+
+
+def read_replacement(ctx: Context, request: OrganisationId) -> Replacement:
+    """Show the last replacement of an organisation's CA by vote.
+
+    Raises
+    ------
+    NotFound : its CA has never been replaced by vote
+    """
+    return ctx.state.get(keys.replacement(request.organisation), Replacement)
+
+
+def _used_before() -> CertificateRefused:
+    sentence = "the organisation has, or has had, this CA: make a new one"
+    return CertificateRefused(reason=Code.CERTIFICATE_UNTRUSTED, sentence=sentence)
 
 
 def _former_authority_key(organisation: str, certificate: bytes) -> str:

@@ -290,3 +290,40 @@ class FormerAuthority(Record, frozen=True, kw_only=True):
     organisation: Name
     ca_certificate: Certificate
     accept_until_s: TimeS
+
+
+class OrganisationId(Record, frozen=True, kw_only=True):
+    """Reference to an organisation."""
+
+    organisation: Name
+
+
+class Replacement(Record, frozen=True, kw_only=True):
+    """The replacement of an organisation's CA by vote. `generation` counts the replacements, from 1."""
+
+    organisation: Name
+    certificate_id: HexDigest
+    generation: int
+    replaced_at_s: TimeS
+
+
+class Origin(Record, frozen=True, kw_only=True):
+    """The generation of a certificate's CA, and whether that is a market's issuing CA."""
+
+    generation: int = 0
+    is_limited: bool = False
+
+
+class Delegation(Record, frozen=True, kw_only=True):
+    """A party whose certificates the clients of a market's issuing CA may revoke and rebind."""
+
+    party_id: PartyId
+
+
+MAX_DELEGATED = 200
+
+
+class Parties(Record, frozen=True, kw_only=True):
+    """References to up to 200 parties."""
+
+    party_ids: Annotated[list[PartyId], Meta(max_length=MAX_DELEGATED)]

@@ -10,6 +10,7 @@ from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import LEDGER, failed, is_bug
 from chaincode.api.records import Record, encode
 from chaincode.api.state import Overlay, Reader
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.registry.membership import Client, admit
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
@@ -99,6 +100,7 @@ class Admission:
         chain_id: str,
         time_s: int,
         latest_s: int | None = None,
+        rules_version: int = NEWEST_RULES,
     ) -> Client:
         """Return the member who signed; a certificate's first use is written to `overlay`.
 
@@ -110,7 +112,9 @@ class Admission:
         JudgementFailed : a bug of ours, which no bytes may turn into the end of a node
         """
         try:
-            return self._judge(overlay, tx, chain_id, time_s, latest_s or time_s + MAX_VALIDITY_S)
+            return self._judge(
+                overlay, tx, chain_id, time_s, latest_s or time_s + MAX_VALIDITY_S, rules_version
+            )
         except ChaincodeError:
             raise
         except BaseException as error:
@@ -120,14 +124,21 @@ class Admission:
             raise JudgementFailed from error
 
     def _judge(
-        self, overlay: Overlay, tx: SignedTransaction, chain_id: str, time_s: int, latest_s: int
+        self,
+        overlay: Overlay,
+        tx: SignedTransaction,
+        chain_id: str,
+        time_s: int,
+        latest_s: int,
+        rules_version: int,
     ) -> Client:
         if tx.chain_id != chain_id:  # (1) meant for this ledger
             raise WrongChain(chain_id=tx.chain_id, expected=chain_id)
         check_validity(tx, time_s=time_s, latest_s=latest_s)  # (2) meant for now
         if is_seen(overlay, valid_until_s=tx.valid_until_s, tx_id=tx.tx_id):  # (3) for the first time
             raise DuplicateTransaction(tx_id=tx.tx_id.hex())
-        client = admit(overlay, tx.creator, tx.certificates, at_s=time_s)  # (4) by a member
+        # (4) by a member
+        client = admit(overlay, tx.creator, tx.certificates, at_s=time_s, rules_version=rules_version)
         self._check_signature(client.public_key, tx)  # (5) who signed these bytes
         return client
 

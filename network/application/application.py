@@ -209,7 +209,7 @@ class Application:
             if known is not None and known.mandate is not None:
                 return None
             try:
-                self._admission.judge(overlay, tx, chain_id=facts.chain_id, time_s=facts.block_time_s)
+                self._judge_signer(overlay, tx, time_s=facts.block_time_s)
             except ClientRevoked as refusal:
                 return refusal
             except CertificateExpired as refusal:
@@ -412,7 +412,13 @@ class Application:
     def require_member(self, tx: SignedTransaction) -> Client:
         """Return the member who signed; raise a `MembershipRefusal` if it is no member any more."""
         with self._committed() as overlay:
-            return admit(overlay, tx.creator, tx.certificates, at_s=self.time_s())
+            return admit(
+                overlay,
+                tx.creator,
+                tx.certificates,
+                at_s=self.time_s(),
+                rules_version=self._facts.rules.version,
+            )
 
     def find_client(self, creator: bytes) -> Client | None:
         """Return the client of a certificate or an agent's key; None before its first transaction."""
@@ -488,7 +494,7 @@ class Application:
         if kind is Kind.QUERY:
             client = self._judge_question(overlay, tx)
         else:
-            client = self._admission.judge(overlay, tx, chain_id=self._facts.chain_id, time_s=time_s)
+            client = self._judge_signer(overlay, tx, time_s=time_s)
         function.admit(client.caller(), tx.arguments)
         return client
 
@@ -496,8 +502,20 @@ class Application:
         """Authenticate a query, allowing for a ledger whose time is far behind the clock."""
         time_s = self.time_s()
         latest_s = max(time_s, int(time.time())) + MAX_VALIDITY_S
+        return self._judge_signer(overlay, tx, time_s=time_s, latest_s=latest_s)
+
+    def _judge_signer(
+        self, overlay: Overlay, tx: SignedTransaction, *, time_s: int, latest_s: int | None = None
+    ) -> Client:
+        """Authenticate a call under the rules of the next block."""
+        facts = self._facts
         return self._admission.judge(
-            overlay, tx, chain_id=self._facts.chain_id, time_s=time_s, latest_s=latest_s
+            overlay,
+            tx,
+            chain_id=facts.chain_id,
+            time_s=time_s,
+            latest_s=latest_s,
+            rules_version=facts.rules.version,
         )
 
     def _propose(

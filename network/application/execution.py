@@ -127,7 +127,9 @@ class BlockExecution:
     def _execute(self, index: int, tx: SignedTransaction) -> Outcome:
         block, trial = self._block, Overlay(self._overlay)
         try:
-            client = self._admission.judge(trial, tx, chain_id=block.chain_id, time_s=self._machine_s)
+            client = self._admission.judge(
+                trial, tx, chain_id=block.chain_id, time_s=self._machine_s, rules_version=block.rules_version
+            )
         except MembershipRefusal as error:
             outcome = refused(error)  # recorded, so it stays refused if the signer rejoins
             _remember(self._overlay, tx, outcome)

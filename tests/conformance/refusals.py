@@ -47,6 +47,7 @@ NOT_MET = {
     "TOO_FEW_SIGNING": "needs recorded validators, tests/chaincode/governance",
     "SHARE_TOO_LARGE": "needs recorded validators, test_governance on a network",
     "KEY_NOT_PROVEN": "needs recorded validators, tests/chaincode/governance",
+    "AUTHORITY_NOT_SIGNED": "needs recorded validators, tests/chaincode/governance",
 }
 """Code to reason, and where it is tested."""
 
@@ -55,6 +56,8 @@ NOT_CALLED = {
     "governance:add_manufacturer": "as the one above",
     "governance:take_seat": "needs recorded validators, test_governance on a network",
     "governance:lapse": "as the one above, tests/chaincode/governance",
+    "governance:approve_authority": "needs recorded validators, tests/market/test_stolen_ca.py",
+    "registry:read_replacement": "as the one above",
     "governance:move_clock": "needs a test ledger, tests/network/application/test_market_clock.py",
     "accounts:book_debt_statement": "needs the debt of a day that is over, tests/chaincode/accounts",
     "auction:count_paid": "runs when the trades of a book are paid days later, tests/chaincode/auction",

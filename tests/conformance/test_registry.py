@@ -24,6 +24,7 @@ from chaincode.registry.records import (
     MeterEnrolments,
     MeterId,
     PageOfHomes,
+    Parties,
     Succession,
 )
 from identity.certificates import Authority
@@ -217,3 +218,25 @@ def test_events_of_the_registry_tell_what_changed(town):
     receipt = registrar.submit("registry:register_home", record)
     event = next(town.events(receipt.height, contract="registry", name="home_registered"))
     assert (event.tx_id, event.read(Home)) == (receipt.tx_id, record)
+
+
+def test_a_markets_registrar_manages_a_party_of_the_root_once_that_is_delegated(town, assembly):
+    name = town.name("utility")
+    root = Authority.create(f"{name} CA", organisation=name, not_before_s=START_S, path_length=1)
+
+    def registrar(issuer, member):
+        return town.acting(
+            issuer.issue_client(member, role="registrar", not_before_s=START_S), f"{name}.{member}"
+        )
+
+    with assembly.admitted(root):
+        office, former = registrar(root, "office"), registrar(root, "former")
+        desk, delegated = (
+            registrar(root.issue_market_authority(), "desk"),
+            Parties(party_ids=[former.party_id]),
+        )
+        former.submit("registry:delegate_parties", Parties(party_ids=[]))  # so that the ledger knows it
+        binding = Binding(party_id=former.party_id, client_id="1" * 64)
+        assert desk.refusal("registry:replace_client", binding).code == "FORBIDDEN"
+        office.submit("registry:delegate_parties", delegated)
+        desk.submit("registry:replace_client", binding)

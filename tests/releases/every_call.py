@@ -22,11 +22,13 @@ from chaincode.escrow.hold_nodes import KEEP_S, TERM_S
 from chaincode.escrow.records import Exit, Ordered, OrderRef, Reclaim
 from chaincode.escrow.statements import purpose_of, reclaim_statement
 from chaincode.genesis import GenesisSeat, GenesisState
+from chaincode.governance.authorities import NewAuthority
 from chaincode.governance.clock import MoveClock
 from chaincode.governance.messages import AddValidator, CastVote, Proposal, Propose, TakeSeat
 from chaincode.governance.validators import OFFER_S, seat_statement
 from chaincode.registry.records import Manufacturer, Organisation
 from identity.certificates import Authority
+from identity.digests import replacement_statement
 from network.block_records import TABLES
 from network.chain.validator_key import ValidatorKey
 from network.solo.folder import LedgerFolder
@@ -156,6 +158,12 @@ def seats(out):
     statement = seat_statement("seats", organisation="north", node=node, block_hash=block.hash.hex())
     ledger.submit(*admin, "governance:take_seat", TakeSeat(node=node, signature=key.sign(statement)))
     ledger.wait(OFFER_S + 1)
+    new = Authority.create("next", organisation="north", not_before_s=ledgers.START_S).certificate
+    asked = {"organisation": "north", "ca_certificate": new, "until_s": ledger.now_s + DAY_S}
+    signature = first.sign(replacement_statement("seats", **asked))
+    ledger.submit(
+        *admin, "governance:approve_authority", NewAuthority(node="north-1", signature=signature, **asked)
+    )
     ledger.engine.stop()
 
 

@@ -57,10 +57,10 @@ def test_a_transaction_whose_judgement_meets_a_bug_is_refused_everywhere_and_end
     tx, good = a_transaction(bench), a_transaction(bench, "bob")
     judged = admission.admit
 
-    def admit(overlay, creator, chain, *, at_s):
+    def admit(overlay, creator, chain, **block):
         if creator == tx.creator:
             raise bug
-        return judged(overlay, creator, chain, at_s=at_s)
+        return judged(overlay, creator, chain, **block)
 
     monkeypatch.setattr(admission, "admit", admit)
     with pytest.raises(JudgementFailed):
