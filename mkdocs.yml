@@ -70,6 +70,7 @@ nav:
       - how-to/operator/solo.md
       - how-to/operator/network.md
       - how-to/operator/identity.md
+      - how-to/operator/stolen-ca.md
       - how-to/operator/hold-node.md
       - how-to/operator/upgrade.md
       - how-to/operator/capacity.md

@@ -32,6 +32,7 @@ app = Commands(
         "Certificate authorities (CAs) and keys": (
             "create-organisation",
             "issue-client",
+            "issue-market-ca",
             "create-manufacturer",
             "issue-meter",
             "show",
@@ -113,6 +114,20 @@ def issue_client(
     )
     client.save(out, password=read_passphrase(key_passphrase_file))
     typer.echo(f"client {client.client_id}: {out / 'client.pem'}; keep {out / 'client.key'} to yourself")
+
+
+@app.command("issue-market-ca")
+def issue_market_ca(
+    organisation: Annotated[Path, typer.Argument(help="Folder of the organisation's CA, such as ca/north.")],
+    out: Annotated[Path, typer.Option(help="Folder for the issuing CA, such as market-ca.")],
+    passphrase_file: PassphraseFile = None,
+) -> None:
+    """Create an issuing CA for a new market, so that the root key never has to be on the market's machine.
+
+    Give the folder to `wattloom market init --authority`. The network must run rules 4 or later.
+    """
+    Authority.load(organisation, password=read_passphrase(passphrase_file)).issue_market_authority().save(out)
+    typer.echo(f"issuing CA: {out / 'ca.pem'}; take this folder to the market's machine")
 
 
 @app.command("create-manufacturer")

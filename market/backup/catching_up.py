@@ -39,6 +39,7 @@ from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.office.moves import Move, move
 from market.service.duties.archive import copy_again
+from market.service.issuing_authority import NewKeys, recertify
 from market.service.renewal import KeyRenewal, RenewalResult, homes_with_keys, officers_of
 from market.tariffs.sealed import digest_of, seal
 from market.tariffs.spot import quarters_of
@@ -47,7 +48,7 @@ from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.refusals import ChangeRefused
-from network.client import AsyncClient, Refused, list_all_async, whole
+from network.client import AsyncClient, Description, Refused, list_all_async, whole
 
 REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")
 """Matches a payment's reference on the ledger, which ends in its highest invoice number."""
@@ -67,6 +68,7 @@ class Missed:
     other_agents : hosted homes whose agent has no mandate, while a key that the backup lacks has one
     ended_agents : homes whose agent at home has a revoked key; the market hosts their agent again
     damaged_keys : homes that could not be compared or renewed, because a key file cannot be read
+    has_new_keys, no_mandate : whether all keys are new; the homes whose new agent then has no mandate
     billed_days : days that were billed with readings that the backup lacks
     dropped_days : days that the ledger has dropped, and of which the backup has no copy
     other_tariff : the first day that was opened under a tariff that the backup lacks
@@ -85,6 +87,8 @@ class Missed:
     other_agents: list[str] = field(default_factory=list)
     ended_agents: list[str] = field(default_factory=list)
     stayed: list[str] = field(default_factory=list)
+    has_new_keys: bool = False
+    no_mandate: list[str] = field(default_factory=list)
 
 
 @dataclass(slots=True)
@@ -113,30 +117,31 @@ class _Leaver:
 
 
 async def catch_up(
-    town: Town, endpoint: Endpoint, facts: MarketDescription, *, last_invoice: int | None
+    town: Town,
+    endpoint: Endpoint,
+    facts: MarketDescription,
+    *,
+    last_invoice: int | None,
+    root: Authority | None = None,
 ) -> Missed:
     """Replace the old machine's officer keys, and update a restored market from its network's ledger.
+
+    `root` is the organisation's new CA, if a vote has replaced the backup's. All members then get new keys.
 
     Raises
     ------
     BackupError, RenewalRefused : the ledger is not the backup's, or says otherwise; it was not changed
     ClientError : it does not answer; this can be done again
     """
+    new_keys: dict[str, NewKeys] = {}
+    if root is not None:
+        async with aclosing(KeyRenewal(town, endpoint, root, stores_authority=False)) as renewal:
+            await _compare(town, endpoint, renewal.registrar, facts, last_invoice)
+        new_keys = await recertify(town, endpoint, root)
     async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
-        ledger = await renewal.registrar.describe()
-        if facts.genesis_hash not in ("", ledger.genesis_hash.hex()):
-            raise BackupError(
-                f"{endpoint.addresses[0]}: is of another network than the backup; see --gateway"
-            )
-        if ledger.height < facts.height:
-            raise BackupError(
-                f"the gateway is at block {ledger.height}, and the backup at {facts.height}; wait until its "
-                "node has caught up, or name another with --gateway"
-            )
-        missed = Missed(ledger.block_time_s)
-        missed.seen_number = await _seen_number(town, renewal.registrar, facts.height, ledger.height)
-        if last_invoice is not None:
-            require_at_least(last_invoice, missed.seen_number, "the ledger has a payment of")
+        ledger, missed = await _compare(town, endpoint, renewal.registrar, facts, last_invoice)
+        missed.no_mandate = [name for name, each in new_keys.items() if each is NewKeys.NO_MANDATE]
+        missed.has_new_keys = root is not None
         await renewal.follow_authority()
         with closing(town.records()) as records:
             officers = officers_of(town, records.households())
@@ -157,6 +162,25 @@ async def catch_up(
             _match_moves(town, records, leavers, missed)
             missed.dropped_days = await copy_again(town, records, utility)
     return missed
+
+
+async def _compare(
+    town: Town, endpoint: Endpoint, registrar: AsyncClient, facts: MarketDescription, last_invoice: int | None
+) -> tuple[Description, Missed]:
+    """Check that the ledger fits the backup, before anything is changed; raise `BackupError` if not."""
+    ledger = await registrar.describe()
+    if facts.genesis_hash not in ("", ledger.genesis_hash.hex()):
+        raise BackupError(f"{endpoint.addresses[0]}: is of another network than the backup; see --gateway")
+    if ledger.height < facts.height:
+        raise BackupError(
+            f"the gateway is at block {ledger.height}, and the backup at {facts.height}; wait until its "
+            "node has caught up, or name another with --gateway"
+        )
+    missed = Missed(ledger.block_time_s)
+    missed.seen_number = await _seen_number(town, registrar, facts.height, ledger.height)
+    if last_invoice is not None:
+        require_at_least(last_invoice, missed.seen_number, "the ledger has a payment of")
+    return ledger, missed
 
 
 async def _seen_number(town: Town, client: AsyncClient, since: int, until: int) -> int:

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict
 
 from identity import files
+from identity.certificates import Authority
 from market.backup import archive, databases, lost_invoices, settings_edits
 from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
@@ -51,6 +52,7 @@ class RestoreOptions:
     last_invoice : the highest number that was written; None: invoices are held
     erased : homes that have asked for erasure since
     key : the file with the private key of an encrypted backup
+    root : the organisation's new CA, if a vote has replaced the one in the backup
     """
 
     databases: Mapping[str, str] = field(default_factory=dict)
@@ -59,6 +61,7 @@ class RestoreOptions:
     last_invoice: int | None = None
     erased: Sequence[str] = ()
     key: Path | None = None
+    root: Authority | None = None
 
 
 class Restored(NamedTuple):
@@ -100,6 +103,8 @@ def restore(
             if facts.is_solo:
                 raise BackupError("--gateway: this market has its own ledger; leave the option out")
             settings_edits.set_gateways(scratch / SETTINGS, wishes.gateways)
+        if wishes.root is not None and facts.is_solo:
+            raise BackupError("--authority: this market has its own ledger; leave the option out")
         town, missed = Town(scratch), None
         _require_possible(town, facts, wishes)
         _require_gone(town, facts)
@@ -110,7 +115,9 @@ def restore(
         if not facts.is_solo:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)
-            missed = asyncio.run(catch_up(town, endpoint, facts, last_invoice=wishes.last_invoice))
+            missed = asyncio.run(
+                catch_up(town, endpoint, facts, last_invoice=wishes.last_invoice, root=wishes.root)
+            )
         market_s, seen = (int(clock()), 0) if missed is None else (missed.now_s, missed.seen_number)
         invoices: Gap | Resumed = lost_invoices.hold(
             town, made_at_s=facts.made_at_s, now_s=market_s, seen_number=seen

@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from pathlib import Path
 from typing import Final
 
 import yaml
@@ -30,6 +31,8 @@ from market.service.private_trading import desk_of, offers_private_trades
 from market.town.folder import KEY_DAYS, SETTINGS, Town
 from market.units import NANO
 from network.client import AsyncClient, Refused
+from network.consortium import governance
+from network.consortium.layout import NetworkFolder
 from wattloom.ports import free_address
 
 NODE, BACKBONE, RELAY = "node", "backbone", "relay"
@@ -72,8 +75,13 @@ def prepare_private_trades(towns: Sequence[Town], *, amounts_nano: Sequence[int]
 
 
 @asynccontextmanager
-async def serving_private_trades(markets: Sequence[Market], endpoint: Endpoint) -> AsyncIterator[None]:
-    """Run the backbone and the hold nodes of prepared towns on this loop, once purses can be ordered."""
+async def serving_private_trades(
+    markets: Sequence[Market], endpoint: Endpoint, network: Path | None = None
+) -> AsyncIterator[None]:
+    """Run the backbone and the hold nodes of prepared towns on this loop, once purses can be ordered.
+
+    Towns with an issuing CA need the folder of their `network`, whose administrators register the nodes.
+    """
     async with AsyncExitStack() as stack:
         folder = markets[0].town.path / BACKBONE
         relay = BackboneServer(
@@ -83,7 +91,9 @@ async def serving_private_trades(markets: Sequence[Market], endpoint: Endpoint) 
         stack.push_async_callback(relay.stop)
         nodes = [HoldFolder(each.town.path / NODE) for each in markets]
         for market, node in zip(markets, nodes, strict=True):
-            await submit_once(administrator(market), "escrow:register_hold_node", node.registration())
+            await submit_once(
+                administrator(market, network), "escrow:register_hold_node", node.registration()
+            )
         try:
             await markets[0].utility.submit("escrow:open_term", None)
         except Refused as refusal:
@@ -100,9 +110,12 @@ async def serving_private_trades(markets: Sequence[Market], endpoint: Endpoint) 
         yield
 
 
-def administrator(market: Market) -> AsyncClient:
+def administrator(market: Market, network: Path | None = None) -> AsyncClient:
     """Return a client that may register a hold node. Its key is stored, as the ledger accepts no other."""
     town = market.town
+    if network is not None and town.has_issuing_authority():
+        admin = governance.administrator(NetworkFolder.open(network), town.settings.organisation)
+        return market.utility.acting_as(admin)
     if not (town.keys / ADMIN).exists():
         since_s = parse(town.member("utility").certificate).not_before_s
         authority = Authority.load(town.keys / "ca")

@@ -220,7 +220,7 @@ async def serving_hold_nodes(together: Together, network: Path | None) -> AsyncI
             )
             await server.start()
             stack.push_async_callback(server.stop)
-        await stack.enter_async_context(serving_private_trades(markets, endpoint))
+        await stack.enter_async_context(serving_private_trades(markets, endpoint, network))
         yield
 
 

@@ -8,7 +8,7 @@ one. Every step can be done again after a kill.
 import asyncio
 import secrets
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import aclosing, closing
 from enum import StrEnum
 from pathlib import Path
@@ -20,6 +20,7 @@ from chaincode.registry import keys
 from chaincode.registry.errors import PartyBound
 from chaincode.registry.homes import HOME, NO_CERTIFICATE
 from chaincode.registry.records import (
+    MAX_DELEGATED,
     AgentKey,
     Binding,
     CertificateStanding,
@@ -27,7 +28,10 @@ from chaincode.registry.records import (
     ClientId,
     FormerHome,
     Organisation,
+    Origin,
     PageOfAgents,
+    Parties,
+    Replacement,
     Succession,
 )
 from identity import files
@@ -81,10 +85,14 @@ class KeyRenewal:
     """Renews certificates with the market's CA, and registers them on the ledger.
 
     It acts under names and keys of its own, which last a day and are never stored. So it needs no officer's
-    certificate to be the one that the ledger knows.
+    certificate to be the one that the ledger knows. Pass `stores_authority=False` for a root CA whose key
+    must not be written into the market's folder.
     """
 
-    def __init__(self, town: Town, endpoint: Endpoint, authority: Authority) -> None:
+    def __init__(
+        self, town: Town, endpoint: Endpoint, authority: Authority, *, stores_authority: bool = True
+    ) -> None:
+        self._stores_authority = stores_authority
         self._town, self._clock, self.authority = town, endpoint.clock, authority
         self.registrar: Final = endpoint.client(self._clerk("registrar"))
 
@@ -102,28 +110,32 @@ class KeyRenewal:
             found = await self.read(keys.organisation(self._town.settings.organisation), Organisation)
         except Refused as refusal:
             raise RenewalRefused(
-                f"the ledger refuses certificates of the market's authority ({refusal}); if the organisation "
-                "has another one by now, name its folder with --authority"
+                f"the ledger refuses certificates of this authority ({refusal}); if the organisation has "
+                "another one by now, name its folder with --authority, or use `wattloom market recertify` "
+                "if the members have replaced it"
             ) from refusal
         own = parse(self.authority.chain[-1])
         present = own if found is None else parse(found.ca_certificate)
         if present.spki == own.spki and present.not_after_s > own.not_after_s:
             self.authority = Authority(self.authority.key, (*self.authority.chain[:-1], present.der))
         if present.spki == own.spki:
-            self._keep_authority()
+            self.keep_authority()
         return present.spki == own.spki
 
-    async def renew_authority(self) -> None:
-        """Issue a new certificate for the organisation's CA, and switch to it on the ledger."""
+    async def renew_authority(self, *, path_length: int = 0) -> None:
+        """Issue a new certificate for the organisation's CA, and switch to it on the ledger.
+
+        It allows as many CAs below it as the old one, and at least `path_length`.
+        """
         own = parse(self.authority.certificate)
         renewed = Authority.create(
             own.common_name,
             organisation=own.organisation,
             not_before_s=self._since_s(),
-            path_length=own.extensions.path_length or 0,
+            path_length=max(own.extensions.path_length or 0, path_length),
             key=self.authority.key,
         )
-        if parse(renewed.certificate).not_after_s <= own.not_after_s:
+        if parse(renewed.certificate).not_after_s <= own.not_after_s and not path_length:
             return
         succession = Succession(
             ca_certificate=renewed.certificate,
@@ -134,7 +146,7 @@ class KeyRenewal:
             "registry:rotate_authority", succession
         )
         self.authority = renewed
-        self._keep_authority()
+        self.keep_authority()
 
     async def renew_members(
         self, names: Iterable[str], homes: Iterable[Household], *, take_back: Collection[str] = ()
@@ -235,11 +247,17 @@ class KeyRenewal:
         """Certify `key` for a member, with the name, role and attributes of its old certificate."""
         stated = describe(old.certificate).membership
         assert stated is not None, "a member's certificate has a role"  # noqa: S101 - for the type checker
+        return self.certify_as(parse(old.certificate).common_name, key, stated.role, stated.attributes)
+
+    def certify_as(
+        self, name: str, key: SigningKey, role: str, attributes: Mapping[str, str]
+    ) -> ClientIdentity:
+        """Certify `key` for a member with this name, role and attributes."""
         chain = self.authority.certify_client(
             key.public_key,
-            parse(old.certificate).common_name,
-            role=stated.role,
-            attributes=stated.attributes,
+            name,
+            role=role,
+            attributes=attributes,
             not_before_s=self._since_s(),
             days=KEY_DAYS,
         )
@@ -264,9 +282,10 @@ class KeyRenewal:
     async def _far_s(self) -> int:
         return (await self.registrar.describe()).block_time_s + KEY_DAYS * DAY_S
 
-    def _keep_authority(self) -> None:
+    def keep_authority(self) -> None:
+        """Store the CA in the market's folder, unless its key must stay out of it."""
         folder = self._town.keys / "ca"
-        if load_pem(folder / "ca.pem") != self.authority.chain:
+        if self._stores_authority and load_pem(folder / "ca.pem") != self.authority.chain:
             if parse(load_pem(folder / "ca.pem")[0]).spki != self.authority.public_key.spki:
                 (folder / "ca.key.new").unlink(missing_ok=True)
                 self.authority.key.save(folder / "ca.key.new")
@@ -308,13 +327,27 @@ async def finish_return(town: Town, registrar: AsyncClient, home: Household) -> 
     if former is None or not former.client_id or former.client_id == new.client_id:
         return
     old = await _read(town, registrar, keys.client(former.client_id), Client)
+    binding = Binding(party_id=party_id, client_id=new.client_id)
+    if await _is_outdated(town, registrar, former.client_id):  # the CA was replaced while the home was away
+        await submit_once(registrar, "registry:replace_client", binding)
+        await bring_agents(registrar.acting_as(new), former.client_id, own=agent, keeps_others=False)
+        return
     if old is None or old.public_key != new.public_key.spki:
         return
-    binding = Binding(party_id=party_id, client_id=new.client_id)
     if await _is_accepted(registrar, Binding(party_id=party_id, client_id=old.client_id)):
         await submit_once(registrar, "registry:replace_client", binding)
     if await _is_accepted(registrar, binding):
         await bring_agents(registrar.acting_as(new), old.client_id, own=agent)
+
+
+async def _is_outdated(town: Town, registrar: AsyncClient, client_id: str) -> bool:
+    """Tell whether a home's former certificate dates from before a vote replaced the organisation's CA."""
+    name = town.settings.organisation
+    replaced = await _read(town, registrar, keys.replacement(name), Replacement)
+    if replaced is None or client_id == NO_CERTIFICATE:
+        return False
+    origin = await _read(town, registrar, keys.origin(name, client_id), Origin) or Origin()
+    return origin.generation != replaced.generation
 
 
 def _agent_of(town: Town, home: Household) -> bytes:
@@ -348,6 +381,54 @@ def officers_of(town: Town, homes: Iterable[Household]) -> list[str]:
     return [name for name, stated in roles.items() if stated is not None and stated.role != HOME]
 
 
+def require_root(town: Town, root: Authority) -> None:
+    """Raise `RenewalRefused` unless this is a root CA of the market's organisation."""
+    if root.organisation != town.settings.organisation:
+        raise RenewalRefused(f"--authority: is of {root.organisation}, not {town.settings.organisation}")
+    if len(root.chain) > 1:
+        raise RenewalRefused("--authority: is an issuing CA; name the folder of the organisation's root CA")
+
+
+async def delegate_members(town: Town, root_registrar: AsyncClient) -> None:
+    """Let the market's issuing CA manage all of its members, also those with keys elsewhere."""
+    names = {file.parent.name for file in town.keys.glob("*/client.pem")}
+    names |= {note.stem for pattern in ("*.handed", "*.lost") for note in town.keys.glob(pattern)}
+    with closing(town.records()) as records:
+        names |= {each.home for each in records.households()}
+        names |= {f"meter-{each.lfdi}" for each in records.certified_meters()}
+    parties = [town.party(name) for name in sorted(names) if town.is_ledger_name(name)]
+    for first in range(0, len(parties), MAX_DELEGATED):
+        await root_registrar.submit(
+            "registry:delegate_parties", Parties(party_ids=parties[first : first + MAX_DELEGATED])
+        )
+
+
+async def _renewed_issuing_authority(town: Town, endpoint: Endpoint, root: Authority) -> Authority:
+    """Certify the issuing CA's key again; the root is renewed first if it has less than five years left."""
+    require_root(town, root)
+    async with aclosing(KeyRenewal(town, endpoint, root, stores_authority=False)) as renewal:
+        if not await renewal.follow_authority():
+            raise RenewalRefused("--authority: the organisation has handed over to another CA; name that one")
+        ends_s = parse(renewal.authority.certificate).not_after_s
+        if ends_s - endpoint.clock() < KEY_DAYS * DAY_S / 2 or not renewal.authority.allows_intermediate:
+            await renewal.renew_authority(path_length=1)
+        await delegate_members(town, renewal.registrar)
+    return renewal.authority.issue_market_authority(Authority.load(town.keys / "ca").key)
+
+
+async def _require_unreplaced(town: Town, endpoint: Endpoint, authority: Authority) -> None:
+    """Refuse to certify the market's keys again if they are from before a replacement, and may be stolen."""
+    if parse(load_pem(town.keys / "ca" / "ca.pem")[-1]).spki == parse(authority.chain[-1]).spki:
+        return
+    async with aclosing(KeyRenewal(town, endpoint, authority, stores_authority=False)) as renewal:
+        await renewal.follow_authority()
+        if await _is_outdated(town, renewal.registrar, town.member("utility").client_id):
+            raise RenewalRefused(
+                "the members have replaced the organisation's CA, and renewing would make the old keys valid "
+                "again; use `wattloom market recertify`"
+            )
+
+
 async def renew_keys(
     town: Town, endpoint: Endpoint, *, authority: Authority | None = None, take_back: Collection[str] = ()
 ) -> dict[str, RenewalResult]:
@@ -355,7 +436,8 @@ async def renew_keys(
 
     Parameters
     ----------
-    authority : the organisation's CA, if its key now differs from the one in the market folder
+    authority : the organisation's CA, if its key differs from the one in the market folder; a market with an
+        issuing CA renews that CA with it, and does not store its key
     take_back : homes that shall act through their key in the market folder again
 
     Raises
@@ -370,6 +452,10 @@ async def renew_keys(
         )
     if authority is not None and authority.organisation != town.settings.organisation:
         raise RenewalRefused(f"--authority: is of {authority.organisation}, not {town.settings.organisation}")
+    if authority is not None:
+        await _require_unreplaced(town, endpoint, authority)
+        if town.has_issuing_authority():
+            authority = await _renewed_issuing_authority(town, endpoint, authority)
     async with aclosing(KeyRenewal(town, endpoint, authority or Authority.load(town.keys / "ca"))) as renewal:
         if not await renewal.follow_authority():
             raise RenewalRefused(

@@ -20,9 +20,10 @@ from sqlalchemy import text
 from chaincode.api.records import PartyId, is_bearer
 from identity import files
 from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
-from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
+from identity.credentials import AgentIdentity, ClientIdentity, SigningKey, load_pem
 from identity.errors import KeyFileError
 from identity.parsing import parse
+from identity.verify import is_market_authority
 from market import inventory
 from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
@@ -125,7 +126,7 @@ class Town:
     def create(cls, path: Path, settings: str, *, now_s: int, membership: Membership | None = None) -> "Town":
         """Create a market folder with keys and an empty ledger; `settings` is the text of `market.toml`.
 
-        A `membership` puts it on a network instead, under the organisation's own authority.
+        A `membership` puts it on a network instead, under its `Membership.market_authority`.
 
         Raises
         ------
@@ -145,7 +146,7 @@ class Town:
         if membership is None:
             authority = Authority.create(f"{name} CA", organisation=name, not_before_s=since_s)
         else:
-            authority = membership.authority
+            authority = membership.market_authority()
             files.write_new(path / GATEWAY_CA, membership.gateway_ca, mode=files.PUBLIC)
         authority.save(town.keys / "ca")
         files.write_new(town.keys / SALT_KEY, secrets.token_bytes(SALT_BYTES), mode=files.PRIVATE)
@@ -319,6 +320,10 @@ class Town:
         """Return the ID of a day's session; other organisations cannot guess it and take it first."""
         name = f"{self.settings.organisation}-{day}"
         return f"{name}-{self.secret_of(name if attempt == 1 else f'{name}-{attempt}')[:8]}"
+
+    def has_issuing_authority(self) -> bool:
+        """Tell whether the market's CA is only an issuing CA, which cannot certify administrators."""
+        return is_market_authority(load_pem(self.keys / "ca" / "ca.pem")[0])
 
     def member(self, name: str) -> ClientIdentity:
         """Load the key and certificate of an officer or a home."""

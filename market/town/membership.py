@@ -1,16 +1,18 @@
 """An organisation's membership of a network: its gateways, and the CA that certifies its members."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
 
+from chaincode.api.versions import MARKET_CAS_LIMITED
 from identity.certificates import Authority
 from identity.credentials import load_roots
 from market.town.settings import SettingsError
-from network.client import Client
-from network.consortium.gateways import gateway_addresses, gateway_roots
+from network.client import Client, ClientError
+from network.consortium.gateways import ASK_S, gateway_addresses, gateway_roots
 from network.consortium.layout import NetworkFolder
 
 GATEWAY_CA = "tls-ca.pem"
@@ -28,6 +30,7 @@ class Membership:
     gateways : host:port of each, the organisation's own first
     gateway_ca : PEM of the root of their TLS certificates
     pace : speed of a test ledger's clock, as a multiple of real time; else 1
+    rules_version : the ledger's rules, as far as they are known
     """
 
     authority: Authority
@@ -35,6 +38,13 @@ class Membership:
     gateways: Sequence[str]
     gateway_ca: bytes
     pace: int = 1
+    rules_version: int = 1
+
+    def market_authority(self) -> Authority:
+        """Return the CA that a new market stores: an issuing CA, if the rules and `authority` allow one."""
+        if self.rules_version >= MARKET_CAS_LIMITED and self.authority.allows_intermediate:
+            return self.authority.issue_market_authority()
+        return self.authority
 
     def settings(self, text: str) -> str:
         """Return the text of `market.toml`, changed to use the network instead of its own ledger."""
@@ -61,13 +71,18 @@ def membership(network: Path, organisation: str) -> Membership:
     if not folder.organisation_path(organisation).is_dir():
         known = ", ".join(sorted(path.name for path in folder.organisations_path.iterdir()))
         raise SettingsError(f"--organisation {organisation}: {network} has the authorities of {known}")
-    clock = folder.market_clock()
+    clock, rules_version = folder.market_clock(), folder.genesis().params.app_version
+    gateways, roots = gateway_addresses(folder, organisation), gateway_roots(folder)
+    if rules_version < MARKET_CAS_LIMITED:  # the members may have voted for later rules since
+        with suppress(ClientError), Client(gateways, ca_certificate=roots, patience_s=ASK_S) as client:
+            rules_version = client.describe().rules_version
     return Membership(
         authority=Authority.load(folder.organisation_path(organisation)),
         chain_id=folder.genesis().chain_id,
-        gateways=gateway_addresses(folder, organisation),
-        gateway_ca=gateway_roots(folder),
+        gateways=gateways,
+        gateway_ca=roots,
         pace=1 if clock is None else clock.speed,
+        rules_version=rules_version,
     )
 
 
@@ -88,4 +103,4 @@ def remote_membership(authority: Path, gateways: Sequence[str], gateway_ca: Path
     with Client(gateways, ca_certificate=roots) as client:
         found = client.describe()
     pace = 1 if found.market_clock is None else found.market_clock.speed
-    return Membership(own, found.chain_id, gateways, roots, pace)
+    return Membership(own, found.chain_id, gateways, roots, pace, found.rules_version)

@@ -49,7 +49,7 @@ class MeterRefused(WattloomError):
 class MarketIdentityFolder(ServiceFolder):
     """The folder of a market's identity service.
 
-    The service issues certificates directly under the market's CA, which does not allow intermediate CAs.
+    The service issues certificates directly under the market's CA, which allows no CA below it.
     """
 
     def __init__(self, town: Town) -> None:

@@ -12,7 +12,7 @@ from typing import Annotated
 import msgspec
 import typer
 
-from network.consortium import founding_commands, governance_commands, processes
+from network.consortium import authority_commands, founding_commands, governance_commands, processes
 from network.consortium.governance_commands import Network
 from network.consortium.layout import MAX_PORT, NetworkFolder, NodeFolder, read_signing_state
 from network.consortium.processes import READY_S, STOP_S, tail
@@ -197,6 +197,7 @@ app = Commands(
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs"),
         "Backup and disk": ("backup", "restore", "compact"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
+        "Replace a stolen CA": ("replace-ca", "approve-ca", "adopt-ca"),
     },
 )
 ReadyS = Annotated[
@@ -398,3 +399,6 @@ app.command("propose")(governance_commands.propose_command)
 app.command("vote")(governance_commands.vote_command)
 app.command("withdraw")(governance_commands.withdraw_command)
 app.command("take-seat")(governance_commands.take_seat_command)
+app.command("replace-ca")(authority_commands.replace_ca_command)
+app.command("approve-ca")(authority_commands.approve_ca_command)
+app.command("adopt-ca")(authority_commands.adopt_ca_command)

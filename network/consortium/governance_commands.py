@@ -58,7 +58,7 @@ def readiness_command(
     from network.consortium.markets import market_row, market_warnings
     from network.consortium.readiness import declare_software, network_readiness, readiness_row
 
-    with _answered():
+    with answered():
         folder = NetworkFolder.open(network)
         for sentence in declare_software(folder) if declare else ():
             tell(sentence)
@@ -101,7 +101,7 @@ def proposals_command(network: Network, as_json: AsJson = False) -> None:
         proposal_row,
     )
 
-    with _answered():
+    with answered():
         folder = NetworkFolder.open(network)
         client = any_administrator_client(folder, folder.nodes(), patience_s=PATIENCE_S)
         if client is None:
@@ -143,7 +143,7 @@ def propose_command(
     from chaincode.governance.messages import Proposal
     from network.consortium.governance import administrator_client, describe, read_proposal
 
-    with _answered():
+    with answered():
         folder = NetworkFolder.open(network)
         where = "standard input" if action == "-" else action
         open_for_s = _duration_s(open_for)
@@ -174,7 +174,7 @@ def vote_command(
         view_proposal,
     )
 
-    with _answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
+    with answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
         submit_patiently(client, "governance:vote", CastVote(number=number, approve=not against), Proposal)
         view = view_proposal(client, number)
     typer.echo(outcome(view))
@@ -185,7 +185,7 @@ def withdraw_command(network: Network, number: Number, organisation: As) -> None
     from chaincode.governance.messages import Proposal, ProposalNumber
     from network.consortium.governance import administrator_client, outcome, view_proposal
 
-    with _answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
+    with answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
         client.submit("governance:withdraw", ProposalNumber(number=number), Proposal)
         view = view_proposal(client, number)
     typer.echo(outcome(view))
@@ -197,7 +197,7 @@ def take_seat_command(
     """Make a node a validator, once it has been voted in and has caught up."""
     from network.consortium.seats import take_seat
 
-    with _answered():
+    with answered():
         seat = take_seat(NetworkFolder.open(network), node, tell=tell)
     typer.echo(f"{seat.node} is a validator of {seat.organisation} from height {seat.since_height + 2} on")
 
@@ -220,7 +220,7 @@ def _duration_s(text: str) -> int:
 
 
 @contextmanager
-def _answered() -> Iterator[None]:
+def answered() -> Iterator[None]:
     """Report a ledger refusal or an unreachable gateway as an error message, and exit with code 1."""
     from network.client import ClientError, CommitUnknown, Refused
 

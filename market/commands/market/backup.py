@@ -11,6 +11,7 @@ import typer
 
 from identity import files
 from identity.certificates import Authority
+from identity.credentials import load_pem, to_pem
 from identity.parsing import describe
 from market.town.folder import Town
 from market.units import money
@@ -170,6 +171,13 @@ def restore(
         ),
     ] = None,
     key: Key = None,
+    authority: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder of the organisation's new root CA, if the members have replaced the one in the "
+            "backup, such as valley/organisations/north. All keys are then replaced. Default: none."
+        ),
+    ] = None,
 ) -> None:
     """Bring a market back from a backup, in the place of a machine that is lost.
 
@@ -195,6 +203,7 @@ def restore(
         last_invoice=last_invoice,
         erased=erased or (),
         key=key,
+        root=None if authority is None else Authority.load(authority),
     )
     with show_progress() as shown:
         restored = restoring.restore(file, folder, wishes, tell=shown.show)
@@ -228,8 +237,8 @@ def renew_keys(
     authority: Annotated[
         Path | None,
         typer.Option(
-            help="Folder with ca.key and ca.pem, if the organisation has handed over to a new authority, "
-            "such as ca/north-2. Default: the market's own."
+            help="Folder with ca.key and ca.pem of the root CA, such as ca/north-2: if the organisation has "
+            "handed over to a new one, or to renew a market's issuing CA. Default: the market's own."
         ),
     ] = None,
     take_back: Annotated[
@@ -259,7 +268,7 @@ def renew_keys(
         async with running_ledger(town, resting_clock(town)) as endpoint:
             return await renewal.renew_keys(town, endpoint, authority=issuer, take_back=take_back or ())
 
-    with _while_stopped(town), show_progress() as shown:
+    with while_stopped(town), show_progress() as shown:
         shown.show("certificates are renewed on the ledger")
         outcomes = asyncio.run(main())
     by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.RenewalResult}
@@ -278,7 +287,12 @@ def renew_keys(
         )
     if unknown:
         warn(f"not renewed, because they act through an unknown key; see --take-back: {_all(unknown)}")
-    if town.settings.ledger.gateways:
+    if town.has_issuing_authority():
+        if authority is None:
+            tell("certificates end with the market's issuing CA; to renew that too, add --authority ROOT-CA")
+        else:
+            keep_root_certificate(authority, town.member("utility").chain[-1])
+    elif town.settings.ledger.gateways:
         tell(f"{town.keys / 'ca' / 'ca.pem'} is the organisation's certificate now; replace its other copies")
     tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
     for name in damaged:
@@ -320,7 +334,7 @@ def replace_key(
         async with running_ledger(town, resting_clock(town)) as endpoint:
             return await key_replacement.replace_key(town, endpoint, name, take_back=take_back)
 
-    with _while_stopped(town), show_progress() as shown:
+    with while_stopped(town), show_progress() as shown:
         shown.show("the key is replaced on the ledger")
         replaced = asyncio.run(main())
     show_facts({"name": name, "old_id": replaced.old_id, "new_id": replaced.new_id}, as_json=as_json)
@@ -333,7 +347,14 @@ def replace_key(
     tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
 
 
-def _while_stopped(town: Town) -> IO[str]:
+def keep_root_certificate(folder: Path, certificate: bytes) -> None:
+    """Store a root CA's certificate in its folder, if a command has renewed it on the ledger."""
+    if load_pem(file := folder / "ca.pem") != (certificate,):
+        files.replace(file, to_pem((certificate,)), mode=files.PUBLIC)
+        tell(f"{file} is the organisation's certificate now; replace its other copies")
+
+
+def while_stopped(town: Town) -> IO[str]:
     """Take the service lock, or end the command."""
     try:
         return files.lock(town.path / "service.lock")
@@ -361,6 +382,10 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
             yield "restart the hold node: it charges again for the purses that were bought since the backup"
     else:
         yield "the ledger refuses the old machine's officers from now on"
+        if missed.has_new_keys:
+            yield "all keys are new; browsers, meters, grid operators and hold nodes need new certificates"
+        if missed.no_mandate:
+            yield f"tell these homes to give their agent a mandate under Keys: {_all(missed.no_mandate)}"
         if missed.billed_days:
             days = _all(missed.billed_days)
             yield f"put the meter files of these days into {folder / 'readings'} again: {days}"

@@ -15,6 +15,7 @@ HELP: Final = "Run a community's energy market and its web portal, or simulate o
 _COMMANDS_IN: Final = {
     "accounts": "account join-accounts deposit",
     "approvals": "approvals",
+    "authority": "remove-root-key recertify",
     "backup": "backup backup-key verify-backup restore resume-invoices renew-keys replace-key",
     "bank": "statement assign set-aside arrears mark-paid write-off collect-again refund",
     "bank_files": "bank-files bookkeeping",
@@ -81,7 +82,7 @@ PANELS: Final[Panels] = {
     "Letters to customers": ("remind", "mail"),
     "Backups and keys": (
         *("backup", "backup-key", "verify-backup", "restore", "resume-invoices"),
-        *("renew-keys", "replace-key"),
+        *("renew-keys", "replace-key", "remove-root-key", "recertify"),
     ),
 }
 

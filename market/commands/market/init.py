@@ -8,6 +8,8 @@ from typing import Annotated
 
 import typer
 
+from chaincode.api.versions import MARKET_CAS_LIMITED
+from identity.verify import is_market_authority
 from market.local_time import time_zone as zone_named
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.tariffs.files import read_tariff, tariff_file
@@ -60,8 +62,8 @@ def init(
     authority: Annotated[
         Path | None,
         typer.Option(
-            help="Folder with the organisation's ca.key and ca.pem, for --gateway, such as ca/north. "
-            "Default: none."
+            help="Folder with ca.key and ca.pem, for --gateway, such as ca/north: the organisation's root "
+            "CA, or a CA from `wattloom identity issue-market-ca`. Default: none."
         ),
     ] = None,
     official_split: Annotated[
@@ -91,6 +93,8 @@ def init(
     if gateway:
         place = _remote_membership(gateway, gateway_ca, authority)
         organisation = place.authority.organisation
+        if is_market_authority(place.authority.certificate) and place.rules_version < MARKET_CAS_LIMITED:
+            fail(f"--authority: an issuing CA needs rules {MARKET_CAS_LIMITED}; vote for them first")
     if tariff is not None:  # before anything is written
         _check_tariff(tariff, time_zone, profile, official_split=official_split)
     text = first_settings(
@@ -102,6 +106,11 @@ def init(
     )
     town = Town.create(folder, text, now_s=int(time.time()), membership=place)
     typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
+    if place is not None and not town.has_issuing_authority():
+        warn(
+            f"{town.keys / 'ca'} holds the organisation's CA key, with which a thief could vote; under rules "
+            f"{MARKET_CAS_LIMITED} or later, run `wattloom market remove-root-key`"
+        )
     if tariff is not None:
         shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
     if town.mode.has_treasurer:

@@ -16,6 +16,7 @@ from chaincode.registry.records import AgentIds, AgentKey, Binding, Client, Clie
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.digests import agent_id
+from identity.parsing import parse
 from identity.signatures import VerifyingKey
 from market.holds.declarations import IN_BROWSER
 from market.households.household import Household
@@ -124,7 +125,10 @@ def browser_key(portal: Portal, home: str, client_id: str) -> BrowserKey | None:
     """Return a key that was certified for a home; None if there is no such key."""
     for file in _certificates(portal, home):
         if file.stem == client_id:
-            return BrowserKey((file.read_bytes(), *portal.town.member(home).chain[1:]))
+            certificate, issuers = file.read_bytes(), portal.town.member(home).chain[1:]
+            # The root has issued it if the market got its issuing CA later.
+            is_of_root = parse(certificate).issuer == parse(issuers[-1]).subject
+            return BrowserKey((certificate, *(issuers[-1:] if is_of_root else issuers)))
     return None
 
 

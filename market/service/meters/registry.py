@@ -66,6 +66,8 @@ class MeterRegistry:
         found = await self._values([("registry", keys.manufacturer(name))])
         if any(decode(each.encode(), Manufacturer).root_certificate != root for each in found.values()):
             return f"the ledger has another root certificate of the manufacturer {name}"
+        if market.town.has_issuing_authority():  # which cannot certify an administrator
+            self._needs_vote.add(root)
         if not found and root not in self._needs_vote:
             admin = market.utility.acting_as(late_officer(market.town, METER_ADMIN, "consortium-admin"))
             try:

@@ -78,7 +78,7 @@ def bank_files(town):
 def town_on_a_network(path, clock, homes, *, rules_version=NEWEST_RULES):
     """Yield a town whose ledger is not its own, and that ledger's engine, whose time a test can move."""
     now_s = start_s(OPENS)
-    authority = Authority.create("town CA", organisation="town", not_before_s=now_s - 3_600)
+    authority = Authority.create("town CA", organisation="town", not_before_s=now_s - 3_600, path_length=1)
     authority.save(path / "ca")
     folder = create_ledger(
         path / "ledger",

@@ -39,6 +39,7 @@ def test_a_town_joins_a_network_under_its_organisations_authority(tmp_path, netw
     assert town.settings.day.session == "12:00"
     known = PublicAuthority.load(network.organisation_path("east")).certificate
     assert town.member("utility").chain[-1] == known
+    assert town.has_issuing_authority()
     assert not town.ledger().path.exists()
 
 

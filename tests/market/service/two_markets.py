@@ -32,12 +32,12 @@ from wattloom.rpc.server import ANY_PORT
 
 
 @contextmanager
-def towns(path, clock, tariffs, home, homes=None):
+def towns(path, clock, tariffs, home, homes=None, *, path_length=0):
     """Yield each organisation's town, which has `ann` or its `homes`, and the engine of their ledger."""
     homes = homes or [[Household(home="ann", meter="AT1", **home)]] * 2
     now_s = start_s(OPENS)
     authorities = [
-        Authority.create(f"{name} CA", organisation=name, not_before_s=now_s - 3_600)
+        Authority.create(f"{name} CA", organisation=name, not_before_s=now_s - 3_600, path_length=path_length)
         for name in ("north", "east")
     ]
     folder = create_ledger(path / "ledger", chain_id="valley", organisations=authorities, now_ns=now_s * NS)

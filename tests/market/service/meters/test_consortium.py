@@ -4,6 +4,7 @@ from types import SimpleNamespace
 import pytest
 
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
+from identity.certificates import Authority
 from market.households.household import Household
 from market.meter.running import open_meter
 from market.replay.simulated_meters import certify_homes, example_manufacturer
@@ -11,7 +12,6 @@ from market.service.duties.opening import prepare
 from market.service.market import Market
 from market.town.clock import ReplayClock
 from market.town.folder import Town
-from market.town.meter_enrolment import late_officer
 from tests.market.replay.days import TARIFF
 from tests.market.service.town import OPENS, start_s
 from tests.market.service.two_markets import endpoint_at, towns
@@ -27,7 +27,9 @@ async def test_meters_of_two_utilities_witness_for_each_other_once_both_have_vot
 ):
     clock, maker = ReplayClock(start_s(OPENS) + 3_600), example_manufacturer(now_s=start_s(OPENS))
     async with AsyncExitStack() as stack:
-        (north, east), engine = stack.enter_context(towns(tmp_path, clock, (TARIFF, TARIFF), {}))
+        (north, east), engine = stack.enter_context(
+            towns(tmp_path, clock, (TARIFF, TARIFF), {}, path_length=1)
+        )
         await clock.drive(engine)
         north.add_homes([Household(home="bob", meter="AT2")], now_s=start_s(OPENS))
         addresses, markets = {north: free_address(), east: free_address()}, []
@@ -54,8 +56,13 @@ async def test_meters_of_two_utilities_witness_for_each_other_once_both_have_vot
         assert await sentences_after_a_round() == {
             "the ledger's members have not voted for the manufacturer example-meters"
         }
+        assert north.has_issuing_authority()
+        roots = [Authority.load(tmp_path / "authorities" / name) for name in ("north", "east")]
         admins = [
-            each.utility.acting_as(late_officer(each.town, "admin", "consortium-admin")) for each in markets
+            markets[0].utility.acting_as(
+                each.issue_client("admin", role="consortium-admin", not_before_s=start_s(OPENS))
+            )
+            for each in roots
         ]
         action = AddManufacturer(manufacturer=maker.organisation, root_certificate=maker.chain[-1])
         proposal = (await admins[0].submit("governance:propose", Propose(action=action), Proposal)).result
