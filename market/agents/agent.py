@@ -28,6 +28,7 @@ from market.homes.isolation import HOME_FAULTS, reason_for
 from market.households.consent import Purpose
 from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
+from market.households.kinds import CAR, KINDS, LOADS, without
 from market.units import WH_PER_KWH
 from wattloom.logs import log
 
@@ -206,12 +207,7 @@ class Agent:
         home, seen = self.household, self.telemetry
         if seen is not None and seen.left_out:
             home = replace(home, **dict.fromkeys(seen.left_out))
-        return replace(
-            home,
-            battery=None if seen is None or seen.stored_wh is None else home.battery,
-            car=None if seen is None or seen.car_w is None else home.car,
-            heat_pump=None if seen is None or seen.indoor_c is None else home.heat_pump,
-        )
+        return without(home, [each for each in KINDS if seen is None or not each.is_measured(seen)])
 
     def state(self, before: DeviceState, start_s: int) -> DeviceState:
         """Return the devices' present state, given their state at the start of this slot."""
@@ -276,7 +272,8 @@ class Agent:
             return None
         if targets.car is None or targets.car.planned_w <= 0:
             return None
-        others_w = seen.load_w + (seen.heat_pump_w or 0.0) + max(seen.battery_w or 0.0, 0.0) - seen.sun_w
+        loads_w = sum(each.power_w(seen) or 0.0 for each in LOADS if each is not CAR)
+        others_w = seen.load_w + loads_w + max(seen.battery_w or 0.0, 0.0) - seen.sun_w
         return car_can_w(targets.car, min(car.power_kw * WH_PER_KWH, targets.connection_w - others_w))
 
     def _release(self) -> None:

@@ -27,6 +27,7 @@ from market.agents.store import AgentFault, Plan
 from market.homes.isolation import HOME_FAULTS, reason_for
 from market.households.consent import Purpose
 from market.households.household import Household
+from market.households.kinds import has_loads
 from market.households.readings import Reading, Source
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -173,7 +174,7 @@ def _needs_ticks(agent: Agent) -> bool:
 
 
 def _meets_other_devices(home: Household) -> bool:
-    return bool(home.car or home.heat_pump) or home.allows(Purpose.BALANCE)
+    return has_loads(home) or home.allows(Purpose.BALANCE)
 
 
 def close_slots(agents: Sequence[Agent], at_s: int) -> None:

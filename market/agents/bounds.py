@@ -3,6 +3,7 @@
 The record types accept wider ranges, because programs and earlier releases may have created such records.
 """
 
+from collections.abc import Mapping
 from typing import Final, Protocol
 
 import msgspec
@@ -11,19 +12,10 @@ from msgspec.structs import replace
 
 from market.households.devices import MOST_WISH_WH, HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
+from market.households.kinds import KINDS
 from wattloom.form import WrongField
 
-BOUNDS: Final[dict[str, dict[str, tuple[float, float]]]] = {
-    "battery": {
-        "capacity_kwh": (0.01, 1_000),
-        "power_kw": (0.01, 100),
-        "efficiency": (0.1, 1),
-        "wear_per_kwh": (0, 1),
-        "reserve_share": (0, 1),
-    },
-    "car": {"need_kwh": (0.01, 200), "power_kw": (0.01, 100), "min_power_kw": (0, 100)},
-    "heat_pump": {"low_c": (5, 30), "high_c": (5, 30), "power_kw": (0.01, 100)},
-}
+BOUNDS: Final[dict[str, Mapping[str, tuple[float, float]]]] = {each.name: each.bounds for each in KINDS}
 """The minimum and maximum of each numeric setting, by device."""
 
 CONNECTION_KW: Final = 0.01, 1_000

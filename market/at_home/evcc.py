@@ -12,6 +12,7 @@ from market.at_home.settings import EVCC_TICK_S, HomeSettings
 from market.devices.evcc_link import EvccBattery
 from market.devices.settings import EVCC, DevicesSettings, EvccSettings
 from market.households.household import HomeBattery
+from market.households.kinds import LOADS, without
 from wattloom.form_fields import fill_record
 
 
@@ -34,10 +35,8 @@ def linked_to_evcc(settings: HomeSettings, link: EvccSettings, battery: HomeBatt
     """Return settings in which evcc is the link to the devices. Car and heat pump are left to evcc."""
     before = settings.devices or DevicesSettings(link=EVCC, evcc=link)
     return replace(
-        settings,
+        without(settings, LOADS),
         tick_s=min(settings.tick_s, EVCC_TICK_S),
         battery=battery,
-        car=None,
-        heat_pump=None,
         devices=replace(before, link=EVCC, evcc=link, home_assistant=None),
     )

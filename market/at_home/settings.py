@@ -13,6 +13,7 @@ from market.at_home.page.settings import PageSettings
 from market.devices.settings import EVCC, DevicesSettings, as_toml
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery
+from market.households.kinds import NAMES
 from market.tariffs.spot import is_loopback
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, WrongField, read_text
@@ -128,7 +129,7 @@ def read_settings(file: Path) -> HomeSettings:
 def settings_text(settings: HomeSettings) -> str:
     """Return settings as `home.toml`, with remarks."""
     lines = ["# Your agent's settings. After a change, start `wattloom home run` again.", ""]
-    tables = {name: getattr(settings, name) for name in ("tariff", "battery", "car", "heat_pump", "page")}
+    tables = {name: getattr(settings, name) for name in ("tariff", *NAMES, "page")}
     lines += _fields(settings, without={*tables, "devices"})
     for name, table in tables.items():
         if table is not None:

@@ -13,6 +13,7 @@ from market.at_home.alone.saving import DAYS_NOTE, DaySaving
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.folder import HomeFolder
 from market.at_home.store import HAS_LEFT
+from market.households.kinds import KINDS
 from market.local_time import local_time, time_zone
 from market.units import NANO, WH_PER_KWH
 
@@ -168,13 +169,7 @@ def _saving(day: DaySaving, currency: str) -> str:
 
 
 def _power(seen: Telemetry) -> str:
-    powers = {
-        "grid": seen.grid_w,
-        "sun": seen.sun_w,
-        "battery": seen.battery_w,
-        "car": seen.car_w,
-        "heat pump": seen.heat_pump_w,
-    }
+    powers = {"grid": seen.grid_w, "sun": seen.sun_w, **{each.label: each.power_w(seen) for each in KINDS}}
     flows = [f"{name} {watts / 1_000:.1f} kW" for name, watts in powers.items() if watts is not None]
     stored = [] if seen.stored_wh is None else [f"{seen.stored_wh / WH_PER_KWH:.1f} kWh stored"]
     return ", ".join([*flows, *stored])

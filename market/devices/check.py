@@ -22,6 +22,7 @@ from market.devices.guard import Guard
 from market.devices.links import BATTERY, CAR, HEAT_PUMP, READ_BACK_S, SET_POINT_OF, ReadBack
 from market.devices.obedience import TAPERS_SHARE, allowed_w
 from market.devices.plausibility import NOISE_W, READINGS
+from market.households.kinds import KINDS
 
 CONSENT: Final = (
     "The check charges, holds and discharges the battery, pauses and slows the car, and changes the heating"
@@ -292,7 +293,7 @@ def _is_enough(device: str, allowed: float | None, wanted: float) -> bool:
 
 def _use_w(now: Telemetry) -> float:
     """Return the home's own use as the readings imply it; negative if they contradict each other."""
-    return now.grid_w + now.sun_w - sum(each or 0.0 for each in (now.battery_w, now.car_w, now.heat_pump_w))
+    return now.grid_w + now.sun_w - sum(each.power_w(now) or 0.0 for each in KINDS)
 
 
 def _distance(power_w: float, other_w: float | None) -> float:

@@ -10,13 +10,14 @@ from typing import Annotated, Final, Literal
 from msgspec import Meta, Struct
 
 from market.agents.ports import DeviceError
+from market.households import kinds
 from wattloom.form import FieldError, read_text
 
-BATTERY: Final = "battery"
-CAR: Final = "car"
-HEAT_PUMP: Final = "heat_pump"
+BATTERY: Final[str] = kinds.BATTERY.name
+CAR: Final[str] = kinds.CAR.name
+HEAT_PUMP: Final[str] = kinds.HEAT_PUMP.name
 
-SET_POINT_OF: Final = {BATTERY: "battery_w", CAR: "car_w", HEAT_PUMP: "heat_pump_c"}
+SET_POINT_OF: Final[dict[str, str]] = {each.name: each.set_point_field for each in kinds.KINDS}
 """Each device's field in `SetPoints`."""
 
 MANUAL_OVERRIDE_S: Final = 7_200

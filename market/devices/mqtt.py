@@ -4,7 +4,7 @@ import math
 import threading
 import time
 from difflib import get_close_matches
-from typing import Any, Final, Literal
+from typing import Any, Final
 
 import msgspec
 
@@ -21,6 +21,7 @@ from market.devices.links import (
     check_clock,
     device_label,
 )
+from market.households.kinds import DeviceName
 
 FRESH_S: Final = 120
 """Maximum age of a published value, s. An older one counts as missing."""
@@ -48,7 +49,7 @@ FIELDS: Final[dict[str, Any]] = {
     **dict.fromkeys(_READINGS, float | None),
     **{field: float | None for field, _ in READ_BACK.values()},
     "car_is_plugged_in": bool | None,
-    "by_hand": tuple[Literal["battery", "car", "heat_pump"], ...],
+    "by_hand": tuple[DeviceName, ...],
     "at_s": float,
     "sun_forecast": SunForecast,
 }

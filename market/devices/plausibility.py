@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Telemetry
+from market.households.kinds import KINDS
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -28,7 +29,6 @@ MOST_STORED_WH: Final = 1e9
 
 READINGS: Final = 3
 """Minimum number of readings in a row that must fail a check that tolerates short glitches."""
-
 
 OLD_S: Final = 600
 """Nothing is steered by a meter reading that is older than this, in real seconds."""
@@ -66,17 +66,8 @@ class Plausibility:
         """Check telemetry for plausibility; raise `DeviceError`, which names the reading and likely cause."""
         _check_ranges(now, household)
         self._check_level(now, household)
-        powers_w = [
-            each or 0.0
-            for each in (
-                now.grid_w,
-                now.sun_w,
-                now.battery_w,
-                now.other_batteries_w,
-                now.car_w,
-                now.heat_pump_w,
-            )
-        ]
+        powers_w = [now.grid_w, now.sun_w, now.other_batteries_w or 0.0]
+        powers_w += [each.power_w(now) or 0.0 for each in KINDS]
         largest_w = max(map(abs, powers_w))
         if self._lasts("unit", 0 < largest_w < LOOKS_LIKE_KW, now.at_s, 5 * SKEW_S):
             raise DeviceError(

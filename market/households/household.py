@@ -12,6 +12,7 @@ from msgspec import UNSET, Meta, UnsetType
 from market.homes.checks import FloatArray
 from market.households.consent import ON_JOINING, Consent, Purpose
 from market.households.devices import CarWish, HeatPump, HomeCar
+from market.households.kinds import KINDS
 
 
 class HomeBattery(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -164,7 +165,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     @property
     def is_flexible(self) -> bool:
         """Whether the home has a battery, car or heat pump to steer."""
-        return bool(self.battery or self.car or self.heat_pump)
+        return any(each.is_in(self) for each in KINDS)
 
     @property
     def could_join_balance(self) -> bool:

@@ -23,6 +23,7 @@ from market.homes.flows import FlowSolver
 from market.homes.home import Home, Schedule
 from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
+from market.households.kinds import LOADS
 from market.local_time import Ints
 from market.tariffs.invoice_lines import SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
@@ -129,9 +130,9 @@ def like_groups(
     return [[*dealt[first::count], *part] for first in range(count)]
 
 
-def _kind(home: HomeScenario) -> tuple[bool, bool, float, int]:
+def _kind(home: HomeScenario) -> tuple[list[bool], float, int]:
     has, need_wh = home.household, int(np.sum(home.around.load_wh) - np.sum(home.around.sun_wh))
-    return bool(has.car), bool(has.heat_pump), has.battery.capacity_kwh if has.battery else 0.0, need_wh
+    return [each.is_in(has) for each in LOADS], has.battery.capacity_kwh if has.battery else 0.0, need_wh
 
 
 def _part_of(fixed: Sequence[HomeScenario], parts: int) -> list[HomeScenario]:

@@ -21,6 +21,7 @@ from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver
 from market.households.devices import DeviceState
 from market.households.household import Household
+from market.households.kinds import KINDS, without
 from market.households.readings import Source
 from market.replay.houses import MeasuredHouses
 from market.service.duties.opening import prepare
@@ -49,7 +50,7 @@ def move_home(town: Town, records: Records, name: str) -> None:
         for midnight, readings in records.readings(0, FOR_EVER_S, source=Source.LIVE, home=name).items():
             own.put_readings(midnight, readings, source=Source.LIVE)
     key = town.agent(name).key.public_key.spki.hex()
-    records.put_households([replace(home, own_agent=key, battery=None, car=None, heat_pump=None)])
+    records.put_households([replace(without(home, KINDS), own_agent=key)])
 
 
 @asynccontextmanager

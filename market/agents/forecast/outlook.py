@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 import numpy as np
-from msgspec.structs import replace
 
 from market.agents.agent import Agent, CachedForecast
 from market.agents.forecast.forecasts import ForecastProfile, with_surprise
@@ -17,6 +16,7 @@ from market.homes.home import Home
 from market.homes.isolation import HOME_FAULTS, reason_for
 from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
+from market.households.kinds import KINDS, LOADS, without
 from market.units import WH_PER_KWH
 from wattloom.processes import check_stop
 
@@ -167,12 +167,14 @@ def _unanswered(learned: CachedForecast) -> Household:
     """
     home = learned.household
     is_silent = home.home in learned.expected.silent
-    return replace(home, car=None, heat_pump=None, battery=None if is_silent else home.battery)
+    return without(home, KINDS if is_silent else LOADS)
 
 
 def _outlook(agent: Agent, days: Days, starts: range) -> Outlook:
     now_c = None if agent.telemetry is None else agent.telemetry.outdoor_c
-    outdoor_c = None if agent.household.heat_pump is None else outdoor_over(days, starts, now_c=now_c)
-    if agent.weather is not None and agent.household.heat_pump is not None:
-        outdoor_c = outdoor_with(agent.weather, outdoor_c, starts)
+    outdoor_c = None
+    if any(each.needs_weather and each.is_in(agent.household) for each in KINDS):
+        outdoor_c = outdoor_over(days, starts, now_c=now_c)
+        if agent.weather is not None:
+            outdoor_c = outdoor_with(agent.weather, outdoor_c, starts)
     return Outlook(starts, agent.ledger.calendar.zone, outdoor_c)

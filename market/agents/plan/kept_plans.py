@@ -19,6 +19,7 @@ from market.agents.store import Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.households.devices import DeviceState
 from market.households.household import Household
+from market.households.kinds import has_loads
 from market.local_time import Ints
 from market.units import WH_PER_KWH, to_wh
 
@@ -50,7 +51,7 @@ OUTDOOR_K: Final = 1.0
 
 def steers(home: Household, tariff: SlotTariff) -> bool:
     """Tell whether set points depend on the solver's plan: with a car, a heat pump or a peak charge."""
-    return bool(home.car or home.heat_pump or tariff.peak_price_per_kw)
+    return has_loads(home) or bool(tariff.peak_price_per_kw)
 
 
 def bases_of(

@@ -18,6 +18,7 @@ from market.agents.simulated import SimulatedDevices, Surroundings
 from market.at_home.store import HomeStore
 from market.households.devices import DeviceState
 from market.households.household import Household
+from market.households.kinds import LOADS, without
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
 from market.tariffs.errors import NoPrice
@@ -134,7 +135,7 @@ def self_consumption(home: Household, around: Surroundings, start_wh: int, *, lo
     lowest_share = lowest_wh / (home.battery.capacity_kwh * WH_PER_KWH)
     slots, state = around.starts, DeviceState(stored_wh=max(start_wh, 0))
     devices = SimulatedDevices(
-        replace(home, car=None, heat_pump=None),
+        without(home, LOADS),
         around,
         state=state,
         at_s=slots.start,

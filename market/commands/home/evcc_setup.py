@@ -11,6 +11,7 @@ from market.at_home.settings import HomeError, HomeSettings
 from market.devices.evcc_link import NO_CONTROL, Evcc, EvccBattery
 from market.devices.settings import EvccSettings
 from market.households.household import HomeBattery
+from market.households.kinds import LOADS
 from wattloom.form import WrongField
 from wattloom.terminal import warn
 
@@ -37,9 +38,9 @@ def with_evcc(
     battery = _battery(found, settings.battery, given, may_ask=may_ask) if found.is_controllable else None
     if battery is None:
         warn(f"{NO_CONTROL if found.devices else 'evcc has no battery'}. Until then nothing is steered")
-    for name, device in (("the car", settings.car), ("the heat pump", settings.heat_pump)):
-        if device is not None:
-            warn(f"{name} is left to evcc, so the agent neither plans nor steers it")
+    for kind in LOADS:
+        if kind.is_in(settings):
+            warn(f"the {kind.label} is left to evcc, so the agent neither plans nor steers it")
     return linked_to_evcc(settings, link, battery)
 
 

@@ -15,6 +15,7 @@ from msgspec import Meta
 from market.agents.ports import DeviceError
 from market.devices.links import BATTERY, CAR, HEAT_PUMP
 from market.devices.settings import BatterySign, Name, Option
+from market.households.kinds import DeviceName
 from wattloom.form import FieldError, Place, WrongField
 from wattloom.yaml_form import read_form
 
@@ -125,7 +126,7 @@ class DeviceProfile(_Part, frozen=True, kw_only=True):
     """
 
     title: Annotated[str, Meta(min_length=1, max_length=100)]
-    device: Literal["battery", "car", "heat_pump"]
+    device: DeviceName
     integrations: tuple[str, ...] = ()
     advice: Annotated[str, Meta(max_length=1_000)] = ""
     delay_s: Seconds = 60

@@ -14,6 +14,7 @@ from market.agents.pairing import BalanceWorth
 from market.households.consent import Purpose
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery, Household
+from market.households.kinds import LOADS, without
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
@@ -82,7 +83,7 @@ def _usual() -> dict[str, object]:
 
 
 def _battery(household: Household) -> HomeBattery:
-    alone = replace(household, car=None, heat_pump=None)
+    alone = without(household, LOADS)
     return replace(
         steerable(alone)[0].battery or USUAL_BATTERY,  # the form cannot mend a number that it does not show
         capacity_kwh=_number(
