@@ -5,16 +5,18 @@ from msgspec import UNSET
 
 from chaincode.transactive.congestion import WORTH
 from market.agents.grid.envelopes import Envelopes
+from market.agents.kinds.planner import ModelSetting
+from market.agents.kinds.planners import MODEL_ORDER
 from market.agents.plan.meter_prices import SPREAD_PER_KWH, at_one_meter
 from market.homes.checks import FloatArray
 from market.homes.devices.device import Device
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
-from market.homes.devices.storage import Battery
 from market.homes.envelope import Envelope
 from market.homes.home import Home, SlotTariff
-from market.homes.own_sun import SLACK_KWH, OwnSun
-from market.households.devices import DeviceState, HeatPump, HomeCar, Outlook
-from market.households.household import HomeBattery, Household
+from market.homes.own_sun import OwnSun
+from market.households.devices import DeviceState, Outlook
+from market.households.household import Household
+from market.households.kinds import KINDS
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 
@@ -50,39 +52,10 @@ def build_home_problem(
         load_kwh, sun_kwh = beyond_trades(load_kwh, sun_kwh, trades_wh)
     slot_s = outlook.starts.step
     limit_kwh = household.connection_kw * slot_s / 3600
-    steered: list[HomeBattery | HomeCar | HeatPump | None] = [
-        household.battery,
-        household.car,
-        household.heat_pump,
-    ]
-    steered_kwh = sum(each.power_kw for each in steered if each is not None) * slot_s / 3600
+    steered_kwh = sum(each.rated_kw(household) for each in KINDS) * slot_s / 3600
     netted = at_one_meter(tariff, net_kwh=load_kwh - sun_kwh, steered_kwh=steered_kwh)
     devices: list[Device] = [MustRun(load_kwh), Renewable("pv", sun_kwh, curtailable=netted is None)]
     tariff, free_kwh = netted or tariff, limit_kwh - load_kwh
-    if household.battery is not None:
-        has = household.battery
-        start_share = float(np.clip(state.stored_wh / WH_PER_KWH / has.capacity_kwh, 0.0, 1.0))
-        low_share = min(has.reserve_share, start_share)
-        held_kwh = _held_kwh(has, held_wh, start_share, free_kwh=free_kwh, slot_s=slot_s)
-        if has.has_modes_only:
-            others_kwh = steered_kwh - has.power_kw * slot_s / 3600
-            normal_kwh = _normal_levels_kwh(has, net_kwh + others_kwh, start_share, slot_s=slot_s)
-            held_kwh = normal_kwh if held_kwh is None else np.maximum(held_kwh, normal_kwh)
-        devices.append(
-            Battery(
-                capacity_kwh=has.capacity_kwh,
-                power_kw=has.power_kw,
-                charge_efficiency=has.efficiency,
-                discharge_efficiency=has.efficiency,
-                low_share=low_share,
-                high_share=1.0,
-                start_share=start_share,
-                wear_per_kwh=has.wear_per_kwh,
-                end_share=low_share,
-                held_kwh=held_kwh,
-                end_value_per_kwh=_end_value_per_kwh(has, tariff, net_kwh.size) if goes_on else None,
-            )
-        )
     peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
     dearest = max(float(np.abs(tariff.energy_prices(load_kwh.size)).max()) + peak_per_kwh, 0.01)
     bounds = None
@@ -90,12 +63,18 @@ def build_home_problem(
         bounds = _bounds(envelope, trades_wh, wide_kwh=2 * limit_kwh, penalty_per_kwh=WORTH * dearest)
     elif household.export_limit_kw is not UNSET:
         bounds = _export_bounds(household.export_limit_kw * slot_s / 3600, tariff, trades_wh, net_kwh.size)
-    dearest *= 1 + WORTH  # with the highest congestion price
-    if (pump := household.heat_pump) is not None and outlook.outdoor_c is not None:
-        devices.append(pump.over(outlook.outdoor_c, indoor_c=state.indoor_c, dearest_per_kwh=dearest))
-    if (car := household.car) is not None:
-        wish = household.car_wish
-        devices.append(car.over(outlook, state, wish, free_kwh=free_kwh, dearest_per_kwh=dearest))
+    setting = ModelSetting(
+        outlook=outlook,
+        state=state,
+        tariff=tariff,
+        net_kwh=net_kwh,
+        free_kwh=free_kwh,
+        steered_kwh=steered_kwh,
+        dearest_per_kwh=dearest * (1 + WORTH),  # with the highest congestion price
+        held_wh=held_wh,
+        goes_on=goes_on,
+    )
+    devices += filter(None, (each.model(household, setting) for each in MODEL_ORDER))
     own_sun = None
     names = tuple(each.name for each in devices if not isinstance(each, MustRun | Renewable))
     if household.battery is not None and household.battery.has_modes_only:
@@ -115,42 +94,11 @@ def build_home_problem(
     )
 
 
-def _end_value_per_kwh(has: HomeBattery, tariff: SlotTariff, slots: int) -> float:
-    """Return a value of stored energy at which spare sun is just worth storing, and nothing worth buying."""
-    buy, sell = (float(each(slots).min()) for each in (tariff.energy_prices, tariff.feed_in_prices))
-    storing = (max(sell, 0.0) + has.wear_per_kwh + SPREAD_PER_KWH) / has.efficiency
-    return max(min(storing, (buy - has.wear_per_kwh - SPREAD_PER_KWH) * has.efficiency), 0.0)
-
-
 def _export_bounds(limit_kwh: float, tariff: SlotTariff, trades_wh: Ints | None, slots: int) -> Envelope:
     """Return bounds beyond which export loses what it earns on average, because it is curtailed."""
     lower_kwh = np.full(slots, -limit_kwh) - (0 if trades_wh is None else trades_wh / WH_PER_KWH)
     earned_per_kwh = max(float(tariff.feed_in_prices(slots).mean()), SPREAD_PER_KWH)
     return Envelope(lower_kwh, np.full(slots, 2 * tariff.grid_limit_kw), earned_per_kwh)
-
-
-def _held_kwh(
-    has: HomeBattery, held_wh: FloatArray | None, start_share: float, *, free_kwh: FloatArray, slot_s: int
-) -> FloatArray | None:
-    """Return a battery's minimum levels, capped at the reachable ones so that a plan always exists."""
-    if held_wh is None or not held_wh.any():
-        return None
-    rises_kwh = 0.9 * has.efficiency * np.clip(free_kwh, 0.0, has.power_kw * slot_s / 3600)
-    reached_kwh = np.minimum(start_share * has.capacity_kwh + rises_kwh.cumsum(), has.capacity_kwh)
-    wanted_kwh = np.where(held_wh > 0, has.reserve_share * has.capacity_kwh + held_wh / WH_PER_KWH, 0.0)
-    return np.asarray(np.minimum(wanted_kwh, reached_kwh) - SLACK_KWH)
-
-
-def _normal_levels_kwh(
-    has: HomeBattery, need_kwh: FloatArray, start_share: float, *, slot_s: int
-) -> FloatArray:
-    """Return a battery's levels in normal mode, (T,). Hold and charge can only raise them."""
-    most_kwh, level_kwh, levels_kwh = has.power_kw * slot_s / 3600, start_share * has.capacity_kwh, []
-    for taken_kwh in np.clip(-need_kwh, -most_kwh, most_kwh).tolist():
-        rise_kwh = min(taken_kwh * has.efficiency, taken_kwh / has.efficiency)
-        level_kwh = min(max(level_kwh + rise_kwh, 0.0), has.capacity_kwh)
-        levels_kwh.append(level_kwh)
-    return np.array(levels_kwh) - SLACK_KWH
 
 
 def _bounds(

@@ -27,6 +27,7 @@ class DeviceKind:
     power_field : the field of `Telemetry` with its power
     needed_field : the field of `Telemetry` without which the agent does not plan for it
     set_point_field : its field of `SetPoints`
+    plan_field : the row of a `Plan` that has its planned state
     is_load : it only draws power, and its set points follow the solver's plan
     needs_weather : its model needs the outdoor temperature
     bounds : the minimum and maximum of each numeric setting
@@ -37,6 +38,7 @@ class DeviceKind:
     power_field: str
     needed_field: str
     set_point_field: str
+    plan_field: str
     is_load: bool
     needs_weather: bool = False
     bounds: Mapping[str, tuple[float, float]]
@@ -44,6 +46,11 @@ class DeviceKind:
     def is_in(self, equipped: object) -> bool:
         """Tell whether a household, or another record with a field for each kind, has such a device."""
         return getattr(equipped, self.name) is not None
+
+    def rated_kw(self, equipped: object) -> float:
+        """Return the highest power of a household's device; 0 if it has none."""
+        device = getattr(equipped, self.name)
+        return 0.0 if device is None else float(device.power_kw)
 
     def is_measured(self, telemetry: object) -> bool:
         """Tell whether a `Telemetry` has the reading that the agent needs to plan for the device."""
@@ -61,6 +68,7 @@ BATTERY: Final = DeviceKind(
     power_field="battery_w",
     needed_field="stored_wh",
     set_point_field="battery_w",
+    plan_field="stored_wh",
     is_load=False,
     bounds={
         "capacity_kwh": (0.01, 1_000),
@@ -76,6 +84,7 @@ CAR: Final = DeviceKind(
     power_field="car_w",
     needed_field="car_w",
     set_point_field="car_w",
+    plan_field="car_wh",
     is_load=True,
     bounds={"need_kwh": (0.01, 200), "power_kw": (0.01, 100), "min_power_kw": (0, 100)},
 )
@@ -85,6 +94,7 @@ HEAT_PUMP: Final = DeviceKind(
     power_field="heat_pump_w",
     needed_field="indoor_c",
     set_point_field="heat_pump_c",
+    plan_field="indoor_c",
     is_load=True,
     needs_weather=True,
     bounds={"low_c": (5, 30), "high_c": (5, 30), "power_kw": (0.01, 100)},

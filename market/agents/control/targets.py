@@ -20,7 +20,7 @@ from market.agents.forecast.community import UsualFlow
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
 from market.agents.plan.meter_prices import at_one_meter, is_usual
-from market.agents.plan.planning import SolvedPlan
+from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.households.devices import HeatPump, HomeCar

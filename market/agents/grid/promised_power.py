@@ -15,8 +15,10 @@ from chaincode.services import delivery
 from market.agents.forecast.outlook import BatchForecast
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import MORE_USE, AgentPromise, Obligation, PromiseVerdict, obligation_of
+from market.agents.kinds.planners import PLANNERS
 from market.agents.ledger import Exchange, Ledger
-from market.agents.plan.planning import SolvedPlan, plan_on
+from market.agents.plan.planning import plan_on
+from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.households.devices import DeviceState
@@ -30,7 +32,7 @@ LESS_SUN, LESS_SUN_BEFORE = 0.5, 0.75
 POWERS: Final = 6
 """Number of power levels to try, from the programme's minimum to the home's maximum."""
 
-SAME_WH, SAME_K = 10, 0.02
+SAME_WH = 10
 
 
 class PromiseCandidate(NamedTuple):
@@ -260,14 +262,9 @@ def _does_no_harm(
         np.maximum(np.maximum(each - envelope.upper_wh, envelope.lower_wh - each), 0.0)[envelope.groups != 0]
         for each in flows_wh
     ]
-    if (
-        beyond_wh[0].sum() > beyond_wh[1].sum() + SAME_WH
-        or planned.car_lacks_wh > without.car_lacks_wh + SAME_WH
-    ):
+    if beyond_wh[0].sum() > beyond_wh[1].sum() + SAME_WH:
         return False
-    if home.heat_pump is None or not planned.indoor_c or not without.indoor_c:
-        return True
-    return bool((np.minimum(without.indoor_c, home.heat_pump.low_c) - planned.indoor_c <= SAME_K).all())
+    return all(each.fares_as_well(home, planned, without) for each in PLANNERS.values())
 
 
 def _cost(

@@ -2,49 +2,23 @@
 
 from collections.abc import Mapping, Sequence
 
-import msgspec
 import numpy as np
-from msgspec.structs import replace
 
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
 from market.agents.home_problem import build_home_problem
+from market.agents.kinds.planners import PLANNERS
+from market.agents.plan.actions import actions_of
 from market.agents.plan.min_power import with_min_power
-from market.agents.plan.reasons import Action, actions_of
+from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import BadHome, FloatArray, SolveFailed
 from market.homes.home import Home, Schedule, SlotTariff
 from market.households.devices import Charger, DeviceState, Outlook
 from market.households.household import Household
+from market.households.kinds import LOADS
 from market.local_time import Ints
 from market.units import WH_PER_KWH, to_wh
 from wattloom.logs import log
-
-
-class SolvedPlan(msgspec.Struct, kw_only=True):
-    """A home's solved plan for H slots, whole Wh. Rows of a car or heat pump that is not planned are empty.
-
-    Fields
-    ------
-    start : its devices before the first slot
-    beyond_wh : import less export beyond firm trades
-    steered_wh, heat_pump_wh : what car and heat pump take, and the heat pump's part of it
-    stored_wh, car_wh, indoor_c : the `DeviceState` at the end of each slot
-    car_can_wait_wh : how much of its first slot's energy the car can safely take later
-    car_lacks_wh : what the car will lack when it leaves
-    failure : why no plan was found, so that the rows are those of devices at rest; else empty
-    """
-
-    start: DeviceState
-    beyond_wh: list[int]
-    stored_wh: list[int]
-    steered_wh: list[int] = []
-    car_wh: list[int] = []
-    indoor_c: list[float] = []
-    heat_pump_wh: list[int] = []
-    actions: list[Action] = []
-    car_can_wait_wh: int = 0
-    car_lacks_wh: int = 0
-    failure: str = ""
 
 
 def plan_on(
@@ -169,15 +143,8 @@ def _mark_failed(planned: SolvedPlan, household: Household, failure: str) -> Non
 def _fill_from_schedule(planned: SolvedPlan, plan: Schedule, household: Household) -> None:
     """Fill `planned` with the solver's schedule."""
     planned.beyond_wh = to_wh(plan.grid_kwh - plan.fed_in_kwh).tolist()
-    if "battery" in plan.devices:
-        planned.stored_wh = to_wh(plan.devices["battery"]["level_kwh"]).tolist()
-    if "car" in plan.devices:
-        planned.car_wh = to_wh(plan.devices["car"]["level_kwh"]).tolist()
-        planned.car_lacks_wh = round(WH_PER_KWH * float(plan.devices["car"]["short_kwh"].sum()))
-    if "heat_pump" in plan.devices:
-        planned.indoor_c = plan.devices["heat_pump"]["indoor_c"].round(3).tolist()
-        planned.heat_pump_wh = to_wh(plan.net_demand_kwh["heat_pump"]).tolist()
-    if household.heat_pump is not None and planned.start.indoor_c is None:
-        planned.start = replace(planned.start, indoor_c=household.heat_pump.low_c)
-    if steered := [kwh for name, kwh in plan.net_demand_kwh.items() if name in {"car", "heat_pump"}]:
+    for planner in PLANNERS.values():
+        planner.fill_plan(planned, plan, household)
+    loads = {kind.name for kind in LOADS}
+    if steered := [kwh for name, kwh in plan.net_demand_kwh.items() if name in loads]:
         planned.steered_wh = to_wh(np.sum(steered, axis=0)).tolist()

@@ -15,7 +15,8 @@ from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import AgentPromise, Obligation, obligation_of
 from market.agents.ledger import Exchange
 from market.agents.plan.kept_plans import bases_of, kept, steers
-from market.agents.plan.planning import SolvedPlan, plan_on
+from market.agents.plan.planning import plan_on
+from market.agents.plan.solved_plan import SolvedPlan
 from market.agents.store import AgentFault, Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.homes.isolation import each_apart

@@ -3,14 +3,14 @@
 from typing import Final, NamedTuple
 
 from market.agents.control.override import Button
-from market.agents.plan.reasons import DeviceName
 from market.at_home.alone.saving import DaySaving
 from market.at_home.page.figures import AgentDay
 from market.at_home.page.status import AgentStatus
+from market.households.kinds import DeviceName
 from market.portal.formats import degrees, percent, power
 from market.portal.language import gettext
 from market.portal.today.battery import LEAST_W
-from market.portal.today.why import device_name
+from market.portal.today.device_words import device_name
 from market.units import NANO
 
 

@@ -6,11 +6,13 @@ import msgspec
 from msgspec.structs import replace
 
 from market.agents.grid.promises import AgentPromise
-from market.agents.plan.reasons import Action, ActionReason, DeviceName
+from market.agents.plan.reasons import Action, ActionReason
 from market.agents.store import Plan
 from market.households.household import Household
+from market.households.kinds import LOADS, DeviceName
 from market.portal.formats import clock, degrees, price
 from market.portal.language import gettext
+from market.portal.today.device_words import WORDS_OF
 
 LATE_SLOTS: Final = 3
 """An agent counts as offline after this many slots without a plan."""
@@ -45,10 +47,7 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
     unplanned: list[DeviceName] = []
     if household.battery and not is_heard:
         unplanned.append("battery")
-    if household.car and not plan.car_wh:
-        unplanned.append("car")
-    if household.heat_pump and not plan.indoor_c:
-        unplanned.append("heat_pump")
+    unplanned += [each.name for each in LOADS if each.is_in(household) and not getattr(plan, each.plan_field)]
     actions = [each for each in plan.actions if each.until_s > at_s and getattr(household, each.device)]
     wish = household.car_wish if household.car_wish and household.car_wish.holds(at_s) else None
     if wish is not None:  # the car may stay longer, but its deadline is the wish's
@@ -68,47 +67,19 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
     )
 
 
-def device_name(device: DeviceName) -> str:
-    """Return the display name of a device."""
-    if device == "battery":
-        return gettext("Battery")
-    return gettext("Electric car") if device == "car" else gettext("Heat pump")
-
-
 def action_because(action: Action, why: Why) -> str:
     """Describe what a device will do, and why."""
     if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
         return gettext("Begins at once, because you asked for it.")
-    if action.reason is ActionReason.GRID:
-        if action.energy_wh < 0:
-            return gettext("Delivers what your home has promised the grid operator.")
-        return gettext("Charges, to hold what your home has promised the grid operator.")
+    sentences = WORDS_OF[action.device]().draws_because
     if action.energy_wh < 0:
         sentences = {
+            ActionReason.GRID: gettext("Delivers what your home has promised the grid operator."),
             ActionReason.NEIGHBOURS: gettext(
                 "Mostly delivers energy to neighbours, who are expected to need it."
             ),
             ActionReason.PRICE: gettext("Powers your home while a kWh would cost you %(price)s."),
         }
-    elif action.device == "heat_pump":
-        sentences = {
-            ActionReason.COMFORT: gettext("Heats because your rooms would otherwise be colder than %(low)s."),
-            ActionReason.SUN: gettext("Heats ahead with sun that you have to spare."),
-            ActionReason.NEIGHBOURS: gettext("Heats ahead with a neighbour's surplus."),
-            ActionReason.PRICE: gettext("Heats ahead at %(price)s a kWh, so that it needs less later."),
-        }
-    else:
-        sentences = {
-            ActionReason.SUN: gettext("Charges with sun that you have to spare."),
-            ActionReason.NEIGHBOURS: gettext("Charges with a neighbour's surplus."),
-            ActionReason.PRICE: gettext("Charges while a kWh costs only %(price)s."),
-            ActionReason.DEADLINE: gettext("Charges because it must be ready by %(time)s."),
-            ActionReason.TOO_LITTLE_TIME: gettext(
-                "Charges as fast as it can, but will not have enough by %(time)s."
-            ),
-        }
-        if action.device == "battery":  # unlike a car's, its price need not be the day's lowest
-            sentences[ActionReason.PRICE] = gettext("Charges at %(price)s a kWh, to have energy for later.")
     values = {
         "price": price(action.nano_per_wh),
         "time": clock(action.leaves_s),

@@ -9,6 +9,7 @@ from typing import Final
 from babel.lists import format_list
 from flask import Flask
 
+from market.households.kinds import NAMES
 from market.portal import axes, charts, formats
 from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale, reworded
@@ -17,8 +18,9 @@ from market.portal.today import pledges
 from market.portal.today.ahead import cheap_periods
 from market.portal.today.battery import LEAST_W, BatteryNow, Does
 from market.portal.today.day_table import day_table, rest_of_use_w
+from market.portal.today.device_words import device_name
 from market.portal.today.figures import PowerNow, TodayPage
-from market.portal.today.why import action_because, device_name
+from market.portal.today.why import action_because
 
 SILENT_S: Final = 2 * 3600
 """Time without readings after which the page shows a warning, s."""
@@ -39,6 +41,7 @@ def speak(app: Flask) -> None:
     app.jinja_env.globals.update(
         {word.__name__: word for word in (*formats.WORDS, *pledges.WORDS, *sentences)}
     )
+    app.jinja_env.globals.update(DEVICE_NAMES=NAMES)
     app.jinja_env.globals.update(axes=axes, charts=charts, language=language, locale=locale, _=gettext)
     app.jinja_env.filters.update(translated=translated, reworded=reworded)
 

@@ -6,15 +6,15 @@ from typing import Final, cast
 
 from markupsafe import Markup
 
-from market.agents.plan.reasons import DeviceName
 from market.agents.ports import DeviceError
 from market.at_home.addon.remedies import STARTING, with_buttons
 from market.at_home.utility import NotAdmitted, PortalAway, WrongClock
 from market.devices.check_report import CheckStep
 from market.devices.home_assistant.setup import CUSTOM, OTHER_BATTERY, READ_ONLY, SetupChoice, SetupQuestion
+from market.households.kinds import DeviceName
 from market.portal.formats import power
 from market.portal.language import gettext, language
-from market.portal.today.why import device_name
+from market.portal.today.device_words import device_name
 from market.translation import translate
 from network.client import NotAnswered
 from wattloom.errors import WattloomError

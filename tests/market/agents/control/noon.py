@@ -3,7 +3,7 @@
 import numpy as np
 
 from market.agents.control.set_points import set_points
-from market.agents.plan.planning import SolvedPlan
+from market.agents.plan.solved_plan import SolvedPlan
 from market.agents.ports import Telemetry
 from market.homes.home import SlotTariff
 from market.households.devices import DeviceState

@@ -3,7 +3,7 @@
 from market.agents.control.targets import SlotTargets, targets_of
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
-from market.agents.plan.planning import SolvedPlan
+from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.households.household import Household

@@ -14,7 +14,7 @@ from market.agents.control.targets import targets_of
 from market.agents.forecast.community import UsualFlow, usual_flow_of
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
-from market.agents.plan.planning import SolvedPlan
+from market.agents.plan.solved_plan import SolvedPlan
 from market.agents.ports import Telemetry
 from market.homes.home import SlotTariff
 from market.households.devices import DeviceState

@@ -1,0 +1,1 @@
+"""What planning does differently for each kind of device; `planner` has the interface."""

@@ -1,0 +1,57 @@
+"""Planning for an electric car."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.agents.kinds.planner import KindPlanner, ModelSetting, SolvedDay
+from market.agents.plan.reasons import LEAST_KWH, Action, ActionReason
+from market.agents.plan.solved_plan import SolvedPlan
+from market.homes.home import Schedule
+from market.households.devices import Charger
+from market.households.household import Household
+from market.households.kinds import CAR
+from market.units import WH_PER_KWH, to_wh
+
+SAME_WH: Final = 10
+"""Differences between two plans up to this energy are rounding."""
+
+
+class CarPlanner(KindPlanner):
+    """Plans a car's charging, so that it has its energy when it leaves."""
+
+    kind = CAR
+
+    def model(self, household: Household, setting: ModelSetting) -> Charger | None:
+        """Return the charger's model, with the family's charging request."""
+        if (car := household.car) is None:
+            return None
+        return car.over(
+            setting.outlook,
+            setting.state,
+            household.car_wish,
+            free_kwh=setting.free_kwh,
+            dearest_per_kwh=setting.dearest_per_kwh,
+        )
+
+    def fill_plan(self, planned: SolvedPlan, schedule: Schedule, household: Household) -> None:  # noqa: ARG002
+        """Copy what the car has taken, and what it will lack."""
+        if (rows := schedule.devices.get(self.kind.name)) is not None:
+            planned.car_wh = to_wh(rows["level_kwh"]).tolist()
+            planned.car_lacks_wh = round(WH_PER_KWH * float(rows["short_kwh"].sum()))
+
+    def refine(self, action: Action, run: slice, day: SolvedDay) -> Action:
+        """Add the car's departure, and give it as the reason unless the car charges at the lowest price."""
+        if (car := day.household.car) is None:
+            return action
+        departures = car.expected_departures(day.outlook, day.state, day.household.car_wish)
+        leaves_s, reason, prices = int(departures[run.start]), action.reason, day.prices
+        if day.schedule.devices[self.kind.name]["short_kwh"][departures == leaves_s].sum() >= LEAST_KWH:
+            reason = ActionReason.TOO_LITTLE_TIME
+        elif reason is ActionReason.PRICE and not prices.max() > prices[run].max() == prices.min():
+            reason = ActionReason.DEADLINE
+        return replace(action, reason=reason, leaves_s=leaves_s)
+
+    def fares_as_well(self, household: Household, planned: SolvedPlan, other: SolvedPlan) -> bool:  # noqa: ARG002
+        """Tell whether the car lacks no more energy when it leaves."""
+        return planned.car_lacks_wh <= other.car_lacks_wh + SAME_WH

@@ -1,0 +1,54 @@
+"""Planning for a heat pump."""
+
+from typing import Final
+
+import numpy as np
+import numpy.typing as npt
+from msgspec.structs import replace
+
+from market.agents.kinds.planner import KindPlanner, ModelSetting, SolvedDay
+from market.agents.plan.reasons import ActionReason
+from market.agents.plan.solved_plan import SolvedPlan
+from market.homes.devices.hvac import Hvac
+from market.homes.home import Schedule
+from market.households.household import Household
+from market.households.kinds import HEAT_PUMP
+from market.units import to_wh
+
+SAME_K: Final = 0.02
+"""Temperatures that differ by less than this count as equal."""
+
+
+class HeatPumpPlanner(KindPlanner):
+    """Plans the rooms' temperature within the comfort band."""
+
+    kind = HEAT_PUMP
+    limit_reason = ActionReason.COMFORT
+
+    def model(self, household: Household, setting: ModelSetting) -> Hvac | None:
+        """Return the model of heat pump and house; None while nobody knows the weather."""
+        pump, outdoor_c = household.heat_pump, setting.outlook.outdoor_c
+        if pump is None or outdoor_c is None:
+            return None
+        return pump.over(outdoor_c, indoor_c=setting.state.indoor_c, dearest_per_kwh=setting.dearest_per_kwh)
+
+    def fill_plan(self, planned: SolvedPlan, schedule: Schedule, household: Household) -> None:
+        """Copy the temperatures and the heat pump's energy, and note the temperature that was assumed."""
+        name = self.kind.name
+        if name in schedule.devices:
+            planned.indoor_c = schedule.devices[name]["indoor_c"].round(3).tolist()
+            planned.heat_pump_wh = to_wh(schedule.net_demand_kwh[name]).tolist()
+        if household.heat_pump is not None and planned.start.indoor_c is None:
+            planned.start = replace(planned.start, indoor_c=household.heat_pump.low_c)
+
+    def is_at_limit(self, day: SolvedDay) -> npt.NDArray[np.bool_]:
+        """Return the slots in which the rooms are at the low end of the comfort band."""
+        return day.schedule.devices[self.kind.name]["off_preferred_k"] < SAME_K
+
+    def fares_as_well(self, household: Household, planned: SolvedPlan, other: SolvedPlan) -> bool:
+        """Tell whether the rooms are within the comfort band, or else no colder than in the other plan."""
+        if household.heat_pump is None or not planned.indoor_c or not other.indoor_c:
+            return True
+        return bool(
+            (np.minimum(other.indoor_c, household.heat_pump.low_c) - planned.indoor_c <= SAME_K).all()
+        )
