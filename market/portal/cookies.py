@@ -34,16 +34,15 @@ def cookie_value(plain: str) -> str:
 
 
 class _SessionsOfPort(SecureCookieSessionInterface):
-    """Also accepts a session under the plain name, if this portal has signed it."""
+    """Also accepts a session under the plain name, if this portal has signed it, until it changes."""
 
     def open_session(self, app: Flask, request: Request) -> SecureCookieSession | None:
-        if self.get_cookie_name(app) in request.cookies:
-            return super().open_session(app, request)
-        return self.session_class(self._plain_session(app, request))
+        plain = self._plain_session(app, request)
+        return self.session_class(plain) if plain else super().open_session(app, request)
 
     def save_session(self, app: Flask, session: SessionMixin, response: Response) -> None:
         super().save_session(app, session, response)
-        if session.modified and not session and self._plain_session(app, request):  # somebody signs out
+        if session.modified and self._plain_session(app, request):
             response.delete_cookie(SESSION)
 
     def _plain_session(self, app: Flask, request: Request) -> dict[str, object]:

@@ -39,7 +39,8 @@ def _record_of(name: str, required: Sequence[str], optional: Iterable[str]) -> t
 
 
 if TYPE_CHECKING:
-    NewCustomer = CustomerChange = msgspec.Struct
+    NewCustomer = msgspec.Struct
+    CustomerChange = msgspec.Struct
 else:
     NewCustomer = _record_of("NewCustomer", ("name", "meter"), (*HOME_COLUMNS[1:], "direction", *OF_CUSTOMER))
     CustomerChange = _record_of("CustomerChange", (), ("connection_kw", *OF_CUSTOMER))

@@ -27,7 +27,10 @@ def openapi() -> Response:
     views = current_app.view_functions
     rules = [each for each in current_app.url_map.iter_rules() if hasattr(views[each.endpoint], "operation")]
     stated: list[Operation] = [views[each.endpoint].operation for each in rules]  # type: ignore[union-attr]
-    kinds = [Problem, *(kind for each in stated for kind in (each.body, each.result) if _is_record(kind))]
+    kinds: list[type] = [
+        Problem,
+        *(kind for each in stated for kind in (each.body, each.result) if _is_record(kind)),
+    ]
     references, shared = schemas_of(kinds)
     schemas, paths = dict(zip(kinds, references, strict=True)), dict[str, dict[str, Any]]()
     for rule, each in zip(rules, stated, strict=True):

@@ -12,7 +12,7 @@ from market.office.customers import customers_in_file, homes_customers
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.office import (
     accounts,
     approvals,
@@ -41,7 +41,8 @@ from market.portal.office import (
     users,
 )
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
-from market.portal.people.access import require_office, sees_customer
+from market.portal.people.access import require_office
+from market.portal.people.permissions import CUSTOMER_DATA
 from market.town.records.points import MeteringPoint
 from network.client import ClientError
 from wattloom.errors import WattloomError
@@ -89,7 +90,7 @@ def _allow_uploads() -> None:
 @bp.app_template_global()
 def customer_name(home: str) -> str:
     """Return the name of a home's customer; empty if it has none, or the account may not see it."""
-    if not sees_customer():
+    if not CUSTOMER_DATA.is_met_by(the_account().permissions):
         return ""
     if "customers" not in g:
         try:

@@ -86,12 +86,6 @@ def link_or_text(text: str, endpoint: str, **values: Any) -> Markup:  # noqa: AN
     return Markup('<a href="{}">{}</a>').format(url_for(endpoint, **values), text)
 
 
-def require_staff() -> None:
-    """Refuse all but staff with a 403; for pages with customers' names, addresses or bank accounts."""
-    if the_account().role is not Role.STAFF:
-        abort(403)
-
-
 def sees_customer() -> bool:
     """Tell whether the account may see the name, address and bank account of its home's customer."""
     return the_account().role not in OFFICE or CUSTOMER_DATA.is_met_by(the_account().permissions)

@@ -69,6 +69,9 @@ def test_a_second_market_leaves_the_first_ones_cookie_alone_and_accepts_its_own_
     assert browser.get("/account.json").status_code == 200
     browser.post("/sign-out")
     assert browser.get("/account.json").status_code == 401
+    browser.post("/sign-in", data={"name": "carl", "password": PASSWORD})
+    browser.set_cookie("session", signed_in(app, portal, Role.AUDITOR).get_cookie("session").value)
+    assert browser.get("/account.json").json["account"]["name"] == "auditor", "as a script switches users"
 
 
 def test_every_page_links_the_legal_notices_that_are_set(town, portal, browser):
