@@ -14,7 +14,7 @@ from typing import NamedTuple
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tests.fixed_dates import REPAIR_SLEEP
+from tests.fixed_dates import STARTUP
 from wattloom.ports import free_ports
 
 ROOT = Path(__file__).parent.parent
@@ -54,7 +54,7 @@ def install_billing(folder, clock=None):
     words = [folder / "bin" / "python", "-E", "-m", "wattloom"]
     if clock is None:
         return words
-    (packages / "faketime.pth").write_text(REPAIR_SLEEP)
+    (packages / "wattloom.pth").write_text(f"{ROOT}\n{STARTUP}")
     return clock.command(*words)
 
 

@@ -14,8 +14,8 @@ from tests.needs import missing
 
 ROOT = Path(__file__).parent.parent
 
-REPAIR_SLEEP = "import threading, time; time.sleep = threading.Event().wait\n"
-"""Under libfaketime 0.9.10, Python's own `time.sleep` fails with EINVAL."""
+STARTUP = "import tests.under_faketime\n"
+"""The line that each program of a `FixedDay` must run first."""
 
 
 def faketime_environment():
@@ -41,7 +41,7 @@ class FixedDay:
     def call(self, function, *arguments):
         """Call a module's function with text arguments in a new process; it must not raise."""
         name = function.__name__
-        code = f"{REPAIR_SLEEP}import sys; from {function.__module__} import {name}; {name}(*sys.argv[1:])"
+        code = f"{STARTUP}import sys; from {function.__module__} import {name}; {name}(*sys.argv[1:])"
         command = self.command(sys.executable, "-c", code, *map(os.fspath, arguments))
         done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr[-5_000:]

@@ -3,17 +3,18 @@
 import os
 from datetime import date, datetime, timedelta, timezone
 
-from tests.fixed_dates import REPAIR_SLEEP, faketime_environment
+from tests.fixed_dates import faketime_environment
 
 ZONE, DAY, LAST = timezone(timedelta(hours=1)), timedelta(days=1), date(2025, 5, 31)
 
-COMMANDS = f"""{REPAIR_SLEEP}
-import shlex, sys
+COMMANDS = """
+import shlex, sys, threading, time
+time.sleep = threading.Event().wait
 from wattloom.cli import app
 for line in sys.argv[1:]:
     assert not app(shlex.split(line), standalone_mode=False)
 """
-"""Runs commands of `wattloom`, also under libfaketime."""
+"""Runs commands of `wattloom`. Under libfaketime 0.9.10, Python's own `time.sleep` fails with EINVAL."""
 
 
 class FakeClock:
