@@ -169,6 +169,7 @@ async def test_a_converted_market_has_no_root_key_and_still_manages_its_members(
         assert set((await renew_keys(town, endpoint)).values()) == {RenewalResult.RENEWED}
 
 
+@pytest.mark.long
 async def test_an_issuing_ca_is_renewed_with_the_root_whose_key_stays_outside(tmp_path):
     root = root_ca()
     async with network_market(tmp_path, root) as (town, endpoint, clock):
