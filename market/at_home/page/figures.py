@@ -10,6 +10,7 @@ from msgspec.structs import asdict, replace
 
 from market.agents.control.override import Button, Override
 from market.agents.pairing import SettledDay
+from market.agents.plan.reasons import Action
 from market.agents.ports import Telemetry
 from market.agents.saving import steering_nano
 from market.at_home.alone.saving import OwnSavings
@@ -119,17 +120,23 @@ def _overruled(figures: TodayPage, override: Override) -> TodayPage:
     """Leave out the part of the plan that a button voids. The battery's later levels are not known either."""
     is_pause = override.button is Button.PAUSE
     actions = [
-        each
+        _from(each, override.until_s) if is_pause or each.device == "battery" else each
         for each in figures.why.actions
-        if each.from_s >= override.until_s or not (is_pause or each.device == "battery")
     ]
     ahead = replace(figures.ahead, stored_wh=[], battery_from_grid_w=[])
     return replace(
         figures,
-        why=replace(figures.why, actions=actions),
+        why=replace(figures.why, actions=[each for each in actions if each.from_s < each.until_s]),
         curve=replace(figures.curve, planned_wh=[]),
         ahead=replace(ahead, car_from_grid_w=[]) if is_pause else ahead,
     )
+
+
+def _from(action: Action, from_s: int) -> Action:
+    """Return the part of an action from a time on, with its share of the energy."""
+    from_s = min(max(action.from_s, from_s), action.until_s)
+    share = (action.until_s - from_s) / (action.until_s - action.from_s)
+    return replace(action, from_s=from_s, energy_wh=round(action.energy_wh * share))
 
 
 def _moment(seen: Telemetry) -> PowerNow:

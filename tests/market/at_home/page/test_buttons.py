@@ -74,3 +74,10 @@ def test_a_button_that_reaches_into_a_promise_needs_a_confirmation(until, code):
     family.store.put_plans({"ours": replace(family.store.plans()["ours"], pledges=[pledge])})
     answer = family.browser().post(PATH, data={"button": "charge", "until": until})
     assert (answer.status_code, "promised the grid operator 1.0" in answer.text) == (code, code == 409)
+
+
+def test_the_rest_of_a_planned_period_is_still_listed_after_a_short_pause():
+    browser = Family().lived().browser()
+    browser.post(PATH, data={"button": "pause", "until": "13:00"})
+    [action] = browser.get("/today.json").json["why"]["actions"]
+    assert (action["from_s"], action["until_s"], action["energy_wh"]) == (at(13), at(14), 3_000)
