@@ -12,9 +12,12 @@ import numpy as np
 
 from market.homes.checks import FloatArray
 
-LOAD_SHARES: Final = np.array([0.55, 0.75, 0.87, 0.97, 1.08, 1.25, 1.53])
-SUN_SHARES: Final = np.array([1.4, 1.3, 1.2, 1.1, 0.95, 0.7, 0.35])
-"""Load and solar power of equally likely days, as shares of the forecast."""
+LOAD_SHARES: Final = np.array([0.35, 0.7, 0.87, 1.0, 1.1, 1.3, 1.65])
+SUN_SHARES: Final = np.array([1.65, 1.35, 1.2, 1.05, 0.9, 0.65, 0.3])
+"""Load and solar power of equally likely days, as shares of the forecast.
+
+The first is a bright day on which nobody is at home. It keeps a small discount from tempting the battery.
+"""
 
 SPREAD_EDGES: Final = 7
 """Number of values that are spread over the range of a home's prices. More cost time, and gain little."""

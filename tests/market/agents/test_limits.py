@@ -94,7 +94,7 @@ def test_the_rule_on_resale_holds_under_a_limit():
 
 
 def test_the_peak_rule_holds_back_charging_and_forces_nothing():
-    assert battery_w(course(), seen(0, grid_w=500.0), None) == 1_940
+    assert battery_w(course(), seen(0, grid_w=500.0), None) == 2_000
     assert battery_w(limited(course(), 1_500, groups=0), seen(0, grid_w=500.0), None) == 1_000
     assert battery_w(limited(course(), 1_500, groups=0), seen(2_000, grid_w=3_000.0), None) == 0
 

@@ -18,7 +18,7 @@ NOTHING = np.zeros(4, dtype=np.int64)
 def course(home=HOME, *, own_sun_wh=0, shared=0.19, may_resell=True, **planned):
     """The home needs 1 kWh in each of the two dear hours.
 
-    As it may need more or less, it pays to buy 1,940 Wh for them, and to keep 2,160 Wh.
+    As it may need more, it pays to keep 2.2 kWh for them.
     """
     plan = SolvedPlan(
         start=DeviceState(own_sun_wh=own_sun_wh), **{"beyond_wh": [0] * 4, "stored_wh": []} | planned

@@ -17,14 +17,14 @@ SHORT, LONG = Signal(at_s=0, share=-1), Signal(at_s=0, share=1)
 
 
 def test_a_battery_gives_neighbours_only_what_its_home_will_not_need_at_a_higher_price():
-    assert battery_w(course(), seen(3_500), SHORT) == pytest.approx(-1_340)
-    assert battery_w(course(), seen(3_500), Signal(at_s=0, share=-0.2)) == pytest.approx(-268)
+    assert battery_w(course(), seen(3_500), SHORT) == pytest.approx(-1_300)
+    assert battery_w(course(), seen(3_500), Signal(at_s=0, share=-0.2)) == pytest.approx(-260)
     assert battery_w(course(), seen(2_000), SHORT) is None
 
 
 def test_a_battery_offers_nothing_at_a_price_that_does_not_pay():
     dear = replace(HOME, battery=replace(HOME.battery, wear_per_kwh=0.13))
-    assert report_of(course(dear, shared=0.10), seen(0)).more_w == 1_500
+    assert report_of(course(dear, shared=0.10), seen(0)).more_w == 1_400
     assert report_of(course(dear, shared=0.19), seen(0)).more_w == 0
 
 
@@ -49,12 +49,12 @@ def test_a_battery_with_a_budget_of_writes_follows_the_slots_mean_unless_a_limit
 def test_without_a_fresh_signal_a_home_looks_after_itself():
     stale = Signal(at_s=-FRESH_S - 1, share=-1)
     assert [battery_w(course(), seen(5_000), each) for each in (None, stale)] == [None, None]
-    assert battery_w(course(), seen(500), None) == pytest.approx(1_440)  # it buys for the evening
+    assert battery_w(course(), seen(500), None) == pytest.approx(1_500)  # it buys for the evening
 
 
 def test_a_report_leaves_out_what_the_battery_does():
     reports = {report_of(course(), seen(3_500, grid_w=300 + w, battery_w=w)) for w in (-1_000.0, 0.0, 900.0)}
-    assert reports == {BalanceReport(draw_w=0, less_w=1_040, more_w=0)}
+    assert reports == {BalanceReport(draw_w=0, less_w=1_000, more_w=0)}
 
 
 def test_an_old_course_and_a_battery_that_a_person_steers_get_no_set_point():
