@@ -22,7 +22,7 @@ import typer
 from market.agents.agent import Agent
 from market.agents.batch import AHEAD_S, close_slots, live_through, observe, plan_slot
 from market.agents.forecast.outlook import forecast_homes
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
@@ -112,7 +112,9 @@ def running_emhass(python: Path, slot_s: int) -> Iterator[Planner]:
         yield ask
 
 
-def steer_by_agent(ledger: Alone, around: Surroundings, slots: range, result: Result) -> list[dict[str, Any]]:
+def steer_by_agent(
+    ledger: StandaloneLedger, around: Surroundings, slots: range, result: Result
+) -> list[dict[str, Any]]:
     """Let the agent watch the days before `slots`, and steer in `slots`; return the inputs of each plan."""
     devices = SimulatedDevices(HOME, around, state=START, at_s=around.starts.start)
     agent, slot_s = Agent(HOME, ledger, MemoryStore([HOME]), devices), slots.step
@@ -243,7 +245,7 @@ def main(
                         )
                     sun_wh = to_wh(home.pv_kwh * roof_kw / home.pv_kw)
                     around = Surroundings(starts, measured.zone, to_wh(home.load_kwh), sun_wh)
-                    ledger = Alone(SlotCalendar(measured.zone, SLOT_S), tariff)
+                    ledger = StandaloneLedger(SlotCalendar(measured.zone, SLOT_S), tariff)
                     inputs = steer_by_agent(ledger, around, slots, results[AGENT])
                     for way in others:
                         net_wh, devices = steer_by_emhass(way, plan, around, slots, inputs, results[way])

@@ -31,7 +31,7 @@ from market.agents.control.balance import BalanceAggregator
 from market.agents.forecast.community import UsualFlow, past_days, usual_flow_of
 from market.agents.forecast.outlook import day_problems
 from market.agents.grid.envelopes import Envelopes, envelopes_of
-from market.agents.ledger import Alone, shared_prices_of
+from market.agents.ledger import StandaloneLedger, shared_prices_of
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
@@ -59,7 +59,7 @@ RESTLESS_SHAPES: Final = (2.0, 16.0)
 
 
 @dataclass(slots=True)
-class Sessions(Alone):
+class Sessions(StandaloneLedger):
     """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and the period that has its price.
 
     Attributes
@@ -196,7 +196,7 @@ class TownInMemory:
         known = {} if alone_as is None else alone_as.store.readings(0, 2**62, source=Source.ALONE)
         for start_s, told in known.items():
             self.store.put_readings(start_s, told, source=Source.ALONE)
-        first, alone = self.replayed.first, Alone(self.ledger.calendar, self.ledger.tariff)
+        first, alone = self.replayed.first, StandaloneLedger(self.ledger.calendar, self.ledger.tariff)
         observe(self.agents, self.replayed.start_s)
         asyncio.run(self._live(first - timedelta(days=1)))
         for days in by_month(first, self.replayed.days):

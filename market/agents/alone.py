@@ -11,7 +11,7 @@ from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.forecast.forecasts import HISTORY_DAYS
 from market.agents.forecast.history import state_before
 from market.agents.forecast.outlook import TOGETHER
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.saving import day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Store
@@ -21,7 +21,7 @@ from market.households.readings import Source
 from wattloom.processes import check_stop
 
 
-def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
+def relive_alone(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, day: date) -> None:
     """Simulate a past day of homes alone, and store the result as readings of `Source.ALONE`.
 
     Homes with nothing to steer are left out, and so are those with gaps in the day's telemetry.
@@ -32,7 +32,7 @@ def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: d
         _relive(flexible[first : first + TOGETHER], ledger, store, day)
 
 
-def _relive(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
+def _relive(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, day: date) -> None:
     calendar = ledger.calendar
     slots = calendar.slots_of(day)
     lived = {each.home: reading for each in homes if (reading := day_of(each, store, slots, Source.LIVE))}
@@ -61,7 +61,9 @@ def _relive(homes: Sequence[Household], ledger: Alone, store: Store, day: date) 
     store.put_readings(slots.start, found.get(slots.start, {}), source=Source.ALONE)
 
 
-def state_at_midnight(home: Household, store: Store, ledger: Alone, day: date, source: Source) -> DeviceState:
+def state_at_midnight(
+    home: Household, store: Store, ledger: StandaloneLedger, day: date, source: Source
+) -> DeviceState:
     """Return a home's device state at the start of a day, from `source` or else from its live readings."""
     before = ledger.calendar.slots_of(day - timedelta(days=1))
     days = store.readings(before.start, before.start + 1, source=source, home=home.home)

@@ -172,7 +172,7 @@ def tariffs_of(tariff: Tariff, homes: Sequence[Household], starts: range) -> lis
 
 
 @dataclass(slots=True)
-class Alone:
+class StandaloneLedger:
     """A `Ledger` port for a home without a community: a tariff, but no trades, plans or limits."""
 
     calendar: SlotCalendar

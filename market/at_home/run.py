@@ -17,7 +17,7 @@ from market.agents.control.balance import BalanceAnswer
 from market.agents.forecast.community import KnownFlow
 from market.agents.grid.envelopes import KnownLimits
 from market.agents.grid.services import OwnServices, note_skipped
-from market.agents.ledger import Alone, OwnLedger, exchange_over
+from market.agents.ledger import OwnLedger, StandaloneLedger, exchange_over
 from market.agents.private.trader import STEP_S
 from market.at_home.alone.process import AloneProcess, OwnSite
 from market.at_home.balance_link import BALANCE_S, BalanceLink
@@ -101,7 +101,7 @@ class HomeProcess(AgentProcess[MarketLink]):
         if day != self._simulated_day:
             self._simulated_day, start_s = day, calendar.slots_of(day).start
             if not link.store.readings(start_s, start_s + 1, source=Source.ALONE):
-                alone = Alone(calendar, link.tariff, link.facts.battery_resale)
+                alone = StandaloneLedger(calendar, link.tariff, link.facts.battery_resale)
                 relive_alone([link.store.known], alone, link.store, day)
 
     async def _follow_balance(self) -> None:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from market.agents.alone import state_at_midnight
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.saving import day_alone, day_of
 from market.agents.simulated import Surroundings
 from market.agents.store import Store
@@ -145,7 +145,7 @@ LEAST_SAVING = 0.01
 
 async def result_of(market: Market, first: date, days: int) -> TownResult:
     """Read homes' bills of some days, and compute their baselines."""
-    ledger, months = Alone(market.settings.calendar, market.tariff), []
+    ledger, months = StandaloneLedger(market.settings.calendar, market.tariff), []
     for month in by_month(first, days):
         statements = market.records.statements(
             market.slots_of(month[0]).start, market.slots_of(month[-1]).stop
@@ -174,7 +174,7 @@ class _Day(NamedTuple):
 
 def month_result(
     homes: Sequence[Household],
-    ledger: Alone,
+    ledger: StandaloneLedger,
     store: Store,
     days: Sequence[date],
     billed: Sequence[BilledPeriod],
@@ -232,7 +232,7 @@ def _day(home: Household, store: Store, slots: range, bill: BilledPeriod | None)
     return _Day(lived, found.metered_wh, found.real_wear_nano / NANO, found.wear_nano / NANO)
 
 
-def _around(days: Sequence[_Day], slots: range, ledger: Alone) -> Surroundings:
+def _around(days: Sequence[_Day], slots: range, ledger: StandaloneLedger) -> Surroundings:
     outdoor_c = [each for day in days for each in day.lived.outdoor_c]
     return Surroundings(
         slots,
@@ -244,7 +244,7 @@ def _around(days: Sequence[_Day], slots: range, ledger: Alone) -> Surroundings:
 
 
 def _by_sharing(
-    ledger: Alone,
+    ledger: StandaloneLedger,
     spans: Sequence[range],
     bills: Sequence[dict[int, BilledPeriod]],
     rows: Sequence[Sequence[_Day]],

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from chaincode.api.context import MarketClock
 from market.agents.agent import Agent
 from market.agents.forecast.history import expected_of
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.at_home.alone.prices import HomePrices
 from market.at_home.alone.saving import SavingsBook
 from market.at_home.alone.tariff import OwnFacts
@@ -86,8 +86,8 @@ class AloneProcess(AgentProcess[OwnSite]):
         self._savings = SavingsBook(site.store, site.facts.calendar, site.tariff)
         self._estimated_on = date.min
 
-    def _ledger(self) -> Alone:
-        return Alone(self._link.facts.calendar, self._link.tariff)
+    def _ledger(self) -> StandaloneLedger:
+        return StandaloneLedger(self._link.facts.calendar, self._link.tariff)
 
     def _other_jobs(self) -> list[Awaitable[object]]:
         return [self._jobs.repeat("prices", self._fetch_prices, PRICES_S)]

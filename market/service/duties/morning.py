@@ -8,7 +8,7 @@ from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
 from market.agents.alone import relive_alone
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.billing.bills.key import CORRECT_S
 from market.billing.invoicing.months import name_days
 from market.holds.declarations import PrivateTrade
@@ -99,7 +99,7 @@ async def _estimate_savings(morning: Morning) -> None:
     """Simulate yesterday without the community, for each hosted home whose devices it may have affected."""
     market, day = morning.market, morning.yesterday
     affected = [each for each in market.homes if is_coordinated(market, each, day)]
-    ledger = Alone(market.settings.calendar, market.tariff)
+    ledger = StandaloneLedger(market.settings.calendar, market.tariff)
     try:
         await asyncio.to_thread(relive_alone, affected, ledger, market.records, day)
     except WattloomError as error:  # a missing estimate must not block the bills

@@ -6,7 +6,7 @@ import pytest
 
 from market.agents.agent import Agent
 from market.agents.forecast.history import recent_days, state_before
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
 from market.households.devices import HeatPump, HomeCar
@@ -34,7 +34,7 @@ def at(hour):
 @pytest.fixture
 def ledger(tmp_path):
     (tmp_path / "tariff.yaml").write_text(TARIFF)  # 20 cents, and 35 from 16:00 to 21:00
-    return Alone(CALENDAR, read_tariff(tmp_path / "tariff.yaml"))
+    return StandaloneLedger(CALENDAR, read_tariff(tmp_path / "tariff.yaml"))
 
 
 def store_of(home):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, plan_slot, steer, step
 from market.agents.forecast.history import recent_days, state_before
-from market.agents.ledger import Alone, OwnLedger
+from market.agents.ledger import OwnLedger, StandaloneLedger
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore
@@ -153,7 +153,7 @@ async def test_a_home_is_steered_without_its_ledger_but_not_without_prices(ledge
     def fail(*_):
         raise error
 
-    broken = type("Broken", (Alone,), {call: fail})(ledger.calendar, ledger.tariff)
+    broken = type("Broken", (StandaloneLedger,), {call: fail})(ledger.calendar, ledger.tariff)
     agent = started(broken, store_of(DRIVER), 18)
     await step([agent], at(18))
     assert [(each.kind, str(error) in each.sentence) for each in agent.faults] == [(kind, True)]

@@ -16,7 +16,7 @@ from market.agents import batch
 from market.agents.agent import Agent
 from market.agents.alone import relive_alone
 from market.agents.forecast.outlook import day_problems
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.communities.synthetic import synthetic_community
 from market.coordination.homes import run_in_process
 from market.homes.many_homes import ManyHomes
@@ -117,7 +117,7 @@ def street(tmp_path_factory):
         Household(home="gone", meter="AT4", until=OPENS, wants_erasure=True),
     )
     town = make_town(tmp_path_factory.mktemp("street") / "town", homes)
-    ledger = Alone(town.settings.calendar, town.tariff())
+    ledger = StandaloneLedger(town.settings.calendar, town.tariff())
     with closing(town.records()) as records:
         yield SimpleNamespace(
             town=town,

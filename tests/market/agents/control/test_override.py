@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.control.override import Button, Override, overridden
 from market.agents.control.targets import PowerBounds, SlotTargets
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.agents.store import MemoryStore, Plan
 from market.devices.guard import Guard
@@ -65,7 +65,7 @@ def test_a_pause_releases_all_devices_unless_they_would_break_the_limit(targets,
 def test_a_button_passes_the_guard_and_ends_at_a_fault_and_at_its_time():
     home, link = replace(HOME, car=None), Mock(spec=["read", "apply", "release"])
     guard = Guard(link, home, zone=UTC)
-    agent = Agent(home, Alone(SlotCalendar(UTC, 900), None), MemoryStore([home]), guard)
+    agent = Agent(home, StandaloneLedger(SlotCalendar(UTC, 900), None), MemoryStore([home]), guard)
     agent.plan = Plan(from_s=0, net_wh=[], stored_wh=[], course=TARGETS)
     agent.override = Override(button=Button.CHARGE, from_s=0, until_s=600)
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.control.risk import levels_at_mean_value
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
 from market.at_home.alone.tariff import OwnTariff, PricePeriod
@@ -41,7 +41,7 @@ STREET = [generated(seed, *sizes) for seed, sizes in enumerate([(0, 12), (3, 6),
 def gains_eur(own, street, home=HOME):
     """Return by how much each home pays less with its agent, with wear and with what is left at the end."""
     tariff, homes = own.as_tariff(), [replace(home, home=f"home{at}") for at in range(len(street))]
-    ledger, store = Alone(SlotCalendar(UTC, 3_600), tariff), MemoryStore(homes)
+    ledger, store = StandaloneLedger(SlotCalendar(UTC, 3_600), tariff), MemoryStore(homes)
     steered, alone = ([SimulatedDevices(home, each, at_s=MONDAY_S) for each in street] for _ in range(2))
     agents = [Agent(each, ledger, store, devices) for each, devices in zip(homes, steered, strict=True)]
     prices, cents = tariff.prices(STARTS), np.zeros((2, len(street)))

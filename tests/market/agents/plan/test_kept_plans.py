@@ -13,7 +13,7 @@ from market.agents.batch import begin_slot, close_slots, live_through, observe, 
 from market.agents.forecast import outlook
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.grid.envelopes import Envelopes
-from market.agents.ledger import Alone, Exchange
+from market.agents.ledger import Exchange, StandaloneLedger
 from market.agents.plan import kept_plans
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
@@ -38,7 +38,7 @@ EVE = Household(home="eve", meter="3")
 @pytest.fixture
 def ledger(tmp_path):
     (tmp_path / "tariff.yaml").write_text(TARIFF)  # 20 cents, and 35 from 16:00 to 21:00
-    return Alone(CALENDAR, read_tariff(tmp_path / "tariff.yaml"))
+    return StandaloneLedger(CALENDAR, read_tariff(tmp_path / "tariff.yaml"))
 
 
 def store_of(*homes):

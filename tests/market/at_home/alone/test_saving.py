@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.batch import close_slots, live_through, observe, plan_slot
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.ports import Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
@@ -126,7 +126,7 @@ def test_a_new_home_leaves_its_battery_to_the_inverter_until_it_has_seen_a_whole
 
     devices = SimulatedDevices(home, around, state=DeviceState(), at_s=slots.start)
     agent, steered_s = (
-        LearningAgent(home, Alone(CALENDAR, FIXED.as_tariff()), MemoryStore([home]), devices),
+        LearningAgent(home, StandaloneLedger(CALENDAR, FIXED.as_tariff()), MemoryStore([home]), devices),
         [],
     )
     observe([agent], slots.start)
@@ -145,7 +145,7 @@ def test_the_car_of_a_new_home_takes_spare_sun_but_does_not_empty_the_battery(su
     powers = {"grid_w": 0, "sun_w": sun_w, "battery_w": battery_w, "car_w": 4_000}
     seen = Telemetry(at_s=at_s, stored_wh=5_000, car_is_plugged_in=True, **powers)
     devices = Mock(["read", "apply"], read=lambda _at_s: seen)
-    agent = LearningAgent(home, Alone(CALENDAR, TARIFF), MemoryStore([home]), devices)
+    agent = LearningAgent(home, StandaloneLedger(CALENDAR, TARIFF), MemoryStore([home]), devices)
     observe([agent], at_s)
     plan_slot([agent], at_s)
     agent.steer(at_s)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.batch import step
-from market.agents.ledger import Alone
+from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.page.status import SessionDay
@@ -234,7 +234,7 @@ async def test_a_real_agent_obeys_the_wishes_of_the_page(tmp_path):
     family.at_s, starts = at(18), range(at(0), at(0) + 2 * 86_400, 3600)
     around = Surroundings(starts, CALENDAR.zone, [500] * 48, [0] * 48)
     devices = SimulatedDevices(family.household, around, at_s=family.at_s)
-    agent = Agent(family.household, Alone(CALENDAR, family.tariff), family.store, devices)
+    agent = Agent(family.household, StandaloneLedger(CALENDAR, family.tariff), family.store, devices)
 
     async def after(**form):
         family.browser().post("/today/car", data=form)
