@@ -4,11 +4,11 @@ import shutil
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Container, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass
 from functools import cached_property
 from types import MappingProxyType
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from chaincode.api.context import MarketClock
 from chaincode.api.errors import ChaincodeError
@@ -23,11 +23,15 @@ from network.application.rules import RuleBook
 from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet
 from network.proofs import public_genesis
+from network.signing import ValidatorHealth
 from network.state.errors import HeightUnavailable, KeyAbsent
 from network.state.store import Store
 from network.transactions import MAX_VALIDITY_S, SignedTransaction, ValidityTooFar
 from network.wire import gateway_pb2, ledger_pb2
 from wattloom.errors import WattloomError
+
+if TYPE_CHECKING:
+    from prometheus_client.registry import Collector
 
 HEARTBEAT_S = 300
 """An idle ledger makes an empty block at this interval, s, to show that the validators are running."""
@@ -145,6 +149,10 @@ class Engine(ABC):
     name: ClassVar[str]
     node_name = ""
     """The name of a network's node."""
+    validator_health: Sequence[ValidatorHealth] = ()
+    """The validators as a network's node saw them a few seconds ago."""
+    collectors: Sequence["Collector"] = ()
+    """Further metrics, which the gateway serves with its own."""
 
     def __init__(self, application: Application, store: Store, genesis: Genesis) -> None:
         self.chain_id = genesis.chain_id
@@ -200,7 +208,10 @@ class Engine(ABC):
     def node(self) -> gateway_pb2.Node:
         """Describe this node to a member."""
         total, _, free = shutil.disk_usage(self._store.path)
-        return gateway_pb2.Node(name=self.node_name, disk_free_bytes=free, disk_total_bytes=total)
+        validators = [gateway_pb2.ValidatorHealth(**asdict(each)) for each in self.validator_health]
+        return gateway_pb2.Node(
+            name=self.node_name, disk_free_bytes=free, disk_total_bytes=total, validators=validators
+        )
 
     def market_clock(self) -> MarketClock | None:
         """Return the adjustable clock of a test ledger; None if contracts use real time."""
@@ -315,6 +326,10 @@ class Engine(ABC):
         for each in self.validators(height).validators:
             answer.validators.add(public_key=each.public_key, power=each.power)
         return answer
+
+    def snapshot_signers(self) -> gateway_pb2.SignersResponse:
+        """Like `signers`, for the newest snapshot that a node can start from; empty if there is none."""
+        return gateway_pb2.SignersResponse()
 
     @cached_property
     def _public_genesis(self) -> bytes:

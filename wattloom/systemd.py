@@ -66,6 +66,7 @@ class Unit:
         starting it over and over would hide that
     final_exit_code : an exit code after which starting again would not help
     compiles : it keeps the compiled home solver, in a cache folder that systemd makes
+    system_calls : further system calls that it may make
     daily_at : times of day, HH:MM, at which a timer runs it once; empty: it runs all the time
     """
 
@@ -78,6 +79,7 @@ class Unit:
     gives_up: bool = False
     final_exit_code: int | None = None
     compiles: bool = False
+    system_calls: Sequence[str] = ()
     daily_at: Sequence[str] = ()
 
     def files(self) -> dict[str, str]:
@@ -112,6 +114,7 @@ class Unit:
             *(cache if self.compiles else ()),
             "",
             *RESTRICTIONS.splitlines(),
+            *(f"SystemCallFilter={name}" for name in self.system_calls),
             *(() if self.daily_at else ("", "[Install]", "WantedBy=multi-user.target")),
         )
 

@@ -86,4 +86,48 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: the node at a waits in vain for a block
-              description: It is cut off, or a third of the validators or more are down. Run `wattloom network status`.
+              description: Run `wattloom network status` on its machine, which names the cause.
+
+  - name: a node without a market names a missing validator, a lost link and a certificate that ends
+    interval: 1m
+    input_series:
+      - {series: 'wattloom_validator_signs{instance="a", node="north-1"}', values: 1x20}
+      - {series: 'wattloom_validator_signs{instance="a", node="east-1"}', values: 1x20}
+      - {series: 'wattloom_validator_signs{instance="a", node="south-1"}', values: 1x20}
+      - {series: 'wattloom_validator_signs{instance="a", node="west-1"}', values: 0x20}
+      - {series: 'wattloom_validators_spare{instance="a"}', values: 0x20}
+      - {series: 'wattloom_validator_signs{instance="trial", node="only-1"}', values: 1x20}
+      - {series: 'wattloom_validators_spare{instance="trial"}', values: 0x20}
+      - {series: 'wattloom_peer_connected{instance="a", node="east-1"}', values: 1x20}
+      - {series: 'wattloom_peer_connected{instance="a", node="west-1"}', values: 0x20}
+      - {series: 'wattloom_certificate_end_seconds{instance="a", certificate="soon"}', values: 2505600x20}
+      - {series: 'wattloom_certificate_end_seconds{instance="a", certificate="later"}', values: 2678400x20}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: WattloomValidatorDoesNotSign
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, node: west-1}
+            exp_annotations:
+              summary: west-1 does not sign, as seen from a
+              description: Ask its organisation to run `wattloom network status`.
+      - eval_time: 16m
+        alertname: WattloomNoSpareValidator
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: 3 of 4 sign; one more failure stops the ledger
+              description: Do not restart a validator now. `wattloom network status` names the missing ones.
+      - eval_time: 6m
+        alertname: WattloomPeerMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, node: west-1}
+            exp_annotations:
+              summary: the node at a does not hear from west-1
+              description: Run `wattloom network status` on its machine, which names the cause.
+      - eval_time: 6m
+        alertname: WattloomCertificateEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, certificate: soon}
+            exp_annotations:
+              summary: soon has less than 30 days left
+              description: Run `wattloom network status` on the machine of a, which names the remedy.

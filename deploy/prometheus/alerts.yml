@@ -51,4 +51,43 @@ groups:
           severity: critical
         annotations:
           summary: "the node at {{ $labels.instance }} waits in vain for a block"
-          description: It is cut off, or a third of the validators or more are down. Run `wattloom network status`.
+          description: Run `wattloom network status` on its machine, which names the cause.
+
+      - alert: WattloomValidatorDoesNotSign
+        expr: wattloom_validator_signs == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} does not sign, as seen from {{ $labels.instance }}"
+          description: Ask its organisation to run `wattloom network status`.
+
+      - alert: WattloomNoSpareValidator
+        expr: wattloom_validators_spare == 0 and on (instance) wattloom_validator_signs == 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ printf "sum(wattloom_validator_signs{instance=%q})" $labels.instance | query | first | value }} of
+            {{ printf "count(wattloom_validator_signs{instance=%q})" $labels.instance | query | first | value }} sign;
+            one more failure stops the ledger
+          description: Do not restart a validator now. `wattloom network status` names the missing ones.
+
+      - alert: WattloomPeerMissing
+        expr: wattloom_peer_connected == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the node at {{ $labels.instance }} does not hear from {{ $labels.node }}"
+          description: Run `wattloom network status` on its machine, which names the cause.
+
+      - alert: WattloomCertificateEnds
+        expr: wattloom_certificate_end_seconds - time() < 30 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.certificate }} has less than 30 days left"
+          description: Run `wattloom network status` on the machine of {{ $labels.instance }}, which names the remedy.

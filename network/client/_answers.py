@@ -14,6 +14,7 @@ from network.chain.header import Header
 from network.chain.validators import Commit, ValidatorSet
 from network.chain.verify import verify_commit
 from network.client.errors import ProofRefused, Refused, ReleaseTooOld, UnexpectedAnswer
+from network.signing import ValidatorHealth
 from network.state.buckets import verify_state_proof
 from network.wire import cometbft_pb2
 from network.wire import gateway_pb2 as wire
@@ -191,6 +192,15 @@ class NodeDescription:
     disk_total_bytes: int
     programs: tuple[Program, ...] = ()
     activity: Activity | None = None
+    validators: tuple[ValidatorHealth, ...] = ()
+
+
+def read_validator_health(found: wire.ValidatorHealth) -> ValidatorHealth:
+    """Convert a node's report on one validator."""
+    quiet_s = found.quiet_s if found.HasField("quiet_s") else None
+    return ValidatorHealth(
+        found.node, found.organisation, found.signs, found.last_signed_height, found.last_signed_s, quiet_s
+    )
 
 
 def read_result(data: bytes, kind: type[T], *, tx_id: str = "") -> T:

@@ -56,6 +56,19 @@ def read_commit(steps: ClientSteps, height: int) -> Steps[Commit]:
     return Commit.decode((yield from _signers(steps, height)).commit)
 
 
+def read_snapshot_headers(steps: ClientSteps) -> Steps[tuple[StateProof, bytes] | None]:
+    """Fetch a proof of the header of the gateway's newest snapshot, and its node's answers for state sync."""
+    request = partial(wire.SignersRequest, of_snapshot=True)
+    found = yield from steps.read("Signers", request, wire.SignersResponse)
+    if not found.header:
+        return None
+    try:
+        lineage = yield from _lineage(steps, Header.decode(found.header), None)
+    except ChainError as error:
+        raise ProofRefused(str(error)) from error
+    return StateProof(lineage=lineage, signed=_signed(found), values=[]), found.snapshot_headers
+
+
 def _provable_height(steps: ClientSteps) -> Steps[int]:
     """Return the height before the last block; on a new ledger, wait for the second block.
 

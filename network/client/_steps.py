@@ -354,8 +354,9 @@ class ClientSteps:
             for each in found.programs
         )
         node, activity = found.node, records.read_activity(found)
+        validators = tuple(map(records.read_validator_health, node.validators))
         return records.NodeDescription(
-            node.name, node.disk_free_bytes, node.disk_total_bytes, programs, activity
+            node.name, node.disk_free_bytes, node.disk_total_bytes, programs, activity, validators
         )
 
     def declare(self, name: str) -> Steps[Description]:

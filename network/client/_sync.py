@@ -13,7 +13,7 @@ from network.chain.validators import Commit, ValidatorSet
 from network.client import _answers
 from network.client._answers import Description, Event, LedgerBlock, ProvenValue, Receipt, TransactionStatus
 from network.client._failover import CLOSED, FOREIGN, OPTIONS, Failure, RetryBudget, Route, failure_of
-from network.client._proofs import prove_state, read_commit
+from network.client._proofs import prove_state, read_commit, read_snapshot_headers
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
 from network.client._streams import BlockCursor, Cursor, EventCursor, pause_after
 from network.client._submitter import WHILE_BUSY, Submitter
@@ -191,6 +191,13 @@ class Client:
     def commit(self, height: int) -> Commit:
         """Return the votes for a block as the gateway reports them; raise as `prove_state` does."""
         return self._run(read_commit(self._steps, height))
+
+    def snapshot_headers(self) -> tuple[StateProof, bytes] | None:
+        """Return what a new node needs for the gateway's newest snapshot, or None if there is no snapshot.
+
+        Verify the proof against a trusted genesis before you trust its header. Raises as `prove_state` does.
+        """
+        return self._run(read_snapshot_headers(self._steps))
 
     def events(
         self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""

@@ -18,10 +18,11 @@ from network.chain.validators import Flag, ValidatorSet
 from network.cometbft.chain_reader import ChainReader
 from network.cometbft.rest import Rest
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
+from network.cometbft.snapshot_headers import HEADERS_AFTER, collect_headers
 from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
 from network.state.store import Store
 from network.transactions import SignedTransaction
-from network.wire import ledger_pb2
+from network.wire import gateway_pb2, ledger_pb2
 from wattloom.logs import log
 
 OUTBOX_LIMIT = 10_000
@@ -176,7 +177,9 @@ class CometEngine(Engine):
     ) -> None:
         super().__init__(application, store, genesis)
         self._outbox = Outbox(RpcClient(rpc_address), block_time_s=lambda: self.latest()[1])
-        self._chain = ChainReader(RpcClient(rpc_address))
+        self._rpc = RpcClient(rpc_address)
+        self._chain = ChainReader(self._rpc)
+        self.snapshot_heights: Callable[[], Iterable[int]] = tuple
         self.rest = Rest(application, RpcClient(rpc_address), peers=peers, has_unsettled=self._outbox.remind)
         application.rested_until_s = self.rest.rested_until_s
         self.rest.start()
@@ -263,6 +266,20 @@ class CometEngine(Engine):
                 return self._chain.validators(height)
         except HeightMissing as error:
             raise ProofUnavailable(reason=str(error)) from error
+
+    def snapshot_signers(self) -> gateway_pb2.SignersResponse:
+        """Like `signers`, for the newest snapshot that a node can start from; empty if there is none."""
+        newest = self.latest()[0] - HEADERS_AFTER
+        height = max((each for each in self.snapshot_heights() if each <= newest), default=0)
+        if not height:
+            return gateway_pb2.SignersResponse()
+        answer = self.signers(height)
+        try:
+            with _node_must_answer():
+                answer.snapshot_headers = collect_headers(self._rpc, height)
+        except RpcError as error:
+            raise ProofUnavailable(reason=str(error)) from error
+        return answer
 
     def _decided_blocks(self, first: int, last: int) -> Iterator[tuple[DecidedBlock, bytes]]:
         try:

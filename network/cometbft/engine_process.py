@@ -5,6 +5,7 @@ engine never rewrites, are linked there, and its other files, which are small, a
 """
 
 import fcntl
+import os
 import shutil
 import subprocess
 import threading
@@ -65,7 +66,10 @@ class EngineProcess:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
+            # Go listens with Multipath TCP by default, whose sockets refuse the option of `socket_timeouts`.
+            env=os.environ | {"GODEBUG": f"multipathtcp=0,{os.environ.get('GODEBUG', '')}"},
         )
+        self.pid = self._process.pid
         self._thread = threading.Thread(target=self._listen, name="engine-log", daemon=True)
         self._thread.start()
 

@@ -11,6 +11,7 @@ from network.chain.genesis import Genesis
 from network.cometbft.adapter import LedgerApplication
 from network.cometbft.rest import Rest
 from network.cometbft.snapshot_form import SnapshotInfo
+from network.cometbft.snapshot_headers import HEADERS_AFTER
 from network.cometbft.snapshots import Snapshots
 from network.engine import NewBlock
 from network.state.store import Store
@@ -88,10 +89,6 @@ def prune(batch: Batch, below: int, *, before_s: int | None = None) -> int:
     prune_records(batch, below, before_s=before_s)
     oldest = oldest_height(batch)
     return below if oldest is None else min(below, oldest // STRIDE * STRIDE)
-
-
-HEADERS_AFTER = 2
-"""A joining node needs this many later headers to verify a snapshot, or it rejects it permanently."""
 
 
 class NodeApplication(SnapshotCalls, LedgerApplication):

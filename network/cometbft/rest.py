@@ -77,7 +77,7 @@ class Rest:
     ) -> None:
         self.arrivals = Arrivals(clock)
         self._application, self._rpc, self._clock = application, rpc, clock
-        self._peer_ids = {peer.partition("@")[0] for peer in peers}
+        self.expect_peers(peers)
         self._has_unsettled = has_unsettled
         self._connected: set[str] | None = None  # None until the engine takes part in consensus
         self._signs = False
@@ -87,6 +87,10 @@ class Rest:
         self._turn = threading.Lock()
         self._news, self._stopped = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="rest", daemon=True)
+
+    def expect_peers(self, peers: Sequence[str]) -> None:
+        """Set the peers whose coming and going is followed by some blocks."""
+        self._peer_ids = {peer.partition("@")[0] for peer in peers}
 
     def start(self) -> None:
         """Start the thread that polls CometBFT."""

@@ -29,7 +29,7 @@ NO_SOCKET_PATH = (
     "no socket can have this path: set TMPDIR to a short folder without umlauts, spaces or commas"
 )
 
-Param = str | int | bool | bytes
+Param = str | int | bool | bytes | list[str]
 """An argument as CometBFT reads it: a 64-bit number goes as text, bytes in base64."""
 
 

@@ -15,8 +15,8 @@ from chaincode.governance.records import Admission
 from identity import files
 from identity.certificates import BACKDATE_S
 from identity.tls import TlsAuthority
-from network.cometbft.node_application import HEADERS_AFTER
 from network.cometbft.rpc import RpcClient, RpcError
+from network.cometbft.snapshot_headers import HEADERS_AFTER, collect_headers
 from network.consortium import topology
 from network.consortium.create import ANYWHERE, sync_tree
 from network.consortium.errors import FolderError
@@ -28,6 +28,7 @@ from network.consortium.layout import (
     NodeSettings,
     Ports,
     StateSync,
+    write_whole,
 )
 from network.consortium.new_node import NodeKey, NodeKeys, write_node
 from network.consortium.probe import TIMEOUT_S, probe_node
@@ -81,6 +82,10 @@ def add_observer(
         peers=_peers(network, others),
         state_sync=find_state_sync(network),
     )
+    headers = None
+    if settings.state_sync and settings.host != model.host and model.is_rpc_local:
+        state_sync, headers = _headers_to_take_along(network)  # it will not reach this machine's RPC
+        settings = msgspec.structs.replace(settings, state_sync=state_sync)
     _require_new(settings, others)
     tls, start_s = TlsAuthority.load(network.tls_path), int(time.time()) - BACKDATE_S
     final = network.nodes_path / settings.node
@@ -88,6 +93,8 @@ def add_observer(
     try:
         made = scratch / settings.node
         write_node(made, final, settings=settings, keys=keys, genesis=genesis, tls=tls, start_s=start_s)
+        if headers is not None:
+            write_whole(NodeFolder(made).snapshot_headers_path, headers)
         sync_tree(made)
         made.rename(final)
     finally:
@@ -116,6 +123,18 @@ def find_state_sync(network: NetworkFolder) -> StateSync | None:
                 trust_hash=signed["commit"]["block_id"]["hash"],
             )
     return None
+
+
+def _headers_to_take_along(network: NetworkFolder) -> tuple[StateSync | None, bytes | None]:
+    """Return the state sync settings and the headers for a running node's newest snapshot."""
+    for probe in map(probe_node, network.nodes()):
+        newest = probe.answer.height - HEADERS_AFTER if probe.answer else 0
+        if height := max((each for each in probe.snapshots if each <= newest), default=0):
+            with suppress(RpcError), RpcClient(probe.settings.rpc_url, timeout_s=TIMEOUT_S) as rpc:
+                trusted = rpc.call("commit", height=height)["signed_header"]["commit"]["block_id"]["hash"]
+                state_sync = StateSync(rpc_servers=(), trust_height=height, trust_hash=trusted)
+                return state_sync, collect_headers(rpc, height)
+    return None, None
 
 
 def _to_validate(settings: NodeSettings, keys: NodeKeys, others: Sequence[NodeSettings]) -> AddValidator:

@@ -69,10 +69,10 @@ def approve_ca_command(
     from chaincode.api.versions import CAS_REPLACEABLE
     from chaincode.governance.authorities import AuthorityVotes
     from network.consortium import new_authority
-    from network.consortium.governance import administrator_client
+    from network.consortium.governance import administrator_client, is_same_fingerprint
 
     request = new_authority.read_request(file)
-    if _digits(fingerprint) != _digits(new_authority.fingerprint(request)):
+    if not is_same_fingerprint(fingerprint, new_authority.fingerprint(request)):
         fail(f"--fingerprint: is not that of {file}; do not approve it, and ask {request.organisation} again")
     with answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
         if (rules := client.describe().rules_version) < CAS_REPLACEABLE:
@@ -97,7 +97,3 @@ def adopt_ca_command(network: Network, organisation: Own, passphrase_file: Passp
     new = folder.organisation_path(organisation)
     typer.echo(f"{new}: the new CA of {organisation}, with its administrator's new key")
     tell(f"for each of its markets, run: wattloom market recertify MARKET --authority {quote(str(new))}")
-
-
-def _digits(fingerprint: str) -> str:
-    return "".join(each for each in fingerprint.lower() if each.isalnum())

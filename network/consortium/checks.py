@@ -1,10 +1,12 @@
 """Preflight checks that run for all nodes before any is started, and the choice of free ports."""
 
 import errno
+import socket
 import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
+import msgspec
 from msgspec.structs import replace
 
 from identity.errors import IdentityError
@@ -25,13 +27,42 @@ from wattloom.ports import LOOPBACK, free_ports, try_port
 
 def require_ready(nodes: Sequence[NodeFolder]) -> None:
     """Run the preflight checks for all nodes; raise `NotReady` at the first problem."""
+    _require_engine()
+    for node in nodes:
+        require_node(node)
+    _require_ports(nodes)
+
+
+def require_restartable(node: NodeFolder) -> None:
+    """Run the preflight checks for a node that may still be running. May raise `NotReady`."""
+    _require_engine()
+    require_node(node)
+    settings = node.settings()
+    if not resolves(settings.host):
+        raise NotReady(f"{node.name}: its own host {settings.host} cannot be resolved: correct the DNS first")
+    try:
+        held = msgspec.json.decode(node.held_ports_path.read_bytes(), type=list[int])
+    except (OSError, msgspec.MsgspecError):  # an earlier release has started it, so any port may be its own
+        return
+    for use, host, port in listened(settings):
+        if port not in held:
+            _require_free(f"{node.name}: ports.{use}", host, port)
+
+
+def resolves(host: str) -> bool:
+    """Tell whether this machine can resolve a host name. CometBFT does not start without its own."""
+    try:
+        socket.getaddrinfo(host, None)
+    except (OSError, UnicodeError):
+        return False
+    return True
+
+
+def _require_engine() -> None:
     try:
         find_engine()
     except EngineMissing as error:
         raise NotReady(str(error)) from error
-    for node in nodes:
-        require_node(node)
-    _require_ports(nodes)
 
 
 def require_node(node: NodeFolder) -> None:
@@ -62,7 +93,7 @@ def _require_certificate(node: NodeFolder) -> None:
     if not begins_s <= time.time() <= ends_s:
         raise NotReady(
             f"{node.name}: tls: {node.tls_path / 'tls.pem'} is valid from {_day(begins_s)} to {_day(ends_s)} "
-            "only: issue another one, or set the clock"
+            "only: run `wattloom network renew`, or set the clock"
         )
 
 

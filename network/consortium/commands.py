@@ -12,15 +12,21 @@ from typing import Annotated
 import msgspec
 import typer
 
-from network.consortium import authority_commands, founding_commands, governance_commands, processes
+from network.consortium import (
+    authority_commands,
+    founding_commands,
+    governance_commands,
+    member_commands,
+    processes,
+)
 from network.consortium.governance_commands import Network
 from network.consortium.layout import MAX_PORT, NetworkFolder, NodeFolder, read_signing_state
+from network.consortium.member_commands import NodeName
 from network.consortium.processes import READY_S, STOP_S, tail
 from wattloom.logs import configure as configure_logs
 from wattloom.terminal import AsJson, Commands, fail, show_facts, show_table, tell, warn
 
 NewNetwork = Annotated[Path, typer.Argument(help="New or empty folder for the network, such as valley.")]
-NodeName = Annotated[str, typer.Argument(help="Name of the node, such as north-1.")]
 
 
 def add_observer_command(
@@ -194,8 +200,9 @@ app = Commands(
     panels={
         "Set up": ("init", "from-solo", "add-observer", "export", "install-engine"),
         "Found with each organisation's own keys": ("prepare", "assemble", "review", "confirm"),
-        "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs"),
-        "Backup and disk": ("backup", "restore", "compact"),
+        "Join a running network": ("invite", "apply", "admit", "join"),
+        "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs", "renew", "set-host"),
+        "Backup and disk": ("backup", "restore", "use-snapshot", "compact"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
         "Replace a stolen CA": ("replace-ca", "approve-ca", "adopt-ca"),
     },
@@ -279,19 +286,22 @@ def stop(network: Network, node: NodeName, grace_s: GraceS = STOP_S) -> None:
 
 @app.command()
 def restart(network: Network, node: NodeName, ready_s: ReadyS = READY_S, grace_s: GraceS = STOP_S) -> None:
-    """Stop one node and start it again."""
+    """Run the preflight checks, and then stop one node and start it again."""
+    from network.consortium.checks import require_restartable
+
     found = NetworkFolder.open(network).node(node)
+    require_restartable(found)
     processes.stop([found], grace_s=grace_s, tell=tell)
     _start([found], ready_s)
 
 
 @app.command()
 def status(network: Network, as_json: AsJson = False) -> None:
-    """Show each node's health and height, and whether its state agrees with the chain.
+    """Show the health of each node in this folder, and which of the network's validators sign.
 
     The exit code is 1 if there is an alarm.
     """
-    from network.consortium.status import network_status, status_row
+    from network.consortium.status import network_status, seat_row, status_row
 
     found = network_status(NetworkFolder.open(network))
     if as_json:
@@ -299,6 +309,11 @@ def status(network: Network, as_json: AsJson = False) -> None:
     else:
         columns = ("node", "kind", "state", "height", "age", "peers", "agrees", "root")
         show_table(columns, map(status_row, found.nodes))
+        if found.seats:
+            heads = ("validator", "organisation", "signs", "last message", "last signature")
+            show_table(heads, (seat_row(seat, seen_by=found.seen_by) for seat in found.seats))
+            if found.signing not in found.alarms:
+                typer.echo(found.signing)
         if found.market_clock is not None:
             typer.echo(found.market_clock.mark)
         for alarm in found.alarms:
@@ -388,6 +403,13 @@ app.command("prepare")(founding_commands.prepare_command)
 app.command("assemble")(founding_commands.assemble_command)
 app.command("review")(founding_commands.review_command)
 app.command("confirm")(founding_commands.confirm_command)
+app.command("invite")(member_commands.invite_command)
+app.command("apply")(member_commands.apply_command)
+app.command("admit")(member_commands.admit_command)
+app.command("join")(member_commands.join_command)
+app.command("renew")(member_commands.renew_command)
+app.command("set-host")(member_commands.set_host_command)
+app.command("use-snapshot")(member_commands.use_snapshot_command)
 app.command("add-observer")(add_observer_command)
 app.command("backup")(backup_command)
 app.command("restore")(restore_command)

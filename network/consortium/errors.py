@@ -3,6 +3,7 @@
 ConsortiumError
 ├── FolderError     a folder is no network or node, or is one already
 ├── FoundingRefused  a part or a founding file is altered, incomplete, or not what was agreed
+├── JoiningRefused   an invitation or application does not fit, or the vote has not passed
 ├── NotReady        a node cannot be started as things stand; nothing was started
 ├── NodeFailed      a node was started and did not get ready, or does not stop
 ├── RestoreRefused  a backup must not take the place of what is there
@@ -23,6 +24,10 @@ class FolderError(ConsortiumError):
 
 class FoundingRefused(ConsortiumError):
     """A part or a founding file is altered, incomplete, or not what was agreed; nothing was changed."""
+
+
+class JoiningRefused(ConsortiumError):
+    """An invitation or application does not fit, or the vote has not passed; nothing was changed."""
 
 
 class NotReady(ConsortiumError):

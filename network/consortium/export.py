@@ -66,6 +66,7 @@ def systemd_units(network: NetworkFolder) -> Mapping[str, str]:
             writes=[node.path],
             stop_s=_stop_s(),
             gives_up=True,
+            system_calls=["pidfd_getfd"],  # see `network.cometbft.socket_timeouts`
         ).files()
     return found
 

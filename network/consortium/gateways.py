@@ -3,14 +3,12 @@
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-from identity.credentials import load_roots
+from identity.credentials import load_pem, to_pem
 from network.chain.validators import Commit
 from network.client import Client, ClientError
-from network.consortium.errors import FolderError
+from network.consortium.addresses import other_nodes
 from network.consortium.governance import administrator
 from network.consortium.layout import NetworkFolder
-from network.consortium.spec import load_spec
-from wattloom.yaml_form import FieldError
 
 ASK_S = 5.0
 """The timeout for getting an answer from one gateway, s."""
@@ -24,26 +22,21 @@ class Witness(NamedTuple):
 
 
 def gateway_addresses(network: NetworkFolder, organisation: str) -> list[str]:
-    """Return host:port of each gateway, the organisation's own first. May raise `FolderError`.
-
-    A founder's folder has its own nodes alone, and knows the others from `network.yaml`.
-    """
+    """Return host:port of each gateway: those in this folder first, then the organisation's other ones."""
     here = sorted((node.settings() for node in network.nodes()), key=lambda n: n.organisation != organisation)
-    found = {node.name: f"{node.host}:{node.ports.gateway}" for node in here}
-    if network.founding_path.exists():
-        try:
-            planned = load_spec(network.spec_path).nodes()
-        except FieldError as error:
-            raise FolderError(error.in_file(network.spec_path)) from error
-        for node in sorted(planned, key=lambda node: node.organisation != organisation):
-            found.setdefault(node.name, f"{node.host}:{node.ports.gateway}")
-    return list(found.values())
+    others = sorted(other_nodes(network), key=lambda node: node.organisation != organisation)
+    return [*(f"{node.host}:{node.ports.gateway}" for node in here), *(node.gateway for node in others)]
+
+
+def root_certificates(network: NetworkFolder) -> tuple[bytes, ...]:
+    """Return the gateways' TLS roots as DER: each member's, or the one that `init` created."""
+    has_many = network.has_other_members
+    return load_pem(network.gateway_roots_path if has_many else network.tls_path / "tls-ca.pem")
 
 
 def gateway_roots(network: NetworkFolder) -> bytes:
-    """Return the gateways' TLS roots as PEM: each founder's, or the one that `init` created."""
-    is_founded = network.founding_path.exists()
-    return load_roots(network.gateway_roots_path if is_founded else network.tls_path / "tls-ca.pem")
+    """Return the gateways' TLS roots as PEM."""
+    return to_pem(root_certificates(network))
 
 
 def ask_for_votes(

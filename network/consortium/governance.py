@@ -3,6 +3,7 @@
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from hashlib import sha256
 from typing import Any, TypeVar
 
 import msgspec
@@ -144,7 +145,7 @@ def _gateway_address(node: NodeFolder) -> str:
 
 FORMS = "docs/reference/functions/governance.md has the actions and their fields"
 SHOWN_CHARS = 64
-"""Values in a proposal are cut to this length; names, IDs and keys fit, but certificates do not."""
+"""Values in a proposal are cut to this length; names, IDs and keys fit."""
 
 
 def read_proposal(action: bytes, *, where: str, text: str, open_for_s: int) -> Propose:
@@ -185,9 +186,18 @@ def describe(proposal: Proposal) -> str:
     """Describe a proposal in one line, with control characters replaced to protect the terminal."""
     fields: dict[str, Any] = msgspec.to_builtins(proposal.action)
     said = [str(fields.pop("type"))]
-    said += [f"{name} {_short(value)}" for name, value in fields.items() if value not in (None, [], {})]
+    for name, value in fields.items():
+        if name.endswith("certificate"):  # members compare its hash by telephone
+            said.append(f"{name} sha256:{sha256(getattr(proposal.action, name)).hexdigest()}")
+        elif value not in (None, [], {}):
+            said.append(f"{name} {_short(value)}")
     line = " ".join(said) + (f" ({proposal.text})" if proposal.text else "")
     return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in line)
+
+
+def is_same_fingerprint(told: str, computed: str) -> bool:
+    """Compare a fingerprint that a person has typed with the real one, ignoring case and separators."""
+    return [*filter(str.isalnum, told.lower())] == [*filter(str.isalnum, computed)]
 
 
 def outcome(view: ProposalView) -> str:

@@ -220,7 +220,7 @@ def _duration_s(text: str) -> int:
 
 
 @contextmanager
-def answered() -> Iterator[None]:
+def answered(*, unanswered: str = "nothing was done") -> Iterator[None]:
     """Report a ledger refusal or an unreachable gateway as an error message, and exit with code 1."""
     from network.client import ClientError, CommitUnknown, Refused
 
@@ -229,8 +229,13 @@ def answered() -> Iterator[None]:
     except Refused as refused:
         unknown_number = refused.code == "NOT_FOUND" and "governance:proposal/" in str(refused)
         remedy = "; `wattloom network proposals` lists their numbers" if unknown_number else ""
+        if refused.code == "CERTIFICATE_EXPIRED":
+            fail(
+                "refused: the administrator's certificate has expired; run `wattloom network renew`",
+                exit_code=1,
+            )
         fail(f"refused: {refused}{remedy}", exit_code=1)
     except CommitUnknown as unknown:
         fail(f"{unknown}; look for it with `wattloom network proposals`", exit_code=1)
     except ClientError as error:
-        fail(f"nothing was done, no node's gateway answers: {error}", exit_code=1)
+        fail(f"{unanswered}, because no node's gateway answers: {error}", exit_code=1)

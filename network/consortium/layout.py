@@ -19,6 +19,7 @@ from network.chain.genesis import Genesis
 from network.cometbft.rpc import NO_SOCKET_PATH, SOCKET_PATH
 from network.consortium.errors import FolderError
 from wattloom.formats import FolderFormat
+from wattloom.ports import LOOPBACK
 
 ADMIN_NAME = "admin"
 """The name of the ledger member that casts an organisation's votes."""
@@ -66,6 +67,7 @@ class StateSync(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """Settings with which a new node restores a peer's snapshot instead of replaying every block.
 
     `trust_hash` is the header's hash, hexadecimal, at `trust_height`, from a source that the operator trusts.
+    Without `rpc_servers`, the node takes the headers from `config/snapshot_headers.json`.
     """
 
     rpc_servers: tuple[str, ...]
@@ -114,6 +116,11 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
         return f"{self.listen_host}:{self.ports.gateway}"
 
     @property
+    def is_rpc_local(self) -> bool:
+        """Whether only this machine can reach its RPC."""
+        return self.rpc_host == LOOPBACK
+
+    @property
     def rpc_url(self) -> str:
         """Where its RPC answers on this machine."""
         return f"http://{self.rpc_host}:{self.ports.rpc}"
@@ -128,6 +135,7 @@ class NodeFolder:
         self.settings_path = self.path / "node.json"
         self.config_path = self.path / "config" / "config.toml"
         self.genesis_path = self.path / "config" / "genesis.json"
+        self.snapshot_headers_path = self.path / "config" / "snapshot_headers.json"
         self.node_key_path = self.path / "config" / "node_key.json"
         self.validator_key_path = self.path / "config" / "priv_validator_key.json"
         self.engine_data_path = self.path / "data"
@@ -137,6 +145,7 @@ class NodeFolder:
         self.tls_path = self.path / "tls"
         self.run_path = self.path / "run"
         self.pid_path = self.run_path / "node.pid"
+        self.held_ports_path = self.run_path / "ports.json"
         self.log_path = self.run_path / "node.log"
         self.engine_log_path = self.run_path / "engine.log"
         self.stopped_path = self.run_path / "stopped.json"
@@ -158,6 +167,11 @@ class NodeFolder:
     def rpc_socket(self) -> Path:
         """The socket of the engine's RPC, for the node's own process."""
         return self.sockets_path / "rpc.sock"
+
+    @property
+    def headers_socket(self) -> Path:
+        """The socket on which the node gives its engine the headers for a snapshot."""
+        return self.sockets_path / "hdr.sock"
 
     def settings(self) -> NodeSettings:
         """Read the node's settings; raise `FolderError` naming the field."""
@@ -196,6 +210,8 @@ class NetworkFolder:
         self.nodes_path = self.path / "nodes"
         self.unconfirmed_path = self.path / "unconfirmed"
         self.founding_path = self.path / "founding.json"
+        self.invitation_path = self.path / "invitation.json"
+        self.addresses_path = self.path / "addresses.json"
         self.gateway_roots_path = self.tls_path / "gateways.pem"
 
     @classmethod
@@ -204,6 +220,8 @@ class NetworkFolder:
         folder = cls(path)
         if folder.genesis_path.is_file() and folder.nodes_path.is_dir():
             return folder
+        if folder.unconfirmed_path.is_dir() and folder.invitation_path.exists():
+            raise FolderError(f"{path} has not joined its network yet: go on with `wattloom network join`")
         if folder.unconfirmed_path.is_dir():
             raise FolderError(
                 f"{path} has keys and no confirmed genesis yet: go on with `wattloom network review` "
@@ -219,6 +237,11 @@ class NetworkFolder:
             f"{path} holds no network: name the folder that has genesis.json and `nodes` in it. A new one "
             "begins with `wattloom network prepare`, or for a trial with `wattloom network init`"
         )
+
+    @property
+    def has_other_members(self) -> bool:
+        """Whether other organisations have nodes elsewhere, with TLS roots of their own."""
+        return self.founding_path.exists() or self.addresses_path.exists()
 
     def genesis(self) -> Genesis:
         """Read the genesis document."""

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from chaincode.api import NotFound
+from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.records import MalformedRecord, decode
 from chaincode.governance.authorities import NewAuthority
 from chaincode.registry.errors import CertificateRefused
@@ -110,7 +110,7 @@ def adopt_authority(network: NetworkFolder, organisation: str, *, password: str 
         admin = new.issue_client(ADMIN_NAME, role=ADMIN_ROLE, not_before_s=since_s)
         shutil.rmtree(folder / ADMIN_NAME, ignore_errors=True)
         admin.save(folder / ADMIN_NAME)
-        _bind(client, f"{organisation}.{ADMIN_NAME}", admin)
+        bind_administrator(client, organisation, admin)
     present, replaced = network.organisation_path(organisation), network.path / "replaced-ca"
     if present.exists():
         files.make_folder(replaced)
@@ -155,9 +155,12 @@ def _approved(client: Client, new: Authority) -> Replacement:
     )
 
 
-def _bind(client: Client, party_id: str, admin: ClientIdentity) -> None:
+def bind_administrator(registrar: Client, organisation: str, admin: ClientIdentity) -> None:
+    """Make the ledger accept only this certificate for an organisation's administrator; safe to repeat."""
+    binding = Binding(party_id=f"{organisation}.{ADMIN_NAME}", client_id=admin.client_id)
     try:
-        client.submit("registry:replace_client", Binding(party_id=party_id, client_id=admin.client_id))
+        registrar.submit("registry:replace_client", binding)
     except Refused as refusal:
-        if refusal.code != NotFound.code:  # a party that has never acted is bound by its first transaction
+        # A party that has never acted is bound by its first transaction.
+        if refusal.code not in (NotFound.code, AlreadyExists.code):
             raise

@@ -147,6 +147,7 @@ def config_toml(settings: NodeSettings, folder: NodeFolder) -> str:
             node=settings,
             app_socket=folder.app_socket,
             rpc_socket=folder.rpc_socket,
+            header_servers=_header_servers(settings, folder),
             run_folder=str(folder.run_path),
             peer_ids=[peer.partition("@")[0] for peer in settings.peers],
             max_transaction_bytes=MAX_TRANSACTION_BYTES,
@@ -154,6 +155,14 @@ def config_toml(settings: NodeSettings, folder: NodeFolder) -> str:
             on=lambda holds: "true" if holds else "false",
         )
     )
+
+
+def _header_servers(settings: NodeSettings, folder: NodeFolder) -> tuple[str, ...]:
+    """Return the RPC servers from which state sync gets its headers; the engine wants at least two."""
+    if settings.state_sync is None:
+        return ()
+    own = (f"unix://{folder.headers_socket}",) * 2 if folder.snapshot_headers_path.exists() else ()
+    return settings.state_sync.rpc_servers or own
 
 
 def quoted(text: str) -> str:

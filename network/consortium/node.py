@@ -10,6 +10,9 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
+import msgspec
+from msgspec.structs import astuple
+
 from identity.tls import TlsFolder
 from network.abci import AbciServer
 from network.abci.address import remove_stale
@@ -19,12 +22,14 @@ from network.block_records import TABLES, require_no_later_block
 from network.cometbft.engine import CometEngine
 from network.cometbft.engine_process import EngineProcess
 from network.cometbft.node_application import NodeApplication
+from network.cometbft.snapshot_headers import serve_headers
 from network.cometbft.snapshots import Snapshots
 from network.consortium.checks import require_node
 from network.consortium.errors import NotReady
 from network.consortium.housekeeping import Housekeeping
-from network.consortium.layout import NodeFolder
+from network.consortium.layout import NodeFolder, write_whole
 from network.consortium.new_node import write_config
+from network.consortium.node_metrics import NodeMetrics
 from network.consortium.processes import (
     Stopped,
     keep_room_for_reason,
@@ -121,6 +126,7 @@ def run_node(
     with ending.watched():
         require_node(folder)
         write_config(folder)
+        write_whole(folder.held_ports_path, msgspec.json.encode(astuple(folder.settings().ports)))
         _run(folder, rules, ending, on_ready)
 
 
@@ -151,6 +157,11 @@ def _run(
             every_blocks=settings.snapshot_every_blocks,
         )
         stack.callback(snapshots.close)
+        engine.snapshot_heights = lambda: [each.height for each in snapshots.list()]
+        if folder.snapshot_headers_path.exists() and not ending.height:
+            stack.enter_context(
+                serve_headers(folder.snapshot_headers_path.read_bytes(), folder.headers_socket)
+            )
         server = AbciServer(
             NodeApplication(
                 application,
@@ -165,13 +176,9 @@ def _run(
             on_end=lambda error: ending.because(f"the application failed: {error}"),
         )
         stack.enter_context(server)
-        process = Redialling(
-            partial(_start_engine, program, folder, ending),
-            rpc_address=f"unix://{folder.rpc_socket}",
-            peers=settings.peers,
-            progress=lambda: (engine.latest(), engine.time_s()),
-        )
+        process = Redialling(partial(_start_engine, program, folder, ending), folder, engine, store)
         stack.callback(process.stop)
+        engine.collectors = [NodeMetrics(folder, process)]
         gateway = serve_gateway(
             engine,
             tls=tls,

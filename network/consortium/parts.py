@@ -8,7 +8,7 @@ notices that, which is why all compare the genesis hash.
 from collections.abc import Iterator, Mapping
 from hashlib import sha256
 from pathlib import Path
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, ClassVar, Final, TypeVar
 
 import msgspec
 from msgspec import Meta
@@ -36,11 +36,18 @@ MAX_TLS_ROOT_BYTES: Final = 1_024
 Certificate = Annotated[bytes, Meta(max_length=4_096)]
 
 
-class _Form(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    pass
+class Form(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A record in a file that organisations exchange."""
 
 
-class Terms(_Form, frozen=True, kw_only=True):
+class Document(Form, frozen=True, kw_only=True, tag_field="kind"):
+    """A whole file, with its description for error messages and its size limit."""
+
+    WHAT: ClassVar[str]
+    MAX_BYTES: ClassVar[int] = MAX_FILE_BYTES
+
+
+class Terms(Form, frozen=True, kw_only=True):
     """What all founders agree on: the network file with all defaults, and the first block's contracts."""
 
     network: dict[str, Any]
@@ -64,7 +71,7 @@ class Terms(_Form, frozen=True, kw_only=True):
         ]
 
 
-class PublicNode(_Form, frozen=True, kw_only=True):
+class PublicNode(Form, frozen=True, kw_only=True):
     """A node's Ed25519 public keys: one identifies it to peers, and one verifies its votes."""
 
     name: Name
@@ -77,7 +84,7 @@ class PublicNode(_Form, frozen=True, kw_only=True):
         return address(self.node_key).hex()
 
 
-class Founder(_Form, frozen=True, kw_only=True):
+class Founder(Form, frozen=True, kw_only=True):
     """A founding organisation's certificates (DER) and node keys, with their date in Unix seconds."""
 
     organisation: Name
@@ -87,23 +94,27 @@ class Founder(_Form, frozen=True, kw_only=True):
     nodes: Annotated[list[PublicNode], Meta(max_length=MAX_NODES)]
 
 
-class SignedFounder(_Form, frozen=True, kw_only=True):
+class SignedFounder(Form, frozen=True, kw_only=True):
     """A founder, and the signatures of its CA, its TLS root, and both keys of each node, in this order."""
 
     founder: Founder
     signatures: list[bytes]
 
 
-class Part(_Form, frozen=True, kw_only=True, tag_field="kind", tag="part"):
+class Part(Document, frozen=True, kw_only=True, tag="part"):
     """One organisation's contribution to a founding: the agreed terms and its signed public keys."""
+
+    WHAT: ClassVar[str] = "a part of `wattloom network prepare`"
 
     format: int = FORMAT
     terms: Terms
     signed: SignedFounder
 
 
-class FoundingFile(_Form, frozen=True, kw_only=True, tag_field="kind", tag="founding"):
+class FoundingFile(Document, frozen=True, kw_only=True, tag="founding"):
     """All parts, and the hash of the genesis that they make, which each reader computes again."""
+
+    WHAT: ClassVar[str] = "a founding file of `wattloom network assemble`"
 
     format: int = FORMAT
     genesis_hash: Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
@@ -124,7 +135,14 @@ def tls_root_name(organisation: str) -> str:
 def sign_part(
     terms: Terms, *, authority: Authority, tls: TlsAuthority, keys: Mapping[str, NodeKeys], now_s: int
 ) -> Part:
-    """Build an organisation's part from its public keys, and sign it with each private key."""
+    """Build an organisation's part of a founding."""
+    return Part(terms=terms, signed=sign_founder(terms, authority=authority, tls=tls, keys=keys, now_s=now_s))
+
+
+def sign_founder(
+    terms: Form, *, authority: Authority, tls: TlsAuthority, keys: Mapping[str, NodeKeys], now_s: int
+) -> SignedFounder:
+    """List an organisation's public keys, and sign them and the terms with each private key."""
     founder = Founder(
         organisation=authority.organisation,
         made_at_s=now_s,
@@ -139,10 +157,10 @@ def sign_part(
     signatures = [authority.sign(statement), tls.sign(statement)]
     for each in keys.values():
         signatures += [each.node.sign(statement), each.validator.sign(statement)]
-    return Part(terms=terms, signed=SignedFounder(founder=founder, signatures=signatures))
+    return SignedFounder(founder=founder, signatures=signatures)
 
 
-def verify_part(terms: Terms, signed: SignedFounder) -> None:
+def verify_part(terms: Form, signed: SignedFounder) -> None:
     """Raise `FoundingRefused` unless every key of a part has signed it under these terms."""
     founder, name = signed.founder, signed.founder.organisation
     statement, certificates = _statement(terms, founder), (founder.ca_certificate, founder.tls_root)
@@ -165,37 +183,32 @@ def verify_part(terms: Terms, signed: SignedFounder) -> None:
         raise FoundingRefused(f"the part of {name} has a certificate that names another organisation")
 
 
-def _statement(terms: Terms, founder: Founder) -> bytes:
+def _statement(terms: Form, founder: Founder) -> bytes:
     """Return the bytes that a part's keys sign; the prefix sets them apart from votes and certificates."""
     return with_lengths(b"wattloom/founding/part/v1", digest(terms, founder))
 
 
-F = TypeVar("F", Part, FoundingFile)
-
-_WRITTEN_BY: Final = {
-    Part: "a part of `wattloom network prepare`",
-    FoundingFile: "a founding file of `wattloom network assemble`",
-}
+F = TypeVar("F", bound=Document)
 
 
 def read_file(path: Path, form: type[F]) -> F:
-    """Read a part or a founding file, without verifying it; raise `FoundingRefused` or `FormatRefused`."""
+    """Read a document, without verifying it; raise `FoundingRefused` or `FormatRefused`."""
     try:
         with path.open("rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
+            data = file.read(form.MAX_BYTES + 1)
     except OSError as error:
         raise FoundingRefused(f"{path} cannot be read: {error.strerror}") from error
-    if len(data) > MAX_FILE_BYTES:
-        raise FoundingRefused(f"{path} is not {_WRITTEN_BY[form]}: it has more than {MAX_FILE_BYTES} bytes")
+    if len(data) > form.MAX_BYTES:
+        raise FoundingRefused(f"{path} is not {form.WHAT}: it has more than {form.MAX_BYTES} bytes")
     data = data.removeprefix(b"\xef\xbb\xbf")  # an editor may have added a byte order mark
     read_stated(data, path, FORMAT)
     try:
         return msgspec.json.decode(data, type=form)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise FoundingRefused(f"{path} is not {_WRITTEN_BY[form]}: {str(error)[:200]!a}") from error
+        raise FoundingRefused(f"{path} is not {form.WHAT}: {str(error)[:200]!a}") from error
 
 
-def file_text(document: Part | FoundingFile) -> bytes:
+def file_text(document: Document) -> bytes:
     """Return a file's bytes, which are the same on every machine."""
     return msgspec.json.format(msgspec.json.encode(document, order="sorted")) + b"\n"
 

@@ -3,13 +3,17 @@
 import base64
 import re
 import time
+from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from chaincode.governance.records import Seat
 from network.chain.encoding import Timestamp
 from network.cometbft.rpc import RpcClient, RpcError
+from network.cometbft.survey import Survey, Surveyor, highest_peer_height, read_seats
 from network.consortium.layout import NodeFolder, NodeSettings
 from network.consortium.processes import Stopped, process_of, why_stopped
 from network.state.history import StateVersion, read_version, steps_back
@@ -53,6 +57,9 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     ----------
     state_roots : of the last height and of the one before, as far as they are known
     quiet_s : seconds since it wrote a block, or was started
+    running_s : seconds since it was started
+    seats, survey, peers_height : the active validators, its view of the others, and the newest block that a
+        peer has; only `survey_node` fills these in
     """
 
     settings: NodeSettings
@@ -62,6 +69,10 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     quiet_s: int
     stopped: Stopped | None
     snapshots: list[int]
+    running_s: int = 0
+    seats: Sequence[Seat] = ()
+    survey: Survey | None = None
+    peers_height: int = 0
 
     @property
     def name(self) -> str:
@@ -80,10 +91,26 @@ def probe_node(node: NodeFolder) -> Probe:
         running=running,
         answer=answer,
         state_roots=stored or ([answer.state_root] if answer and answer.state_root else []),
-        quiet_s=_quiet_s(node),
+        quiet_s=_unchanged_s(node.state_path / "data.mdb", node.pid_path),  # each block is written there
+        running_s=_unchanged_s(node.pid_path),
         stopped=why_stopped(node),
         snapshots=snapshot_heights(node),
     )
+
+
+def survey_node(node: NodeFolder, probe: Probe, *, is_stalled: bool) -> Probe:
+    """Add to the probe of a running node what the node knows about its peers and the validators."""
+    if probe.answer is None or not (node.state_path / "data.mdb").exists():
+        return probe
+    try:
+        with Store(node.state_path, read_only=True) as store:
+            seats = read_seats(store)
+        with RpcClient(probe.settings.rpc_url, timeout_s=TIMEOUT_S) as rpc:
+            survey = Surveyor(rpc).survey(seats, is_stalled=is_stalled)
+            peers_height = highest_peer_height(rpc) if is_stalled else 0
+    except (RpcError, MachineFault):
+        return probe
+    return msgspec.structs.replace(probe, seats=seats, survey=survey, peers_height=peers_height)
 
 
 def app_hash_of(settings: NodeSettings, height: int) -> str | None:
@@ -159,10 +186,10 @@ def _stored(node: NodeFolder) -> list[StateRoot]:
     return [StateRoot(version.height, version.root.hex()) for version in found if found[0].height]
 
 
-def _quiet_s(node: NodeFolder) -> int:
-    """Return how long a node's store has not changed; each block, also an empty one, is written there."""
+def _unchanged_s(*paths: Path) -> int:
+    """Return for how many seconds none of these files has changed."""
     changed_s = 0.0
-    for path in (node.state_path / "data.mdb", node.pid_path):
+    for path in paths:
         with suppress(FileNotFoundError):
             changed_s = max(changed_s, path.stat().st_mtime)
     return max(0, int(time.time() - changed_s))

@@ -1,66 +1,121 @@
-"""Restarts CometBFT when a node is cut off, because it dials all its peers only when it starts.
+"""Runs CometBFT and keeps it connected to its peers, without interrupting a node that takes part in blocks.
 
-CometBFT v0.39 dials a lost peer every few seconds for about two minutes, then at intervals that triple, and
-after a day no more. It can also give up at once on a peer that hangs up after the handshake, as all do before
-a vote admits the node. Its `dial_peers` would have to be opened to everybody who reaches the RPC.
-Source: `p2p/switch.go`, `reconnectToPeer`.
+CometBFT v0.39 resolves its peers' names only when it starts. It dials a lost peer every few seconds for about
+two minutes, then at intervals that triple, and after a day no more. Source: `p2p/switch.go`,
+`reconnectToPeer`. So the node asks it to dial each missing peer again, which also resolves the name anew.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
+from chaincode.governance.records import Seat
+from network.cometbft.engine import CometEngine
 from network.cometbft.engine_process import EngineProcess
 from network.cometbft.rpc import RpcClient, RpcError
+from network.cometbft.socket_timeouts import limit_silence
+from network.cometbft.survey import STALLED_AFTER_S, Survey, Surveyor, read_seats
+from network.consortium.checks import resolves
+from network.consortium.errors import FolderError
+from network.consortium.layout import NodeFolder
+from network.state.store import Store
+from wattloom.errors import MachineFault
 from wattloom.logs import log
+
+LOOK_S: Final = 5.0
+"""The interval at which the peers are checked, s."""
 
 CUT_OFF_S: Final = 100.0
 """The wait before a restart, s; about as long as CometBFT keeps redialling quickly by itself."""
 
 
 class Redialling:
-    """Runs CometBFT and restarts it when cut off. Use it in the main thread, which the process is tied to.
+    """Runs CometBFT and repairs its links. Use it in the main thread, which the process is tied to.
 
-    Parameters
+    Attributes
     ----------
-    peers : `id@host:port` of the nodes that it is to stay connected to
-    progress : tells a value that changes while the node makes blocks or rests, and not while it is stalled
+    peers : `id@host:port` of the nodes that it is to stay connected to, as `node.json` names them now
+    seats, survey : the active validators and the node's view of the others, as of the last check
     """
 
     def __init__(
-        self,
-        start: Callable[[], EngineProcess],
-        *,
-        rpc_address: str,
-        peers: Sequence[str],
-        progress: Callable[[], object],
+        self, start: Callable[[], EngineProcess], folder: NodeFolder, engine: CometEngine, store: Store
     ) -> None:
-        self._start, self._rpc_address, self._progress = start, rpc_address, progress
-        self._peer_ids = {peer.partition("@")[0] for peer in peers}
+        self._start, self._folder, self._engine, self._store = start, folder, engine, store
+        self._settings = folder.settings()
+        self._rpc = RpcClient(f"unix://{folder.rpc_socket}", timeout_s=LOOK_S)
+        self._surveyor = Surveyor(self._rpc)
+        self._limits_silence = True
+        self.peers, self.survey = self._settings.peers, Survey()
+        self.seats: list[Seat] = []
         self._process = start()
 
     def stop(self) -> None:
         """End the engine and wait for it."""
         self._process.stop()
+        self._rpc.close()
 
     async def watch(self) -> None:
-        """Restart CometBFT whenever the node has stalled for `CUT_OFF_S` and peers are missing."""
+        """Check the peers for ever. Only a node that has been stalled for `CUT_OFF_S` restarts its engine."""
+        progress, progress_s = self._progress(), time.monotonic()
         while True:
-            before = self._progress()
-            await asyncio.sleep(CUT_OFF_S)
-            if self._progress() == before and (missing := await asyncio.to_thread(self._missing)):
-                log.warning("no block comes: the engine starts again, to dial its peers", missing=missing)
-                await asyncio.to_thread(self.stop)
-                self._process = self._start()
+            await asyncio.sleep(LOOK_S)
+            stuck = await asyncio.to_thread(self._repair)
+            if self._progress() != progress:
+                progress, progress_s = self._progress(), time.monotonic()
+            elif stuck and time.monotonic() - progress_s > CUT_OFF_S:
+                if await asyncio.to_thread(resolves, self._settings.host):
+                    log.warning("no block comes: the engine starts again, to dial its peers", missing=stuck)
+                    await asyncio.to_thread(self._process.stop)
+                    self._process = self._start()
+                progress_s = time.monotonic()
 
-    def _missing(self) -> list[str]:
-        """Return the peers that are not connected; none while CometBFT is replaying or syncing."""
+    def _progress(self) -> object:
+        """Return a value that changes while the node makes blocks or rests, and not while it is stalled."""
+        return self._engine.latest(), self._engine.time_s()
+
+    def _repair(self) -> list[str]:
+        """Dial the missing peers, and return those that only a restart of the engine could bring back."""
+        self._limit_silence()
+        with suppress(FolderError):  # somebody may be editing the file
+            self.peers = self._folder.settings().peers
+        self._engine.rest.expect_peers(self.peers)
         try:
-            with RpcClient(self._rpc_address) as rpc:
-                catching_up = rpc.call("status")["sync_info"]["catching_up"]
-                connected = {peer["node_info"]["id"] for peer in rpc.call("net_info")["peers"]}
-        except RpcError:  # it replays its blocks
+            self.seats = read_seats(self._store)
+            is_stalled = time.time() - self._engine.time_s() > STALLED_AFTER_S
+            survey = self._surveyor.survey(self.seats, is_stalled=is_stalled)
+        except (RpcError, MachineFault):  # it replays its blocks, or restores a snapshot
+            self.survey, self._engine.validator_health = Survey(), ()
             return []
-        if catching_up and connected:  # it may be taking over a snapshot, which takes long
-            return []
-        return sorted(self._peer_ids - connected)
+        self.survey, self._engine.validator_health = survey, survey.validators
+        stuck = []
+        for peer in self.peers:
+            node_id = peer.partition("@")[0]
+            if not survey.hears(node_id) and (node_id in survey.quiet_s or not self._dial(peer)):
+                stuck.append(peer)
+        # Taking over a snapshot can take long, and shows no progress.
+        return [] if survey.is_catching_up and any(map(survey.hears, survey.quiet_s)) else stuck
+
+    def _dial(self, peer: str) -> bool:
+        """Ask the engine to dial a peer, and tell whether it can be asked."""
+        if self._settings.is_rpc_local:
+            with suppress(RpcError):  # a slow name server, for example; the next check tries again
+                self._rpc.call("dial_peers", peers=[peer])
+        return self._settings.is_rpc_local
+
+    def _limit_silence(self) -> None:
+        if not self._limits_silence:
+            return
+        ports = self._settings.ports
+        try:
+            limit_silence(self._process.pid, except_ports=(ports.rpc, ports.engine_metrics))
+        except (ProcessLookupError, FileNotFoundError):  # the engine has ended, which stops the node
+            return
+        except OSError as error:
+            self._limits_silence = False
+            log.warning(
+                "a dead connection to a peer can last 15 minutes: set the sysctl net.ipv4.tcp_retries2 to 7",
+                why=error.strerror,
+            )

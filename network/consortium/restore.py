@@ -90,7 +90,7 @@ def newest_signed(
             f"the backup was made while {node.name} ran, at {state}, and it has signed since: {TWICE}"
         )
     newest = _newest_of_others(network, node, made, state)
-    if ask and network.founding_path.exists():
+    if ask and network.has_other_members:
         newest = max(newest, _newest_of_founders(network, made, state))
     return backed_up if newest <= state.place[0] else nothing_before(newest + HEIGHTS_ABSTAINED)
 

@@ -88,5 +88,6 @@ def _find_seat(node: NodeFolder, client: Client, public_key: bytes) -> Seat | Se
         time.sleep(LOOK_AGAIN_S)
     raise SeatNotTaken(
         f"no vote has offered {node.name} a seat for the key in {node.validator_key_path}: "
-        "propose the action that `wattloom network add-observer` or `restore` has printed"
+        "ask the members to run `wattloom network admit --validator`, or propose the action that "
+        "`wattloom network add-observer` or `restore` has printed"
     )

@@ -161,7 +161,7 @@ class NetworkSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
         )
 
 
-_HOST = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
+HOST = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 
 
 def load_spec(path: Path | None) -> NetworkSpec:
@@ -193,7 +193,7 @@ def check_name(field: str, name: str) -> None:
 
 def check_host(field: str, host: str) -> None:
     """Raise `FieldError` unless `host` is a DNS name or an IPv4 address."""
-    if not _HOST.fullmatch(host):
+    if not HOST.fullmatch(host):
         raise FieldError(field, f"{host[:80]!r} is not a DNS name or IPv4 address")
 
 

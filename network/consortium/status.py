@@ -3,22 +3,16 @@
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import msgspec
 
 from chaincode.api.context import MarketClock
-from identity.credentials import load_pem
-from identity.errors import IdentityError
-from identity.parsing import load_certificate, to_seconds
-from network.consortium.layout import SAFE_VALIDATORS, NetworkFolder, NodeKind
-from network.consortium.probe import Answer, Probe, active_validators, app_hash_of, probe_node
-from wattloom import DAY_S
-
-RENEW_DAYS = 30
-"""`status` warns of certificates that expire within this many days."""
-STALLED_AFTER_S = 10
-"""A node counts as stalled when a block is overdue by this many seconds and it has written none."""
+from network.cometbft.survey import STALLED_AFTER_S
+from network.consortium.expiry import certificate_ends, end_of
+from network.consortium.layout import SAFE_VALIDATORS, NetworkFolder, NodeFolder, NodeKind
+from network.consortium.link_alarms import link_alarms
+from network.consortium.probe import Answer, Probe, active_validators, app_hash_of, probe_node, survey_node
+from network.signing import ValidatorHealth, describe_signing, spare_validators
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,9 +44,13 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """A network as operators see it; `validators` is how many sign, 0 where no node answers.
+    """A network as operators see it; only a test ledger has a `market_clock`.
 
-    Only a test ledger has a `market_clock`, whose time its contracts live in.
+    Attributes
+    ----------
+    validators : how many are active; 0 if no node answers
+    seats, signing : each active validator as the node `seen_by` sees it, and a sentence that sums them up;
+        empty if no node here is up to date
     """
 
     chain_id: str
@@ -60,29 +58,61 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
     validators: int
     nodes: list[NodeStatus]
     alarms: list[str]
+    seats: Sequence[ValidatorHealth] = ()
+    signing: str = ""
+    seen_by: str = ""
 
 
 def network_status(network: NetworkFolder) -> NetworkStatus:
     """Probe every node of a network, and return their status with any alarms."""
     folders = network.nodes()
     with ThreadPoolExecutor(max_workers=16) as pool:
-        probes = list(pool.map(probe_node, folders))
+        probes = list(pool.map(_examine, folders))
     roots = _roots(probes)
-    ends_s = {folder.name: _ends_s(folder.tls_path / "tls.pem") for folder in folders}
+    ends_s = {folder.name: end_of(folder.tls_path / "tls.pem") for folder in folders}
     nodes = [_status(probe, roots, ends_s[probe.name]) for probe in probes]
     answering = [probe.settings for probe in probes if probe.answer is not None]
     validators = next(filter(None, map(active_validators, answering)), 0)
+    witness = max(probes, key=_knowledge, default=None)
+    seats = witness.survey.validators if witness and witness.survey else ()
+    down = {probe.name for probe in probes if probe.answer is None}  # they have an alarm of their own
+    expiring = (each.alarm(int(time.time())) for each in certificate_ends(network, folders))
     return NetworkStatus(
         chain_id=network.genesis().chain_id,
         market_clock=network.market_clock(),
         validators=validators,
         nodes=nodes,
         alarms=[
-            *_node_alarms(nodes),
+            *_node_alarms(nodes, probes),
+            *([] if all(each.signs for each in seats) else [describe_signing(seats)]),
+            *(alarm for probe in probes for alarm in link_alarms(probe, except_nodes=down)),
             *_chain_alarms(validators),
-            *_certificate_alarms(network, ends_s),
+            *filter(None, expiring),
         ],
+        seats=seats,
+        signing=describe_signing(seats) if seats else "",
+        seen_by=witness.name if witness and seats else "",
     )
+
+
+def _examine(node: NodeFolder) -> Probe:
+    probe = probe_node(node)
+    return survey_node(node, probe, is_stalled=_state(probe) == "stalled")
+
+
+def _knowledge(probe: Probe) -> tuple[bool, bool, int]:
+    """Rank a node by how well it knows the present state of the validators."""
+    has_view = bool(probe.survey and probe.survey.validators)
+    return has_view, _state(probe) == "running", probe.answer.height if probe.answer else 0
+
+
+def seat_row(seat: ValidatorHealth, *, seen_by: str) -> tuple[str, ...]:
+    """Return a validator's row in the second table of `wattloom network status`."""
+    heard = "no connection" if seat.quiet_s is None else f"{seat.quiet_s} s ago"
+    age_s = max(0, int(time.time()) - seat.last_signed_s)
+    signed = f"block {seat.last_signed_height}, {age_s} s ago" if seat.last_signed_height else "none recently"
+    signs = "yes" if seat.signs else "NO"
+    return seat.node, seat.organisation, signs, "this node" if seat.node == seen_by else heard, signed
 
 
 def status_row(node: NodeStatus) -> tuple[str, ...]:
@@ -146,16 +176,17 @@ def _roots(probes: Sequence[Probe]) -> dict[int, str]:
     return found
 
 
-def _node_alarms(nodes: Sequence[NodeStatus]) -> list[str]:
+def _node_alarms(nodes: Sequence[NodeStatus], probes: Sequence[Probe]) -> list[str]:
     diverged = [
         f"{node.node}: its state at height {node.height} is not the chain's: other rules, or a damaged store"
         for node in nodes
         if node.agrees is False
     ]
-    return diverged + [f"{node.node}: {what}" for node in nodes if (what := _trouble(node))]
+    troubles = map(_trouble, nodes, probes)
+    return diverged + [f"{node.node}: {what}" for node, what in zip(nodes, troubles, strict=True) if what]
 
 
-def _trouble(node: NodeStatus) -> str:
+def _trouble(node: NodeStatus, probe: Probe) -> str:
     """Return the alarm text for an unhealthy node; empty if it is healthy."""
     match node.state:
         case "failed":
@@ -165,12 +196,31 @@ def _trouble(node: NodeStatus) -> str:
         case "silent":
             return "runs but does not answer"
         case "stalled":
-            return (
-                f"no block for {node.quiet_s} s: it is cut off, or a third of the validators or more are down"
-            )
+            return f"no block for {node.quiet_s} s: {_cause_of_stall(node, probe)}"
         case "running" if node.kind is NodeKind.VALIDATOR and not node.signs:
             return "signs nothing: it has no active seat"
     return ""
+
+
+def _cause_of_stall(node: NodeStatus, probe: Probe) -> str:
+    survey = probe.survey
+    if survey is None:
+        return "its engine does not say why; see `wattloom network logs --engine`"
+    if not any(map(survey.hears, survey.quiet_s)):
+        return "it hears from none of its peers"
+    if probe.peers_height > node.height + 1:
+        if not node.height and probe.settings.state_sync:
+            return (
+                "it waits for a snapshot; if its log shows no progress, stop it and run "
+                "`wattloom network use-snapshot` again"
+            )
+        return (
+            f"its peers are at block {probe.peers_height}, but no peer has block {node.height + 1} for it; "
+            "add an archive node to its peers, or start from a snapshot with `wattloom network use-snapshot`"
+        )
+    if survey.validators and spare_validators(survey.validators) < 0:
+        return "too few validators' votes reach it"
+    return "it has peers, but they agree on no block; check the validators' clocks and logs"
 
 
 def _chain_alarms(validators: int) -> list[str]:
@@ -178,30 +228,3 @@ def _chain_alarms(validators: int) -> list[str]:
         return []
     sign = "1 validator signs" if validators == 1 else f"{validators} validators sign"
     return [f"{sign}: below {SAFE_VALIDATORS} the chain stops when one of them fails"]
-
-
-def _certificate_alarms(network: NetworkFolder, node_ends_s: Mapping[str, int]) -> list[str]:
-    ends_s = {f"{name}: its TLS certificate": end for name, end in node_ends_s.items()}
-    for path in sorted(network.organisations_path.glob("*/ca.pem")):
-        ends_s[f"{path.parent.name}: its authority's certificate"] = _ends_s(path)
-    now_s = int(time.time())
-    return [
-        _certificate_alarm(what, end, now_s)
-        for what, end in ends_s.items()
-        if end < now_s + RENEW_DAYS * DAY_S
-    ]
-
-
-def _certificate_alarm(what: str, end_s: int, now_s: int) -> str:
-    if not end_s:
-        return f"{what} is missing or cannot be read"
-    left_days = (end_s - now_s) // DAY_S
-    return f"{what} has expired" if left_days < 0 else f"{what} ends in {left_days} days"
-
-
-def _ends_s(certificate: Path) -> int:
-    """Return when a PEM file's first certificate ends, Unix seconds; 0 if there is none."""
-    try:
-        return to_seconds(load_certificate(load_pem(certificate)[0]).not_valid_after_utc)
-    except IdentityError:
-        return 0

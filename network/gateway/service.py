@@ -210,6 +210,8 @@ class GatewayService:
         self.metrics = Metrics(
             pending=lambda: len(self._submissions), height=lambda: self.feed.height, time_s=engine.time_s
         )
+        for collector in engine.collectors:
+            self.metrics.registry.register(collector)
         self._senders: set[SubmissionStream] = set()
         rules, known = engine.rules()
         self._described = rules, msgspec.json.encode(known.describe(rules))
@@ -330,6 +332,8 @@ class GatewayService:
         if request.height > self._engine.latest()[0]:
             self.feed.waker.wake(request.reader)
         async with caller.turns.next():
+            if request.of_snapshot:
+                return await asyncio.to_thread(self._engine.snapshot_signers)
             return await asyncio.to_thread(self._engine.signers, request.height)
 
     async def Describe(self, request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802

@@ -563,19 +563,23 @@ class SignersRequest(_message.Message):
 
     HEIGHT_FIELD_NUMBER: _builtins.int
     READER_FIELD_NUMBER: _builtins.int
+    OF_SNAPSHOT_FIELD_NUMBER: _builtins.int
     height: _builtins.int
     """0: the genesis"""
     reader: _builtins.bytes
     """who reads, signed: see the service"""
+    of_snapshot: _builtins.bool
+    """in place of a height: that of the node's newest snapshot; no header if it has none"""
     def __init__(
         self,
         *,
         height: _builtins.int = ...,
         reader: _builtins.bytes = ...,
+        of_snapshot: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "reader", b"reader"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "of_snapshot", b"of_snapshot", "reader", b"reader"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -589,12 +593,15 @@ class SignersResponse(_message.Message):
     HEADER_FIELD_NUMBER: _builtins.int
     COMMIT_FIELD_NUMBER: _builtins.int
     VALIDATORS_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_HEADERS_FIELD_NUMBER: _builtins.int
     genesis: _builtins.bytes
     """for height 0 alone; without its app_state where that holds members' accounts or records"""
     header: _builtins.bytes
     """an encoded wattloom.cometbft.v1.Header"""
     commit: _builtins.bytes
     """an encoded wattloom.cometbft.v1.Commit for that header"""
+    snapshot_headers: _builtins.bytes
+    """for of_snapshot: JSON with what CometBFT's RPC tells a node that starts from it"""
     @_builtins.property
     def validators(self) -> _containers.RepeatedCompositeFieldContainer[Global___Signer]: ...
     def __init__(
@@ -604,10 +611,11 @@ class SignersResponse(_message.Message):
         header: _builtins.bytes = ...,
         commit: _builtins.bytes = ...,
         validators: _abc.Iterable[Global___Signer] | None = ...,
+        snapshot_headers: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "genesis", b"genesis", "header", b"header", "validators", b"validators"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "genesis", b"genesis", "header", b"header", "snapshot_headers", b"snapshot_headers", "validators", b"validators"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -842,24 +850,72 @@ class Node(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     DISK_FREE_BYTES_FIELD_NUMBER: _builtins.int
     DISK_TOTAL_BYTES_FIELD_NUMBER: _builtins.int
+    VALIDATORS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """empty on a solo ledger"""
     disk_free_bytes: _builtins.int
     disk_total_bytes: _builtins.int
+    @_builtins.property
+    def validators(self) -> _containers.RepeatedCompositeFieldContainer[Global___ValidatorHealth]:
+        """empty on a solo ledger, and while the node starts or catches up"""
+
     def __init__(
         self,
         *,
         name: _builtins.str = ...,
         disk_free_bytes: _builtins.int = ...,
         disk_total_bytes: _builtins.int = ...,
+        validators: _abc.Iterable[Global___ValidatorHealth] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "name", b"name"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "name", b"name", "validators", b"validators"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Node: _TypeAlias = Node  # noqa: Y015
+
+@_typing.final
+class ValidatorHealth(_message.Message):
+    """An active validator as one node saw it a few seconds ago."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NODE_FIELD_NUMBER: _builtins.int
+    ORGANISATION_FIELD_NUMBER: _builtins.int
+    SIGNS_FIELD_NUMBER: _builtins.int
+    LAST_SIGNED_HEIGHT_FIELD_NUMBER: _builtins.int
+    LAST_SIGNED_S_FIELD_NUMBER: _builtins.int
+    QUIET_S_FIELD_NUMBER: _builtins.int
+    node: _builtins.str
+    organisation: _builtins.str
+    signs: _builtins.bool
+    """it has signed one of the latest blocks or, while a block is overdue, voted on that block"""
+    last_signed_height: _builtins.int
+    """0 if unknown"""
+    last_signed_s: _builtins.int
+    """the time of that block, Unix seconds"""
+    quiet_s: _builtins.int
+    """seconds since its last message; absent without a direct connection"""
+    def __init__(
+        self,
+        *,
+        node: _builtins.str = ...,
+        organisation: _builtins.str = ...,
+        signs: _builtins.bool = ...,
+        last_signed_height: _builtins.int = ...,
+        last_signed_s: _builtins.int = ...,
+        quiet_s: _builtins.int | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_quiet_s", b"_quiet_s", "quiet_s", b"quiet_s"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_quiet_s", b"_quiet_s", "last_signed_height", b"last_signed_height", "last_signed_s", b"last_signed_s", "node", b"node", "organisation", b"organisation", "quiet_s", b"quiet_s", "signs", b"signs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__quiet_s: _TypeAlias = _typing.Literal["quiet_s"]  # noqa: Y015
+    _WhichOneofArgType__quiet_s: _TypeAlias = _typing.Literal["_quiet_s", b"_quiet_s"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__quiet_s) -> _WhichOneofReturnType__quiet_s | None: ...
+
+Global___ValidatorHealth: _TypeAlias = ValidatorHealth  # noqa: Y015
 
 @_typing.final
 class MarketClock(_message.Message):

@@ -1,6 +1,7 @@
 """The network reference against the code: limits are real, metrics exist, every code has advice."""
 
 import re
+from unittest.mock import Mock
 
 import pytest
 from prometheus_client.exposition import generate_latest
@@ -10,8 +11,11 @@ from chaincode.governance.messages import OpenFor
 from network import transactions
 from network.cometbft import engine, snapshots
 from network.cometbft.answers import PeerNotAdmitted, UnknownQuery
+from network.cometbft.survey import Survey
 from network.consortium import processes, spec
+from network.consortium.layout import NodeFolder
 from network.consortium.new_node import ENGINE_SETTINGS
+from network.consortium.node_metrics import NodeMetrics
 from network.gateway.load import Metrics
 from tests.docs.pages import ROOT, Page
 
@@ -80,9 +84,14 @@ def test_every_field_of_a_networks_file_is_explained():
     assert all(row(f"`{field}`") for field in fields)
 
 
-def test_every_metric_of_a_node_on_the_page_exists():
+def test_every_metric_of_a_node_on_the_page_exists(tmp_path):
     named = set(re.findall(r"^\| `(wattloom_\w+)`", TEXT, re.MULTILINE))
-    served = generate_latest(Metrics(pending=int, height=int, time_s=int).registry).decode()
+    registry, links = (
+        Metrics(pending=int, height=int, time_s=int).registry,
+        Mock(survey=Survey(), peers=(), seats=()),
+    )
+    registry.register(NodeMetrics(NodeFolder(tmp_path / "nodes" / "a-1"), links))
+    served = generate_latest(registry).decode()
     assert named
     assert named <= set(re.findall(r"^# HELP (\w+)", served, re.MULTILINE))
 

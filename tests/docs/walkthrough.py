@@ -22,6 +22,9 @@ NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")
 NEW_MARKET = re.compile(r"^wattloom market init (\S+).*$", re.MULTILINE)
 """A new market has the usual port in its settings, where each run puts its free one."""
 
+NODE_HOSTS = re.compile(r"\bnode\.[a-z]+\.example\b")
+"""The hosts of a network's nodes, which are all this machine here."""
+
 LOGS = ("*.log", "*/nodes/*/run/node.log")
 
 LIMIT_S = 840
@@ -95,7 +98,7 @@ def _with_free_ports(script: str) -> str:
     script = NEW_MARKET.sub(r"""\g<0>; sed -i '/^address =/s/:[0-9]*"/:7460"/' \1/market.toml""", script)
     for port, free in zip(PORTS, free_ports(len(PORTS)), strict=True):
         script = re.sub(rf"\b{port}\b", str(free), script)
-    base = reserve_hundred().start
+    base, script = reserve_hundred().start, NODE_HOSTS.sub("127.0.0.1", script)
     return NETWORK_PORTS.sub(lambda port: str(base + int(port[1])), script)
 
 

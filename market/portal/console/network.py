@@ -43,7 +43,7 @@ class ValidatorRow(msgspec.Struct, frozen=True, kw_only=True):
     ------
     blocks, missed : how many it should have signed, and how many of them lack its vote
     last_signed_height : 0 if it has signed none of them
-    is_down : it has missed the newest ones, all in a row
+    is_down : the gateway's node reports that it does not sign, or else it has missed the newest ones
     """
 
     node: str
@@ -185,11 +185,15 @@ def validator_rows(client: Client, seats: list[Seat], height: int) -> list[Valid
             signers[stored.height - 1] = {
                 each.validator_address for each in votes if each.block_id_flag != BLOCK_ID_FLAG_ABSENT
             }
+    # While the ledger stands still, only the node knows who votes on the overdue block.
+    node = client.describe_node()
+    reported_down = {each.node: not each.signs for each in node.validators} if node else {}
     rows = []
     for seat in seats:
         address, first = address_of(seat.public_key), seat.since_height and seat.since_height + SIGNS_AFTER
         due = [each for each in signers if each >= first and seat.status is SeatStatus.ACTIVE]
         signed = [each for each in due if address in signers[each]]
+        missed_all = len(due) >= DOWN_AFTER and not set(due[-DOWN_AFTER:]).intersection(signed)
         rows.append(
             ValidatorRow(
                 node=seat.node,
@@ -199,7 +203,7 @@ def validator_rows(client: Client, seats: list[Seat], height: int) -> list[Valid
                 missed=len(due) - len(signed),
                 proposed=proposed[address],
                 last_signed_height=max(signed, default=0),
-                is_down=len(due) >= DOWN_AFTER and not set(due[-DOWN_AFTER:]).intersection(signed),
+                is_down=reported_down.get(seat.node, missed_all),
             )
         )
     return rows

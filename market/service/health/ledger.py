@@ -13,7 +13,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from chaincode.governance.messages import Validators
-from chaincode.governance.records import SeatStatus
+from chaincode.governance.records import Seat, SeatStatus
 from chaincode.registry.errors import ClientRevoked, PartyBound
 from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
@@ -22,6 +22,7 @@ from market.town.ledger import endpoint_of
 from market.town.order_books import find_misfit
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
+from network.signing import ValidatorHealth, describe_signing
 from wattloom import DAY_S
 from wattloom.health import GB, Check, Concern, Part, State, check_certificates, state_of_disk
 
@@ -139,7 +140,7 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
             with connect(identity=town.member("utility")) as utility:
                 yield from _locked_out(utility)
             with suppress(ClientError):  # a wrong clock or a lost gateway, which other checks report
-                yield _validators(client, newest.found.height)
+                yield _validators(client, newest.found.height, newest.node)
 
 
 def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = None) -> Gateway:
@@ -253,21 +254,24 @@ def _locked_out(utility: Client) -> Iterator[Check]:
         return
 
 
-def _validators(client: Client, height: int) -> Check:
+def _validators(client: Client, height: int, node: NodeDescription | None) -> Check:
     seats = client.evaluate("governance:read_validators", None, Validators).seats
-    silent = {
-        address(each.public_key): each.node
-        for each in seats
-        if each.status is SeatStatus.ACTIVE and height > each.since_height + BLOCKS + 2  # else it is new
-    }
+    active = [each for each in seats if each.status is SeatStatus.ACTIVE]
+    health = node.validators if node and node.validators else _health_by_commits(client, active, height)
+    problems = [] if all(each.signs for each in health) else [describe_signing(health)]
+    problems += [f"{each.node} is suspended" for each in seats if each not in active]
+    return VALIDATORS.warning("; ".join(problems)) if problems else VALIDATORS.ok(f"all {len(seats)} sign")
+
+
+def _health_by_commits(client: Client, seats: list[Seat], height: int) -> tuple[ValidatorHealth, ...]:
+    """Judge the validators by the last blocks, for a node that gives no report, as up to release 0.4.0."""
+    silent = {address(each.public_key) for each in seats if height > each.since_height + BLOCKS + 2}
     for earlier in range(height - 1, height - 1 - BLOCKS, -1):
         if not silent:
             break
-        for vote in client.commit(earlier).signatures:
-            if vote.flag is not Flag.ABSENT:
-                silent.pop(vote.validator_address, None)
-    problems = (
-        [f"{some_of(sorted(silent.values()))} signed none of the last {BLOCKS} blocks"] if silent else []
+        votes = client.commit(earlier).signatures
+        silent -= {vote.validator_address for vote in votes if vote.flag is not Flag.ABSENT}
+    return tuple(
+        ValidatorHealth(each.node, each.organisation, address(each.public_key) not in silent, 0, 0, None)
+        for each in seats
     )
-    problems += [f"{each.node} is suspended" for each in seats if each.status is not SeatStatus.ACTIVE]
-    return VALIDATORS.warning("; ".join(problems)) if problems else VALIDATORS.ok(f"all {len(seats)} sign")

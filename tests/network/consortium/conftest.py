@@ -19,7 +19,8 @@ def until(network, holds):
     """Return the first status for which `holds`; blocks come by themselves."""
     deadline = time.monotonic() + 120
     while not holds(found := network_status(network)):
-        assert time.monotonic() < deadline, found
+        assert time.monotonic() < deadline, found.alarms or found
+        time.sleep(0.2)
     return found
 
 

@@ -8,8 +8,8 @@ import secrets
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,6 +19,8 @@ from tests.needs import missing
 from tests.network.waiting import PATIENCE_S
 
 MISTAKE = 2
+NAMESPACE_FILES = Path("/etc/netns")
+"""`ip netns exec` shows a namespace the files of its folder here in place of those in /etc."""
 
 
 def ip(*words: str) -> None:
@@ -56,6 +58,16 @@ class Host:
         """Move its cable to `left` or `right`; packets between the two are lost without a word."""
         ip("-n", self.switch, "link", "set", self.name, "master", side)
 
+    def change_address(self, address: str) -> None:
+        """Take another address; connections of the old one are left open, and nothing answers on them."""
+        ip("-n", self.namespace, "address", "flush", "dev", "eth0")
+        ip("-n", self.namespace, "address", "add", f"{address}/24", "dev", "eth0")
+
+    def set_names(self, addresses: Mapping[str, str]) -> None:
+        """Replace the names that this host can resolve. The file is bound into it, so it is kept in place."""
+        lines = [f"{address} {name}\n" for name, address in {"localhost": "127.0.0.1", **addresses}.items()]
+        (NAMESPACE_FILES / self.namespace / "hosts").write_text("".join(lines))
+
 
 @contextmanager
 def hosts(names: Sequence[str], path: Path) -> Iterator[list[Host]]:
@@ -80,7 +92,24 @@ def hosts(names: Sequence[str], path: Path) -> Iterator[list[Host]]:
             ip("netns", "add", host.namespace)
             stack.callback(ip, "netns", "delete", host.namespace)
             _wire(host)
+            _give_resolver(host, stack)
         yield found
+
+
+def _give_resolver(host: Host, stack: ExitStack) -> None:
+    """Let a host resolve only the names that the test sets, and ask no name server but its own loopback."""
+    folder = NAMESPACE_FILES / host.namespace
+    folder.mkdir(parents=True)
+    stack.callback(_remove_files, folder)
+    (folder / "nsswitch.conf").write_text("hosts: files\n")
+    (folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
+    host.set_names({})
+
+
+def _remove_files(folder: Path) -> None:
+    shutil.rmtree(folder)
+    with suppress(OSError):  # other namespaces may have files there
+        NAMESPACE_FILES.rmdir()
 
 
 def _wire(host: Host) -> None:

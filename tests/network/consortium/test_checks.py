@@ -75,7 +75,7 @@ def test_a_certificate_that_has_expired_or_does_not_hold_yet_is_reported(make):
     network, now_s = make(), int(time.time())
     for begins_s in (now_s - 2 * DAY_S, now_s + DAY_S):
         issue(network, network.node("a-1"), begins_s=begins_s)
-        refused(network, "a-1: tls:", "tls.pem", "valid from", "issue another one")
+        refused(network, "a-1: tls:", "tls.pem", "valid from", "network renew")
 
 
 def test_a_key_that_others_can_read_is_reported_with_the_remedy(make):

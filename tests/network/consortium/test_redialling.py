@@ -2,26 +2,33 @@
 
 import subprocess
 import sys
+import tomllib
 
 import pytest
 from msgspec.structs import replace
 
 from network.consortium import processes
-from network.consortium.new_node import write_config
+from network.consortium.new_node import config_toml, write_config
 from tests.network.consortium.conftest import until
 from tests.network.waiting import wait_for
 
 HURRIED_NODE = """
 import pathlib, sys
 from network.consortium import layout, node, redialling
-redialling.CUT_OFF_S = 4
+redialling.LOOK_S, redialling.CUT_OFF_S = 1, float(sys.argv[2])
+layout.NodeSettings.is_rpc_local = sys.argv[2] == "inf"
 node.write_config = lambda _: None
 node.run_node(layout.NodeFolder(pathlib.Path(sys.argv[1])))
 """
 
 
 @pytest.mark.long
-def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(engine_program, make):
+@pytest.mark.parametrize(
+    "restart_after_s", ["inf", "4"], ids=["by dialling", "by a restart if its RPC is open"]
+)
+def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(
+    engine_program, make, restart_after_s
+):
     network = make("{organisations: [a, b], parameters: {heartbeat_s: 1}}")
     forgetful, other = network.nodes()
     true = forgetful.settings()
@@ -30,7 +37,7 @@ def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(engine_
     write_config(forgetful)
     forgetful.write_settings(true)
     with subprocess.Popen(
-        [sys.executable, "-c", HURRIED_NODE, forgetful.path], start_new_session=True
+        [sys.executable, "-c", HURRIED_NODE, forgetful.path, restart_after_s], start_new_session=True
     ) as hurried:
         try:
             processes.start([other])
@@ -41,3 +48,10 @@ def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(engine_
             hurried.terminate()
             processes.stop([other])
     assert (hurried.returncode, processes.why_stopped(forgetful)) == (0, None)
+
+
+def test_only_an_rpc_on_loopback_lets_its_callers_dial(made):
+    node = made.node("a-1")
+    shared = replace(node.settings(), rpc_host="192.0.2.1")
+    found = [tomllib.loads(config_toml(each, node))["rpc"]["unsafe"] for each in (node.settings(), shared)]
+    assert found == [True, False]

@@ -40,9 +40,12 @@ def set_standing(node, standing):
 def test_a_network_that_runs_is_shown_without_an_alarm(running):
     found = until(
         running,
-        lambda found: all(
-            node.height > 2 and node.agrees and node.peers == 3 and node.state == "running"
-            for node in found.nodes
+        lambda found: (
+            all(
+                node.height > 2 and node.agrees and node.peers == 3 and node.state == "running"
+                for node in found.nodes
+            )
+            and found.signing == "all 4 sign"
         ),
     )
     assert found.alarms == []
@@ -63,7 +66,7 @@ def test_a_node_whose_neighbours_are_elsewhere_knows_that_it_agrees(running, tmp
     alone.nodes_path.mkdir(parents=True)
     alone.genesis_path.write_bytes(running.genesis_path.read_bytes())
     (alone.nodes_path / "a-1").symlink_to(running.node("a-1").path)
-    found = until(alone, lambda found: found.nodes[0].height > 1)
+    found = until(alone, lambda found: found.nodes[0].peers == 3 and found.signing == "all 4 sign")
     assert (found.nodes[0].agrees, found.validators, found.alarms) == (True, 4, [])
 
 
@@ -71,6 +74,11 @@ def test_a_node_that_was_stopped_still_tells_where_it_stands(running, stopped_no
     node = of(running, stopped_node.name)
     assert (node.state, node.signs, node.agrees, node.reason) == ("stopped", False, True, "")
     assert node.height > 0
+    sentence = "3 of 4 sign; one more failure stops the ledger; missing: d-1"
+    found = until(running, lambda found: found.signing == sentence)
+    assert found.alarms == ["d-1: is stopped", sentence]
+    assert found.seats[3].quiet_s is None
+    assert found.seats[3].last_signed_height <= node.height + 1 < found.seats[0].last_signed_height
 
 
 def test_a_node_that_runs_and_does_not_answer_is_reported(running):
@@ -128,7 +136,7 @@ def test_certificates_that_are_missing_expired_or_end_soon_are_reported(make):
         if days:
             tls.issue_server(not_before_s=begins_s, days=days).save(folder)
     alarms = [alarm for alarm in network_status(network).alarms if "certificate" in alarm]
-    assert "a-1: its TLS certificate has expired" in alarms
+    assert "a-1: its TLS certificate has expired; run `wattloom network renew`" in alarms
     assert any(alarm.startswith("b-1: its TLS certificate ends in ") for alarm in alarms)
     assert "c-1: its TLS certificate is missing or cannot be read" in alarms
     assert len(alarms) == 3

@@ -231,7 +231,8 @@ def test_certificate_clock_validator_and_ledger(tmp_path):
             found = watched.shows(
                 {"ledger.validators": "warning", "ledger.gateways": "warning", "market.clock": "ok"}
             )
-            assert found["ledger.validators"]["sentence"] == f"{west.name} signed none of the last 8 blocks"
+            sentence = f"3 of 4 sign; one more failure stops the ledger; missing: {west.name}"
+            assert found["ledger.validators"]["sentence"] == sentence
 
             processes.stop(nodes)
             town.add_homes(

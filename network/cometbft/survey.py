@@ -1,0 +1,130 @@
+"""Asks a node's engine which peers it hears from, and which validators sign."""
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final
+
+from chaincode.governance.records import Seat, address_of
+from chaincode.governance.seats import active_seats, governance_of
+from network.chain.encoding import NS_PER_S
+from network.chain.errors import HeightMissing
+from network.chain.validators import Flag
+from network.cometbft.chain_reader import ChainReader
+from network.cometbft.rpc import RpcClient
+from network.signing import ValidatorHealth
+from network.state.history import StateReader
+from network.state.store import Store
+
+STALLED_AFTER_S: Final = 10
+"""A node counts as stalled when a block is overdue by this many seconds."""
+
+SILENT_AFTER_S: Final = 75
+"""A connection counts as dead after this many seconds without a message. CometBFT pings every 60 seconds."""
+
+MISSED_BLOCKS: Final = 8
+"""A validator does not sign once it has missed this many blocks in a row, and its turn to propose one."""
+
+SEARCHED_BLOCKS: Final = 100
+"""How far back a validator's last signature is searched for."""
+
+SIGNS_AFTER: Final = 2
+"""A validator starts signing this many blocks after it has taken its seat."""
+
+PRECOMMIT_STEP: Final = 6
+
+_VOTER: Final = re.compile(r"Vote\{\d+:([0-9A-F]{12}) ")
+"""CometBFT prints a vote with the first six bytes of the validator's address. Source: `types/vote.go`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """What a node knows about the others at one moment.
+
+    Attributes
+    ----------
+    quiet_s : seconds since the last message of each connected peer, by node ID
+    validators : empty while the node catches up, because its blocks then say nothing about the present
+    """
+
+    is_catching_up: bool = False
+    quiet_s: dict[str, int] = field(default_factory=dict)
+    validators: tuple[ValidatorHealth, ...] = ()
+
+    def hears(self, node_id: str) -> bool:
+        """Tell whether a peer is connected and has sent something recently."""
+        return self.quiet_s.get(node_id, SILENT_AFTER_S) < SILENT_AFTER_S
+
+
+def read_seats(store: Store) -> list[Seat]:
+    """Return the active validators in a node's state. May raise `MachineFault`."""
+    with store.snapshot() as view:
+        return active_seats(governance_of(StateReader(view)))
+
+
+class Surveyor:
+    """Surveys one node. It remembers signatures, so a repeated survey reads only the new blocks."""
+
+    def __init__(self, rpc: RpcClient) -> None:
+        self._rpc, self._chain = rpc, ChainReader(rpc)
+        self._last_signed: dict[bytes, tuple[int, int]] = {}
+        self._searched_height = 0
+
+    def survey(self, seats: Sequence[Seat], *, is_stalled: bool) -> Survey:
+        """Return the node's present view of its peers and of these validators. May raise `RpcError`."""
+        sync = self._rpc.call("status")["sync_info"]
+        quiet_s = {
+            peer["node_info"]["id"]: int(peer["connection_status"]["RecvMonitor"]["Idle"]) // NS_PER_S
+            for peer in self._rpc.call("net_info")["peers"]
+        }
+        if sync["catching_up"]:
+            return Survey(is_catching_up=True, quiet_s=quiet_s)
+        newest = int(sync["latest_block_height"]) - 1  # only the next block holds all votes for a block
+        self._search_signatures(seats, newest)
+        voters = self._present_voters() if is_stalled else None
+        validators = []
+        for seat in seats:
+            address = address_of(seat.public_key)
+            height, time_s = self._last_signed.get(address, (0, 0))
+            if voters is None:
+                known_from = max(height, seat.since_height + SIGNS_AFTER, int(sync["earliest_block_height"]))
+                signs = newest - known_from < max(MISSED_BLOCKS, len(seats))
+            else:
+                signs = address[:6].hex().upper() in voters
+            heard_s = quiet_s.get(seat.node_id or "")
+            validators.append(ValidatorHealth(seat.node, seat.organisation, signs, height, time_s, heard_s))
+        return Survey(quiet_s=quiet_s, validators=tuple(validators))
+
+    def _search_signatures(self, seats: Sequence[Seat], newest: int) -> None:
+        """Read the new blocks backwards, until each validator's last signature is found."""
+        wanted = {address_of(seat.public_key) for seat in seats}
+        with suppress(HeightMissing):  # the node began with a snapshot
+            for height in range(newest, max(self._searched_height, newest - SEARCHED_BLOCKS), -1):
+                if not wanted:
+                    break
+                header, commit = self._chain.signed_header(height)
+                signers = {each.validator_address for each in commit.signatures if each.flag != Flag.ABSENT}
+                signers.add(header.proposer_address)  # a distant validator's votes may always come too late
+                self._last_signed |= dict.fromkeys(wanted & signers, (height, header.time.seconds))
+                wanted -= signers
+        self._searched_height = max(self._searched_height, newest)
+
+    def _present_voters(self) -> set[str]:
+        """Return the short addresses of those who have voted in the step at which consensus is stuck."""
+        state = self._rpc.call("consensus_state")["round_state"]
+        _, number, step = map(int, state["height/round/step"].split("/"))
+        for votes in reversed(state["height_vote_set"]):
+            if int(votes["round"]) > number:
+                continue
+            is_precommitting = int(votes["round"]) < number or step >= PRECOMMIT_STEP
+            listed = votes["precommits" if is_precommitting else "prevotes"] or ()
+            if voters := {found[1] for each in listed if (found := _VOTER.match(each))}:
+                return voters
+        return set()
+
+
+def highest_peer_height(rpc: RpcClient) -> int:
+    """Return the newest block that a connected peer claims to have. May raise `RpcError`."""
+    peers = rpc.call("dump_consensus_state")["peers"] or ()
+    return max((int(each["peer_state"]["round_state"]["height"]) - 1 for each in peers), default=0)

@@ -1,0 +1,141 @@
+"""A member's side of a joining: it checks the application, votes, and records the newcomer's address."""
+
+from collections.abc import Callable
+from hashlib import sha256
+from pathlib import Path
+
+from chaincode.governance.errors import AlreadyVoted, ProposalClosed
+from chaincode.governance.messages import (
+    Action,
+    AddOrganisation,
+    AddValidator,
+    CastVote,
+    PageRequest,
+    Parameters,
+    Proposal,
+    ProposalNumber,
+    Propose,
+    SetObservers,
+    Status,
+    Validators,
+)
+from chaincode.governance.records import Admission
+from identity import files
+from identity.credentials import to_pem
+from network.client import Client, Refused, list_all
+from network.consortium.addresses import address_of, other_nodes, record_addresses, set_peer
+from network.consortium.errors import JoiningRefused
+from network.consortium.gateways import root_certificates
+from network.consortium.governance import (
+    administrator_client,
+    is_same_fingerprint,
+    outcome,
+    submit_patiently,
+    view_proposal,
+)
+from network.consortium.joining import Application
+from network.consortium.layout import MAX_PORT, NetworkFolder, write_whole
+from network.consortium.parts import read_file, verify_part
+from network.consortium.spec import PORTS_PER_NODE
+
+Progress = Callable[[str], None]
+
+
+def read_application(network: NetworkFolder, path: Path, *, fingerprint: str) -> Application:
+    """Read and verify an application. May raise `JoiningRefused` or `FoundingRefused`."""
+    application = read_file(path, Application)
+    name = application.signed.founder.organisation
+    verify_part(application.terms, application.signed)  # (1) signed by every key that it names
+    if not is_same_fingerprint(fingerprint, application.fingerprint):  # (2) made by the newcomer
+        raise JoiningRefused(
+            f"{path} does not have the fingerprint that you gave: check all 32 digits; if they are right, "
+            f"this file is not from {name}, so warn the other members"
+        )
+    if application.terms.genesis_hash != network.genesis().hash.hex():  # (3) for this network
+        raise JoiningRefused(
+            f"{name} has applied to a network with another genesis: send it a new invitation"
+        )
+    if len(application.signed.founder.nodes) != 1 or application.terms.first_port > MAX_PORT - PORTS_PER_NODE:
+        raise JoiningRefused(f"{path} must name exactly one node, with valid ports")
+    new = application.address
+    for known in (*map(address_of, network.nodes()), *other_nodes(network)):  # (4) in nobody else's name
+        if known.node == new.node and known.node_id != new.node_id:
+            raise JoiningRefused(
+                f"another node is already called {new.node}: {name} must choose another name"
+            )
+    return application
+
+
+def unknown_roots(network: NetworkFolder, application: Application) -> int:
+    """Count the TLS roots that the newcomer will trust although this member does not."""
+    known = {sha256(root).hexdigest() for root in root_certificates(network)}
+    return len(set(application.terms.tls_roots) - known)
+
+
+def admit(network: NetworkFolder, application: Application, voter: str, *, tell: Progress) -> bool:
+    """Vote to admit the newcomer and its node, and return whether it is a member now; safe to repeat.
+
+    Only a member's gateway and TLS root are recorded in the folder, because clients will trust them.
+    """
+    founder = application.signed.founder
+    actions: list[Action] = [
+        AddOrganisation(organisation=founder.organisation, ca_certificate=founder.ca_certificate)
+    ]
+    with administrator_client(network, voter) as client:
+        observers = client.evaluate("governance:read_parameters", None, Parameters).observers
+        if observers.admission is Admission.LISTED:
+            actions.append(SetObservers(admission=Admission.LISTED, add=[application.address.node_id]))
+        passed = [
+            bool(_proposals(client, action, Status.EXECUTED)) or _support(client, action, application, tell)
+            for action in actions
+        ]
+    if not all(passed):
+        return False
+    roots = dict.fromkeys((*root_certificates(network), founder.tls_root))
+    write_whole(network.gateway_roots_path, to_pem(tuple(roots)), mode=files.PUBLIC)
+    if all(each.node != application.address.node for each in other_nodes(network)):  # it may have moved since
+        record_addresses(network, [application.address])
+    return True
+
+
+def offer_seat(network: NetworkFolder, application: Application, voter: str, *, tell: Progress) -> bool:
+    """Vote to make an admitted newcomer's node a validator, and return whether the vote has passed."""
+    founder, node = application.signed.founder, application.signed.founder.nodes[0]
+    action = AddValidator(
+        organisation=founder.organisation, node=node.name, public_key=node.validator_key, node_id=node.node_id
+    )
+    with administrator_client(network, voter) as client:
+        known = client.evaluate("governance:read_validators", None, Validators)
+        seats = (*known.seats, *(offer.seat for offer in known.offers))
+        is_offered = any(seat.public_key == node.validator_key for seat in seats)
+        is_offered = is_offered or _support(client, action, application, tell)
+    for address in other_nodes(network):
+        if address.node == node.name:
+            set_peer(network, address, add=True)
+    return is_offered
+
+
+def _support(client: Client, action: Action, application: Application, tell: Progress) -> bool:
+    """Vote for an action, proposing it if nobody has; return whether it has been carried out."""
+    if waiting := _proposals(client, action, Status.OPEN):
+        number = waiting[0]
+    else:
+        wish = Propose(action=action, text=f"application {application.fingerprint}")
+        own = client.submit("governance:propose", wish, Proposal).result.number
+        number = min([own, *_proposals(client, action, Status.OPEN)])
+        if number != own:  # another member has proposed it at the same moment
+            client.submit("governance:withdraw", ProposalNumber(number=own), Proposal)
+    try:
+        submit_patiently(client, "governance:vote", CastVote(number=number, approve=True), Proposal)
+    except Refused as refused:
+        if refused.code not in (AlreadyVoted.code, ProposalClosed.code):
+            raise
+    view = view_proposal(client, number)
+    tell(f"{action.__struct_config__.tag}: {outcome(view)}")
+    return view.proposal.status is Status.EXECUTED
+
+
+def _proposals(client: Client, action: Action, status: Status) -> list[int]:
+    """Return the numbers of the proposals of exactly this action that have a status."""
+    found = list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal)
+    return [each.number for each in found if (each.action, each.status) == (action, status)]

@@ -1,0 +1,50 @@
+"""Which validators sign, as one node sees it, and the sentence in which commands and pages report that."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from chaincode.governance.seats import majority
+
+NAMES_SHOWN: Final = 10
+
+
+@dataclass(frozen=True, slots=True)
+class ValidatorHealth:
+    """An active validator as one node sees it.
+
+    Attributes
+    ----------
+    signs : it has signed one of the latest blocks or, while a block is overdue, voted on that block
+    last_signed_height, last_signed_s : the newest block that it signed, with its Unix time; 0 if unknown
+    quiet_s : seconds since its last message to this node; None without a direct connection
+    """
+
+    node: str
+    organisation: str
+    signs: bool
+    last_signed_height: int
+    last_signed_s: int
+    quiet_s: int | None
+
+
+def spare_validators(validators: Sequence[ValidatorHealth]) -> int:
+    """Return how many more validators may fail; negative if too few sign to make a block."""
+    return sum(each.signs for each in validators) - majority(len(validators))
+
+
+def describe_signing(validators: Sequence[ValidatorHealth]) -> str:
+    """Say how many validators sign, what that means for the ledger, and which ones are missing."""
+    total, missing = len(validators), [each.node for each in validators if not each.signs]
+    if not missing:
+        return f"all {total} sign"
+    spare = spare_validators(validators)
+    if spare < 0:
+        meaning = f"a block needs {majority(total)}"
+    elif spare == 0:
+        meaning = "one more failure stops the ledger"
+    else:
+        meaning = f"{spare + 1} more failures stop the ledger"
+    more = f" and {len(missing) - NAMES_SHOWN} more" if len(missing) > NAMES_SHOWN else ""
+    names = ", ".join(missing[:NAMES_SHOWN]) + more
+    return f"{total - len(missing)} of {total} sign; {meaning}; missing: {names}"
