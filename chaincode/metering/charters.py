@@ -54,7 +54,7 @@ def sign_charter(ctx: Context, request: Charter) -> SignedCharter:
     if request.start_s <= ctx.block_time_s:
         raise PeriodHasBegun(slot_start_s=request.start_s, block_time_s=ctx.block_time_s)
     # WRITE
-    signed = replace(before, signed=sorted([*before.signed, own]))
+    signed: SignedCharter = replace(before, signed=sorted([*before.signed, own]))
     ctx.state.put(key, signed)
     if signed.is_founded:
         for name in names:

@@ -122,7 +122,7 @@ def match_rests(ctx: Context, due: PeriodRef) -> None:
         name = offer.organisation
         partners = {each.buyer for each in flows if each.seller == name}
         partners |= {each.seller for each in flows if each.buyer == name}
-        matched = replace(offer, is_matched=True, partners=sorted(partners))
+        matched: RestOffer = replace(offer, is_matched=True, partners=sorted(partners))
         ctx.state.put(keys.offer(name, offer.slot_start_s), matched)
         ctx.emit("matched", matched)
 

@@ -34,7 +34,9 @@ def _type_of(payload: ast.expr, function: ast.FunctionDef) -> str:
         case ast.Call(func=ast.Name(id=record)):
             return record
         case ast.Name(id=variable):
-            return _types_in(function)[variable]
+            if variable not in (types := _types_in(function)):
+                raise ValueError(f"{function.name}: annotate the event's payload `{variable}` with its type")
+            return types[variable]
     raise ValueError(f"{function.name}: an event's payload is neither a record nor a variable")
 
 
