@@ -37,6 +37,8 @@ from market.office.leavers import rows_by_point
 from market.office.member_cells import (
     CHOICES,
     MEMBER_COLUMNS,
+    changed_billed_price,
+    changed_billed_tariff,
     doubts_of_member,
     foreign_treatments,
     unknown_tariffs,
@@ -243,6 +245,9 @@ class _ImportPlan:
         self._mode, self._language = town.mode, Language(town.settings.language)
         # A treasurer bills a quarter after it has ended, so a new member may have left already.
         self._unbilled_from = town.earliest_day(today) if town.mode.bills_days_on_request else None
+        # An import cannot wait for approval, so it must keep billed prices where correcting them needs one.
+        is_guarded = town.mode.has_member_terms and town.settings.accounts.approval_above is not None
+        self._prices_free_from = town.mode.first_free_day(town, records) if is_guarded else date.min
         if table.by_point or self._mode.has_metering_points:
             of_points, others = rows_by_point(table, self._points_before, self._roster.customers)
             folded = fold_members(of_points, self._points_before, self._roster.customers)
@@ -295,6 +300,9 @@ class _ImportPlan:
         problems += [each for column, each in damage.items() if row.cells[column] != known.get(column)]
         home, customer, points = before, customer_before, self._members.points.get(row.line)
         changes = list(point_changes(self._points_before.get(name, ()), points)) if points is not None else []
+        if changes:
+            stored_points = self._points_before.get(name, ())
+            problems += changed_billed_price(points or (), stored_points, self._prices_free_from)
         with noting(problems):
             if points is not None:
                 home = self._member(name, before, points if changes or before is None else None)
@@ -315,6 +323,7 @@ class _ImportPlan:
                 problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
                 stored = customer_before.vat_treatments if customer_before else ()
                 problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
+                problems += changed_billed_tariff(customer, customer_before, self._prices_free_from)
         if problems or home is None:
             raise BadCells(problems)
         home = replace(home, home=name or roster.lost_name(home, customer, points or ()) or roster.new_name())

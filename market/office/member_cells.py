@@ -6,11 +6,12 @@ from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
 
-from market.billing.choices import Choice, with_choice
+from market.billing.choices import Choice, chosen, with_choice
 from market.billing.customers import Customer
 from market.billing.vat import TREATMENTS, is_foreign
 from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
 from market.tariffs.tariff import Tariff
+from market.town.records.points import MeteringPoint
 
 CHOICES: Final = {"member_tariff": "tariffs", "vat_treatment": "vat_treatments"}
 """The `Customer` field for each column. The matching `_since` column has the newest choice's month."""
@@ -52,6 +53,37 @@ def doubts_of_member(customer: Customer, before: Customer | None) -> Iterator[Ce
         now = getattr(customer, field)
         if now != getattr(before, field) and not (now and now[-1].since):
             yield CellProblem("has no first day, so months that are invoiced already are corrected", column)
+
+
+def changed_billed_tariff(customer: Customer, before: Customer | None, free: date) -> Iterator[CellProblem]:
+    """Yield an error if a member gets another tariff for any day before `free`."""
+    if before is None:
+        return
+    starts = {each.since or date.min for it in (customer, before) for each in it.tariffs or ()}
+    if any(chosen(customer.tariffs, day) != chosen(before.tariffs, day) for day in starts if day < free):
+        yield _needs_approval("member_tariff_since", free)
+
+
+def changed_billed_price(
+    points: Sequence[MeteringPoint], before: Sequence[MeteringPoint], free: date
+) -> Iterator[CellProblem]:
+    """Yield an error if a metering point gets another price or tariff for any day before `free`."""
+    for new in (each for each in points if each.since < free):
+        billed = [old for old in before if old.overlaps(new) and old.since < free]
+        is_changed = any((old.cents_per_kwh, old.tariff) != (new.cents_per_kwh, new.tariff) for old in billed)
+        # Otherwise a clerk could end the point, and add it again with any price.
+        if is_changed or (new.cents_per_kwh is not None and not billed):
+            yield _needs_approval("since", free)
+            return
+
+
+def _needs_approval(column: str, free: date) -> CellProblem:
+    return CellProblem(
+        "this would correct invoiced prices without a second person; let the change begin on %(day)s or "
+        "later, and write a credit or a charge for earlier days",
+        column,
+        day=free,
+    )
 
 
 def foreign_treatments(

@@ -230,3 +230,29 @@ def test_a_corrected_price_above_the_limit_waits_for_a_second_person(town, staff
     invoice(town)
     homes, corrected = homes_of(portal), invoiced_cents(town)
     assert {homes[n]: corrected[n] - billed[n] for n in (1, 2, 3)} == {e["home"]: e["cents"] for e in shown}
+
+
+def test_a_members_own_price_is_no_way_around_the_second_person(town, staff, portal):
+    homes = homes_of(portal)
+    import_values(town, VALUES)
+    enter(staff, first="2025-01-01", energy_cents="10")
+    enter(staff, "?new_tariff=", new_tariff="Sozial", discount_percent="50")
+    invoice(town)
+    require_approval(town, above=0)
+
+    def own_price(point, since):
+        heading = "home;metering point;direction;since;cents_per_kwh"
+        result = import_members(town, f"{heading}\n{homes[4]};{point_id(point)};generation;{since};99\n")
+        return [each.sentence for each in result.faults]
+
+    for [refusal] in (
+        own_price(4, "2025-01-30"),
+        own_price(5, "2025-01-30"),
+        change(town, homes[2], member_tariff="Sozial"),
+        change(town, homes[2], member_tariff="Sozial", member_tariff_since="2025-01-01"),
+    ):
+        assert "without a second person; let the change begin on 2025-02-01" in refusal
+    assert invoice(town, preview_run).invoices == []
+    assert own_price(4, "2025-02-01") == []
+    assert change(town, homes[2], member_tariff="Sozial", member_tariff_since="2025-02-01") == []
+    assert change(town, homes[2], email="m2@example.org") == []
