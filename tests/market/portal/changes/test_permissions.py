@@ -145,3 +145,9 @@ def test_an_invitation_gives_the_named_permissions_or_all_and_recovery_keeps_the
     assert accept("bea", "--role=staff", "--permission=prices", "--permission=billing").permissions == some
     assert accept("", "--lost", "bea").permissions == some
     assert "staff (billing, prices)" in CliRunner().invoke(commands, ["users", str(portal.town.path)]).output
+
+
+def test_an_administrator_without_other_permissions_is_told_why_no_token_can_be_made(staff, clerk):
+    hint = "A token can only have permissions that your own account has."
+    assert hint in clerk("ida", Permission.ADMINISTRATION).get("/office/tokens").text
+    assert hint not in staff("boss").get("/office/tokens").text
