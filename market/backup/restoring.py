@@ -234,7 +234,10 @@ def _users_to_check(town: Town) -> list[str]:
         return []
     with closing(Accounts(town.accounts_url)) as accounts:
         names = [each.name for each in accounts.everybody() if not each.home]
-    remedy = "before you serve, repeat each `wattloom market remove-user` since the backup"
+    remedy = (
+        "before you serve, repeat each `wattloom market remove-user` since the backup; "
+        "then check their permissions, which are those of the backup"
+    )
     return [f"staff and auditors who can sign in: {', '.join(names)}; {remedy}"] if names else []
 
 

@@ -189,6 +189,7 @@ def test_a_restore_names_the_staff_because_some_may_have_been_removed_since(lost
             accounts.accept(accounts.invite(role, home, now_s=0), name, "four words in a row", now_s=0)
     [note] = restored(back_up(town, tmp_path).file, tmp_path / "again")[1].notes
     assert note.startswith("staff and auditors who can sign in: clerk, eye; before you serve")
+    assert "check their permissions" in note
 
 
 def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_path):
