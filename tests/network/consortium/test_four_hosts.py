@@ -115,8 +115,8 @@ def test_half_of_the_hosts_decide_nothing_and_all_go_on_as_one_when_the_partitio
     wait_for_blocks(*four)
     common = min(map(height, four))
     assert len({ask(host, "block", height=common)["block_id"]["hash"] for host in four}) == 1
-    healed = status(south)
-    assert (healed["validators"], healed["alarms"], healed["nodes"][0]["agrees"]) == (4, [], True)
+    healed = wait_for(lambda: not (found := status(south))["alarms"] and found, "every link is back")
+    assert (healed["validators"], healed["nodes"][0]["agrees"]) == (4, True)
 
 
 def stands_still(host):
