@@ -186,7 +186,9 @@ class _Batteries:
             up_to_kwh = np.where((share > 0) & ahead.expected.is_learned, 0.0, up_to_kwh)
             taken_kwh = np.maximum(most_kwh * share, (up_to_kwh - need_kwh) * stores_spare) - out_kwh
             taken_kwh = np.minimum(np.maximum(taken_kwh, np.where(buys_below > 0, *leasts_kwh)), room_kwh)
-            return WH_PER_KWH * np.minimum(taken_kwh * self.efficiency, taken_kwh / self.efficiency)
+            return np.asarray(
+                WH_PER_KWH * np.minimum(taken_kwh * self.efficiency, taken_kwh / self.efficiency)
+            )
 
         return np.array([rise_wh(each[:, None]) for each in values.T])
 
@@ -198,7 +200,7 @@ class _Batteries:
             levels_wh = np.minimum(
                 np.maximum(levels_wh - rises_wh[..., slot], lowest_wh[:, slot - 1]), full_wh
             )
-        return levels_wh
+        return np.asarray(levels_wh)
 
 
 def levels_of(
