@@ -103,6 +103,7 @@ class Utility(Record, frozen=True, kw_only=True):
     legal_footer : stands at the foot of each page, such as its register number
     portal_url : where customers reach the portal; invoices link to its page that checks them
     printed_reference : whether transfers quote the printed number; left out: a reference such as invoice-17
+    mail_sender_name, mail_text : of the e-mails with invoices; `{document}` in the text stands for the title
     has_members : whether it is a community, whose letters go to members
     """
 
@@ -131,6 +132,8 @@ class Utility(Record, frozen=True, kw_only=True):
     portal_url: PortalUrl | UnsetType = UNSET
     printed_reference: bool | UnsetType = UNSET
     has_members: bool | UnsetType = UNSET
+    mail_sender_name: Annotated[str, Meta(max_length=70)] | UnsetType = UNSET
+    mail_text: Annotated[str, Meta(max_length=2_000)] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         _require_iban(self.iban)

@@ -97,7 +97,7 @@ class _HasTreatments(Protocol):
 def charged_percent(utility: _HasTreatments, tariff: "Tariff", day: date) -> Decimal:
     """Return the VAT rate charged to members: that of the community's treatment, or else the tariff's."""
     name = chosen(utility.vat_treatments, day)
-    return TREATMENTS[name].percent if name else tariff.vat_percent
+    return TREATMENTS[name].percent if name else tariff.vat_on(day)
 
 
 def credited_percent(invoice: "Invoice") -> Decimal:

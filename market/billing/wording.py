@@ -3,6 +3,7 @@
 `sentences.de.po` has the German of Germany, and `REGIONAL_WORDS` what Austria and Switzerland say instead.
 """
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -50,6 +51,19 @@ NAMES: Final = frozenset(
     }
 )
 """The built-in names of lines and units, marked for translation."""
+
+TIME_WORDS: Final = frozenset(
+    {
+        later("weekdays"),
+        later("weekend"),
+        later("mon-sat"),
+        later("sat"),
+        later("sun"),
+        later("apr-sep"),
+        later("oct-mar"),
+    }
+)
+"""The days and seasons that the form of prices offers."""
 
 PLAINER: Final = {
     "Trades not kept": "Traded, not used or delivered",
@@ -111,7 +125,14 @@ class Wording:
     def name(self, given: str) -> str:
         """Translate the name of an invoice line or unit; the tariff's own names stay as they are."""
         parts = (PLAINER.get(part, part) for part in given.split(", "))
-        return ", ".join(self.say(part) if part in NAMES else part for part in parts)
+        return ", ".join(self.say(part) if part in NAMES else self._times(part) for part in parts)
+
+    def _times(self, text: str) -> str:
+        """Translate a time window such as `weekdays 22:00-06:00`; any other text stays as it is."""
+        words = text.split(" ")
+        if not all(each in TIME_WORDS or re.fullmatch(r"[0-9:-]+|/", each) for each in words):
+            return text
+        return " ".join(self.say(each) if each in TIME_WORDS else each for each in words)
 
     def day(self, day: date) -> str:
         """Return a date such as 4 March 2026."""

@@ -1,4 +1,4 @@
-"""Export a month for bookkeeping as CSV tables, checked against the ledger."""
+"""Export a month or a year for bookkeeping as CSV tables, checked against the ledger."""
 
 from collections.abc import Sequence
 from datetime import date
@@ -34,8 +34,8 @@ from market.town.folder import Town
 from network.client import ClientError
 
 
-def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
-    """Return the export of the month that begins on `first`; an unreachable ledger is listed as a problem.
+def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: bool = False) -> Export:
+    """Return the export of the month or year of `first`; an unreachable ledger is listed as a problem.
 
     Raises
     ------
@@ -44,14 +44,17 @@ def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
     folder, (deposits, warnings) = town.invoices, stored_deposits(town)
     require_whole(folder)  # without the newest journal file, all control sums would still be zero
     if not issued_numbers(folder):
-        return replace(make_export(first, [], Receivables(folder), None, deposits), warnings=warnings)
+        return replace(
+            make_export(first, [], Receivables(folder), None, deposits, whole_year=whole_year),
+            warnings=warnings,
+        )
     with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment
         issued, books = read_issued(folder), Receivables(folder)
         try:
             ledger, problems = as_bank(town, endpoint, lambda client: ask_ledger(issued, books, client))
         except ClientError as error:
             ledger, problems = None, [f"ledger: is not checked, because it fails: {error}"]
-    export = make_export(first, issued, books, ledger, deposits)
+    export = make_export(first, issued, books, ledger, deposits, whole_year=whole_year)
     return replace(export, problems=[*export.problems, *problems], warnings=[*export.warnings, *warnings])
 
 

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from chaincode.metering.joint_records import Charter
 from identity.errors import IdentityError
 from identity.service.folder import MANUFACTURERS
+from market.billing.bills.inside_prices import inside_history
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
 from market.billing.invoicing.issued import IssuedInvoice
@@ -407,6 +408,8 @@ def _unseen_sharing(town: Town, records: Records, log: ChangeLog) -> dict[str, T
     named = records.households_of({name for name in (*key.parts, *seen) if name.isprintable()})
     for_all = ("rounds", "inside_cents_per_kwh", "inside_percent")
     now = {"": _texts({name: getattr(key, name) for name in for_all})}
+    if key.earlier_prices:
+        now[""]["earlier_prices"] = ", ".join(f"{price} ≤ {last}" for last, price in inside_history(key)[:-1])
     now |= {home: _texts({"sharing_part": key.parts.get(home)}) for home in sorted(named)}
     return {home: texts for home, texts in now.items() if texts != seen.get(home)}
 

@@ -36,22 +36,23 @@ TEXTS: Final = {
     "qr_iban": 50,
     "portal_url": 120,
     "logo": 90,
+    "mail_sender_name": 70,
 }
 """Further fields, and their largest lengths."""
-PARAGRAPHS: Final = {"opening_text": 400, "closing_text": 2_000, "legal_footer": 400}
+PARAGRAPHS: Final = {"opening_text": 400, "closing_text": 2_000, "legal_footer": 400, "mail_text": 2_000}
 """The fields that may have several lines, and their largest lengths."""
 DAYS: Final = ("pay_within_days", "notice_days")
 PREFIXES: Final = {"invoice_prefix": "RE", "credit_note_prefix": "GS"}
-"""The number prefix fields, with the defaults offered to a new community that uses the official split."""
+"""The number prefix fields, with the defaults offered to a new community."""
 VAT: Final = ("vat_treatment", "vat_treatment_since")
 ACCOUNT: Final = ("iban", "qr_iban")
 
 
-def community_cells(utility: Utility | None, *, is_official: bool = False) -> dict[str, str]:
+def community_cells(utility: Utility | None, *, has_ranges: bool = False) -> dict[str, str]:
     """Return the cells of the form; without a community, those of a new one."""
     if utility is None:
         blank = dict.fromkeys((*LIKE_CUSTOMERS, *TEXTS, *PARAGRAPHS, *PREFIXES, *VAT), "")
-        return blank | dict.fromkeys(DAYS, "14") | (PREFIXES if is_official else {})
+        return blank | dict.fromkeys(DAYS, "14") | (PREFIXES if has_ranges else {})
     names = (*LIKE_CUSTOMERS, *TEXTS, *PARAGRAPHS, *DAYS, *PREFIXES)
     cells = {name: str(getattr(utility, name) or "") for name in names}
     last = (utility.vat_treatments or (Choice(name=""),))[-1]

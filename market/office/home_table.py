@@ -60,6 +60,21 @@ HEADINGS: Final = {
 }
 """Each column, and its alternative headings; case, accents, spaces and punctuation are ignored."""
 
+SWISS_HEADINGS: Final = {
+    "meter": "messpunkt, messpunktbezeichnung, messpunktnummer, messpunkt nr, messpunkt id, messpunkt bezug, "
+    "messpunkt verbrauch",
+    "feed_in_meter": "messpunkt einspeisung, messpunkt rücklieferung, messpunkt produktion",
+    "since": "eintritt, eintrittsdatum, mietbeginn",
+    "until": "austritt, austrittsdatum, mietende",
+    "street": "strasse nr, strasse und nr",
+    "town": "ortschaft",
+    "vat_id": "mwst nr, mwst nummer, uid nr",
+    "owes_vat": "mwst-pflichtig, mehrwertsteuerpflichtig",
+    "customer_number": "member number, member no, mitgliedsnummer, mitgliedsnr, mitglied nr, "
+    "mitgliedernummer, mitglieder nr",
+}
+"""Further headings. They count only if the table has no other heading for their column."""
+
 MEMBER_HEADINGS: Final = {
     "member_tariff": "mitgliedstarif",
     "member_tariff_since": "mitgliedstarif seit",
@@ -95,11 +110,16 @@ _COLUMNS: Final = {
     for column, others in HEADINGS.items()
     for heading in (column, *filter(None, others.split(", ")))
 }
+_SWISS: Final = {
+    _key(each): column for column, others in SWISS_HEADINGS.items() for each in others.split(", ")
+}
 _OF_MEMBERS: Final = {_key(e): column for column, other in MEMBER_HEADINGS.items() for e in (column, other)}
 _OF_POINTS: Final = {
     **dict.fromkeys(("tariff", "tarif"), "tariff"),
     **dict.fromkeys(_DIRECTION, "direction"),
-    **dict.fromkeys(map(_key, ("member", "member number", "mitgliedsnummer", "mitglied nr")), "member"),
+    **dict.fromkeys(
+        map(_key, ("member", "member number", "mitgliedsnummer", "mitglied nr", "mitgliedernummer")), "member"
+    ),
     **dict.fromkeys(map(_key, ("cents_per_kwh", "cent pro kwh")), "cents_per_kwh"),
 }
 """The further columns of a table with a row for each metering point."""
@@ -181,12 +201,15 @@ def _lines(blocks: Iterable[Block]) -> Iterator[Line]:
 def _table(lines: Iterator[Line], by_point: bool) -> HomeTable | None:
     known = _COLUMNS | _OF_MEMBERS if by_point else _COLUMNS
     for _, header in islice(lines, HEADER_WITHIN_LINES):
-        columns = [known.get(_key(cell[:100]), "") for cell in header]
+        keys = [_key(cell[:100]) for cell in header]
+        columns = [known.get(key, "") for key in keys]
+        for at, key in enumerate(keys):
+            if not columns[at] and _SWISS.get(key, "") not in columns:
+                columns[at] = _SWISS[key]
         if {"home", "meter"} & set(columns) and sum(map(bool, columns)) > 1:
             break
     else:
         return None
-    keys = [_key(cell[:100]) for cell in header]
     direction = next((at for at, key in enumerate(keys) if key in _DIRECTION), None)
     if by_point := by_point and direction is not None:
         columns = [_OF_POINTS.get(key, column) for key, column in zip(keys, columns, strict=True)]

@@ -5,7 +5,7 @@ Planning changes nothing. An edit of one customer is an import of one row, so bo
 
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -16,6 +16,8 @@ from msgspec.structs import replace
 from identity import files
 from market.billing.bank.swiss import FRANCS
 from market.billing.customers import Customer, Language
+from market.billing.invoicing.meter_weights import read_weights, weights_in
+from market.billing.invoicing.numbering import writing
 from market.households.household import Household
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
 from market.office.change_log import command_user, follow_files, log_homes, log_points
@@ -44,6 +46,7 @@ from market.office.member_cells import (
     unknown_tariffs,
 )
 from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
+from market.office.other_meters import PATIENCE_S, add_further_meter, further_meters
 from market.office.roster import ImportRoster
 from market.tariffs.tariff import TariffError
 from market.town.folder import Town
@@ -160,9 +163,12 @@ def import_homes(
                 log_homes(town, by or command_user(), people, transaction, change)
                 log_points(transaction.log, by or command_user(), plan.point_changes)
 
-            town.change_periods(
-                records, plan.homes, today=today, now_s=now_s, customers=plan.customers, log=log
-            )
+            with writing(town.invoices, patience_s=PATIENCE_S) if plan.further else nullcontext():
+                town.change_periods(
+                    records, plan.homes, today=today, now_s=now_s, customers=plan.customers, log=log
+                )
+                for meter, member in plan.further:
+                    add_further_meter(town, records, meter, member, today=today, by=by or command_user())
             plan.result.is_applied = True
             mark_preview_outdated(town)
     return plan.result
@@ -266,6 +272,7 @@ class _ImportPlan:
                 with noting(problems):
                     self._keep(row, self._take(row), short.get(row.line, []))
             self.result.faults += self._remarks(row.line, problems)
+        self.further = self._find_further_meters(town) if self._added and town.mode.has_other_meters else []
         self.result.warnings += self._remarks(0, list(self._doubts_of_file(town)))
         for each in (self.result.new, self.result.changed, self.result.faults, self.result.warnings):
             each.sort(key=lambda each: each.line)
@@ -278,6 +285,25 @@ class _ImportPlan:
             raise NameTaken(home=taken[0])
         changed = [replace(named(known, name), **fields) for name, fields in self._changes.items()]
         return [*changed, *self._added]
+
+    def _find_further_meters(self, town: Town) -> list[tuple[Household, str]]:
+        """Return the new homes that are a member's further meter, each with that member, and say so."""
+        split = set(weights_in(read_weights(town.invoices), date.max))
+        found = further_meters(
+            self._added, self._roster.homes, self._roster.customers | self.customers, split
+        )
+        lines = {self._lines[each] for each in found}
+        self.result.warnings = [
+            each
+            for each in self.result.warnings
+            if not (each.line in lines and each.remedy == "change-meter")
+        ]
+        notice = CellProblem(
+            "this member has another meter already, so both are billed on one invoice", "meter"
+        )
+        for line in lines:
+            self.result.warnings += self._remarks(line, [notice])
+        return [(each, found[each.home]) for each in self._added if each.home in found]
 
     def _take(self, row: Row) -> _GoodRow:
         """Parse and check a row. May raise `CellProblem` or `BadCells`."""

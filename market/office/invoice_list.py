@@ -91,8 +91,11 @@ def pack(found: Iterable[Sent], to: IO[bytes], name_of: Callable[[Sent], str] = 
 def name_by_customer(town: Town, sent: Sent) -> str:
     """Return a file name such as `RE-2026-0002 Anna Berger.pdf`, which Windows and macOS accept too."""
     [issued] = read_invoices(town.invoices, [sent.number])
-    name = re.sub(
-        r'[<>:"/\\|?*]', " ", "".join(each if each.isprintable() else " " for each in issued.customer.name)
-    )
-    words = f"{issued.printed_number} {name}".replace("/", " ").split()
+    return pdf_name(issued.printed_number, issued.customer.name)
+
+
+def pdf_name(number: str, customer: str) -> str:
+    """Return a file name of a number and a customer's name, without characters that file systems refuse."""
+    text = "".join(each if each.isprintable() else " " for each in f"{number} {customer}")
+    words = re.sub(r'[<>:"/\\|?*]', " ", text).split()
     return " ".join(words).encode()[:LONGEST_NAME_BYTES].decode(errors="ignore").rstrip(". ") + ".pdf"

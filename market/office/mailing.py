@@ -14,6 +14,7 @@ from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.numbering import issued_numbers, require_resumed
+from market.billing.invoicing.ranges import find_number, printed_in
 from market.billing.letters import outbox, reminders
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.texts import mail_text, payment_text, reminder_title
@@ -53,6 +54,17 @@ class _Letter(NamedTuple):
     pdf: Path
     is_outdated: bool = False
     payment: str = ""
+    printed: str = ""
+
+
+def document_name(town: Town, typed: str) -> str:
+    """Return a name such as invoice-17 for a printed number; other texts stay. May raise `BillingError`."""
+    number = typed.removeprefix("invoice-")
+    return (
+        f"invoice-{find_number(town.invoices, number)}"
+        if printed_in(number) and not typed.startswith("reminder")
+        else typed
+    )
 
 
 def mailings_of(town: Town) -> list[Mailing]:
@@ -83,7 +95,7 @@ class PostRoom:
             {"invoice": issued_numbers(folder), "reminder": reminders.reminder_numbers(folder)},
             [],
         )
-        for name in dict.fromkeys(documents):
+        for name in dict.fromkeys(document_name(self.town, each) for each in documents):
             kind, number = outbox.split_name(name)
             if number not in numbers[kind]:
                 raise BillingError(f"there is no {kind} {number}; compare the number with the list")
@@ -145,15 +157,19 @@ class PostRoom:
         except OSError as error:  # one lost file must not hold up the others
             return replace(mailing, reason=f"{letter.pdf.name}: {error.strerror}; see `wattloom bill draw`")
         subject = " ".join(f"{utility.name}: {letter.title}".split())
-        text = mail_text(letter.title, letter.customer, utility, letter.words, letter.payment)
+        own_text = utility.mail_text if before.document.startswith("invoice") else ""
+        text = mail_text(
+            letter.title, letter.customer, utility, letter.words, letter.payment, own_text=own_text or ""
+        )
         # A connection of its own: on one that the server has closed, a failure would look like a lost answer.
         with connected(settings, self.town.path) as server:
             outbox.record(self.town.invoices, replace(mailing, state=MailState.UNSURE))
             try:
-                attached = {f"{before.document}.pdf": pdf}
+                attached = {f"{letter.printed or before.document}.pdf": pdf}
                 send(
                     server,
                     sender=settings.sender,
+                    sender_name=utility.mail_sender_name or (utility.name if utility.has_members else ""),
                     to=letter.address,
                     subject=subject,
                     text=text,
@@ -186,7 +202,10 @@ class PostRoom:
 
             pdf = folder / issued.month / f"{issued.home}-{number}.pdf"
             title, payment = title_of(issued, words), payment_text(issued, words)
-            return _Letter(issued.home, customer, address, title, words, pdf, payment=payment)
+            printed = "_".join(printed_in(issued.printed_number))
+            return _Letter(
+                issued.home, customer, address, title, words, pdf, payment=payment, printed=printed
+            )
         has_changed = any(self._open_cents.get(each.number) != each.open_cents for each in reminder.lines)
         is_outdated = has_changed or self._today > reminder.pay_by
         title = reminder_title(reminder, words)

@@ -23,6 +23,7 @@ from market.office.customer_cells import customer_from
 from market.office.home_table import Row
 from market.town.records.change_log import FieldChange
 from market.town.records.points import MeteringPoint
+from market.typed_numbers import CENTS, parse_number
 
 POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh", "tariff")
 NOT_OF_MEMBER: Final = (*POINT_COLUMNS, "member", "feed_in_meter")
@@ -203,11 +204,11 @@ def _read_point(cells: Cells) -> MeteringPoint:
         raise CellProblem(
             "%(day)s is before the first day, %(first)s; correct one of them", "until", day=until, first=since
         )
-    if price and not re.fullmatch(r"[0-9]{1,3}([.,][0-9]{1,4})?", price):
+    cents = parse_number(price, decimals=4, units=CENTS)
+    if price and (cents is None or cents.is_signed() or cents >= 1_000):
         raise CellProblem(
             "%(text)s is no price; write cents per kWh, such as 9.5", "cents_per_kwh", text=price
         )
-    cents = Decimal(price.replace(",", ".")) if price else None
     tariff = read_text(cells.get("tariff", ""), "tariff", longest=60)
     return MeteringPoint(
         point=point, direction=direction, since=since, until=until, cents_per_kwh=cents, tariff=tariff

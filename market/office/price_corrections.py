@@ -11,15 +11,16 @@ from datetime import date, timedelta
 import msgspec
 from msgspec.structs import replace
 
+from market.billing.bills.inside_prices import with_inside_price
 from market.billing.bills.key import SharingKey, make_period
-from market.billing.invoicing.corrected_prices import PriceCorrection, with_inside_price
+from market.billing.invoicing.corrected_prices import PriceCorrection
 from market.billing.invoicing.months import DAY, days_of, months_later
 from market.billing.invoicing.numbering import writing
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day
 from market.office.change_log import log_action
 from market.office.invoice_runs.progress import forget_preview
 from market.office.invoice_runs.split_bills import kept_tariff
-from market.office.price_form import read_price
+from market.office.price_kinds import read_price
 from market.office.prices import (
     PricePlan,
     as_yaml,
@@ -86,7 +87,9 @@ def billed_prices(town: Town, records: Records) -> list[BilledPrice]:
     """Return the prices that can be corrected. May raise `TariffError`."""
     stated = town.tariff()
     kept = filter(None, map(records.split_tariff, records.value_months()))
-    keys = {("", INSIDE): None} if town.settings.sharing else {}
+    keys = dict[tuple[str, PriceKey], None]()
+    if town.settings.sharing:
+        keys["", INSIDE] = None
     for tariff in dict.fromkeys((stated, *kept)):
         keys |= {("", key): None for key, *_ in prices_of(tariff)}
         for own in tariff.tariffs or ():
@@ -115,14 +118,16 @@ def plan_correction(town: Town, records: Records, cells: Cells, today: date) -> 
         ]
         if correction.key == INSIDE:
             _require_gain(town, tariff, correction.price, days)
-            tariffs |= {month: tariff} if days else {}
+            if days:
+                tariffs[month] = tariff
             continue
         own = tariff.named(correction.tariff)
         billed = (prices_on(own, day).get(correction.key) for day in days)
         if replaced := [price for price in billed if price is not None and price != correction.price]:
             require_marketable(corrected := correction.applied_to(tariff))
             corrected.named(correction.tariff).calendar([town.settings.slots_of(day).start for day in days])
-            tariffs[month], wrong = tariff, wrong | dict.fromkeys(replaced)
+            tariffs[month] = tariff
+            wrong.update(dict.fromkeys(replaced))
     if not tariffs:
         raise BadCells([CellProblem("no billed day in this time has another price", "value")])
     with fitting_key("value"):
@@ -168,10 +173,8 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
         raise BadCells([CellProblem("choose one of the prices", "price")])
     problems, price, first, last = list[CellProblem](), None, None, None
     with noting(problems):
-        takes_percent, is_signed = "grid_cents" in town.mode.extra_prices, chosen.key.field == PER_KWH
-        price = read_price(
-            cells.get("value", ""), "value", chosen.key, takes_percent=takes_percent, is_signed=is_signed
-        )
+        is_signed = chosen.key.field == PER_KWH
+        price = read_price(cells.get("value", ""), "value", chosen.key, town.mode, is_signed=is_signed)
     with noting(problems):
         if (first := read_first_day(cells)) > final:
             raise CellProblem("this day is not billed yet; enter its price as a new one", "first")
@@ -193,7 +196,8 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
             )
     if problems or price is None or first is None:
         raise BadCells(problems)
-    percent = town.sharing_key().inside_percent
+    key = town.sharing_key()
+    earlier = tuple(each.inside_percent for each in key.earlier_prices or () if each.inside_percent)
     return PriceCorrection(
         valid_from=first,
         valid_until=last,
@@ -201,7 +205,8 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
         key=chosen.key,
         price=price,
         tariff=chosen.tariff,
-        inside_percent=percent,
+        inside_percent=key.inside_percent,
+        earlier_percents=earlier or msgspec.UNSET,
     )
 
 
@@ -212,10 +217,12 @@ def _billed_tariffs(town: Town, records: Records, correction: PriceCorrection) -
         if town.mode.has_daily_bills:
             found[month] = town.tariff(before=months_later(month, 1))
             for each in read_corrections(town.path):
-                found[month] = each.applied_to(found[month]) if each.touches(month) else found[month]
+                if each.touches(month):
+                    found[month] = each.applied_to(found[month])
         elif billed := records.split_tariff(town.settings.slots_of(month).start):
             tariff = kept_tariff(billed, town.stated_tariff())
-            found |= {month: tariff} if not correction.tariff or tariff.find(correction.tariff) else {}
+            if not correction.tariff or tariff.find(correction.tariff):
+                found[month] = tariff
         month = months_later(month, 1)
     return found
 
@@ -235,7 +242,5 @@ def _plan_files(town: Town, records: Records, correction: PriceCorrection) -> Pr
     if correction.key != INSIDE:
         corrected = correction.applied_to(stated := town.stated_tariff())
         return None if corrected == stated else plan_text(town, records, as_yaml(corrected))
-    if correction.valid_until is not None:  # the key holds only for days that are not billed
-        return None
-    key = with_inside_price(town.sharing_key(), correction.price)
+    key = with_inside_price(town.sharing_key(), correction.price, correction)
     return plan_text(town, records, read_text(town.path / town.settings.tariff), key=key)

@@ -14,18 +14,29 @@ import yaml
 from msgspec.structs import replace
 
 from identity import files
+from market.billing.bills.inside_prices import inside_history, with_inside_price
 from market.billing.bills.key import BillingError, NoGain, SharingKey, make_period
-from market.billing.invoicing.corrected_prices import with_inside_price
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.change_log import changing_tariff
 from market.office.invoice_runs.progress import forget_preview
-from market.office.price_form import PriceForm, read_number, read_price
+from market.office.price_form import PriceForm
+from market.office.price_kinds import VAT_RATE, read_number, read_price
 from market.office.tariff_text import parse_tariff
 from market.tariffs.charges import NamedTariff, Rate
+from market.tariffs.earlier_values import with_value
 from market.tariffs.files import published_names
 from market.tariffs.marketable import require_marketable
-from market.tariffs.price_lines import INSIDE, PRICE_FIELDS, Price, PriceKey, prices_of, prices_on, with_lists
-from market.tariffs.tariff import Tariff, TariffError
+from market.tariffs.price_lines import (
+    INSIDE,
+    PRICE_FIELDS,
+    VAT,
+    Price,
+    PriceKey,
+    prices_of,
+    prices_on,
+    with_lists,
+)
+from market.tariffs.tariff import EarlierVat, Tariff, TariffError
 from market.tariffs.times import Validity
 from market.town.agenda import AHEAD
 from market.town.countries import EXAMPLE_PRICES
@@ -79,7 +90,18 @@ class PricePlan:
         ).hexdigest()
 
     def changes(self) -> Iterator[PriceChange]:
-        """Yield each changed price once, on the first day of the change."""
+        """Yield each changed price once, on the first day of the change; VAT counts as a price."""
+        yield from self._tariff_changes()
+        old = single_prices(self.before or self.tariff, self.key_before)
+        for key, history in single_prices(self.tariff, self.key).items():
+            first, listed = self.tariff.valid_from, None
+            for end in sorted({last for last, _ in (*old[key], *history) if last >= first}):
+                was, now = (next(price for last, price in it if end <= last) for it in (old[key], history))
+                if was != now and (was, now) != listed:
+                    yield PriceChange(tariff="", key=key, first=first, before=was, after=now)
+                first, listed = min(end, date.max - timedelta(days=1)) + timedelta(days=1), (was, now)
+
+    def _tariff_changes(self) -> Iterator[PriceChange]:
         before, after = self.before, self.tariff
         names = {each.name: None for tariff in (after, before) if tariff for each in tariff.tariffs or ()}
         for name in ("", *names):
@@ -104,6 +126,11 @@ class PricePlan:
                     if pair[0] != pair[1] and pair != listed.get(key):
                         yield PriceChange(tariff=name, key=key, first=day, before=pair[0], after=pair[1])
                     listed[key] = pair
+
+
+def single_prices(tariff: Tariff, key: SharingKey) -> dict[PriceKey, list[tuple[date, Price | None]]]:
+    """Return the histories of the prices that have no lines: the community's own energy, and VAT."""
+    return {INSIDE: inside_history(key), VAT: [(last, Price(rate)) for last, rate in tariff.vat_history()]}
 
 
 def price_rows(tariff: Tariff) -> list[PriceRow] | None:
@@ -143,17 +170,13 @@ def change_days(tariff: Tariff) -> list[date]:
     return [date.fromordinal(day) for day in tariff.changes(line for *_, line in prices_of(tariff))]
 
 
-def inside_price(key: SharingKey) -> Price | None:
-    """Return the price that a sharing key states for the community's own energy."""
-    if key.inside_percent is not None:
-        return Price(Decimal(0), key.inside_percent)
-    return None if key.inside_cents_per_kwh is None else Price(key.inside_cents_per_kwh)
-
-
 def treasurers_form(town: Town, records: Records, name: str = "") -> PriceForm:
     """Return the form with the newest prices of the main tariff or a further one. May raise `TariffError`."""
     stated, free = town.stated_tariff(), first_free_day(town, records)
-    return PriceForm(town, stated, name, free, max(free, change_days(stated.named(name))[-1]))
+    histories = () if name else single_prices(stated, town.sharing_key()).values()
+    ends = [last for history in histories for last, _ in history[:-1]]
+    newest = max([change_days(stated.named(name))[-1], *(last + timedelta(days=1) for last in ends)])
+    return PriceForm(town, stated, name, free, max(free, newest))
 
 
 def clerks_form(town: Town, today: date) -> PriceForm:
@@ -207,7 +230,8 @@ def plan_text(town: Town, records: Records, text: str, *, key: SharingKey | None
     if billed is not None and tariff.currency != billed.currency:  # these markets keep no history of tariffs
         raise TariffError(f"{tariff.name}, currency: the accounts are in {billed.currency}; write that")
     free = max(first_free_day(town, records), tariff.valid_from)
-    later = (day for day in tariff.changes() if day > free.toordinal())
+    ends = [each.until.toordinal() + 1 for each in (key or key_before).earlier_prices or ()]
+    later = (day for day in (*tariff.changes(), *ends) if day > free.toordinal())
     # A whole week, because a price may hold on some days of the week only.
     days = {
         day + more for day in (free.toordinal(), *later) for more in range(7) if tariff.covers(day + more)
@@ -237,13 +261,6 @@ def save_plan(town: Town, records: Records, plan: PricePlan, by: ChangeAuthor) -
 def save_prices(town: Town, records: Records, cells: Cells, by: ChangeAuthor) -> None:
     """Save a treasurer's form without a preview; raises as `plan_prices` and `save_plan`."""
     save_plan(town, records, plan_prices(town, records, cells), by)
-
-
-def save_tariff_text(
-    town: Town, records: Records, text: str, by: ChangeAuthor, *, key: SharingKey | None = None
-) -> None:
-    """Save a tariff file without a preview; raises as `plan_text` and `save_plan`."""
-    save_plan(town, records, plan_text(town, records, text, key=key), by)
 
 
 @contextmanager
@@ -282,34 +299,42 @@ def _free_day(cells: Cells, free: date) -> date:
 
 
 def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey]:
-    """Return the main tariff and the key with the cells' prices, which replace all later ones."""
+    """Return the main tariff and the key with the cells' prices and VAT, which replace all later ones."""
     town, stated, problems = form.town, form.stated, list[CellProblem]()
-    first, vat_percent, key, tariff = form.shown, stated.vat_percent, town.sharing_key(), stated
-    required = {"energy_cents", "feed_in_cents", "fee", "meter_fee", "joining_fee"}
-    cells = {**{each.cell: "" for each in form.fields() if each.cell in required}, **cells}
+    first, key, tariff = form.shown, town.sharing_key(), stated
+    cells = {**{each.cell: "" for each in form.fields() if each.kind and each.kind.is_required}, **cells}
     with noting(problems):
         first = _free_day(cells, form.free)
-    with noting(problems):
-        vat_percent = read_number(cells.get("vat_percent", ""), "vat_percent", most=30, decimals=3)
-    with noting(problems):
-        if town.settings.sharing:
-            price = read_price(cells.get("inside_cents", ""), "inside_cents", INSIDE, takes_percent=True)
-            key = with_inside_price(key, price)
     is_example = stated.source == EXAMPLE_PRICES
     is_from_start = is_example or first <= stated.valid_from
+    days = Validity(valid_from=None if is_from_start else first)
+    with noting(problems):
+        if town.settings.sharing:
+            price = read_price(cells.get("inside_cents", ""), "inside_cents", INSIDE, town.mode)
+            key = with_inside_price(key, price, days)
     with noting(problems):
         extended = PriceForm(town, _extended(stated, first), "", form.free, form.shown)
-        tariff = extended.changed(cells, None if is_from_start else first, replaces_later=True)
+        tariff = extended.changed(cells, days.valid_from, replaces_later=True)
+    with noting(problems):
+        tariff = _with_vat(tariff, read_number(cells.get("vat_percent", ""), "vat_percent", VAT_RATE), days)
     if problems:
         raise BadCells(problems)
     rows, inside = price_rows(tariff), key.inside_cents_per_kwh
     if rows and inside is not None and not rows[-1].feed_in_cents <= inside <= rows[-1].energy_cents:
         raise BadCells([CellProblem("must lie between the two prices of the grid", "inside_cents")])
-    source, valid_from = (
-        SOURCE if is_example else stated.source,
-        first if is_from_start else stated.valid_from,
-    )
-    return replace(tariff, source=source, valid_from=valid_from, vat_percent=vat_percent), key
+    if town.mode.supplies_grid_energy:
+        tariff = replace(tariff, includes_suppliers_vat=not tariff.vat_percent or msgspec.UNSET)
+    source = SOURCE if is_example else stated.source
+    return replace(tariff, source=source, valid_from=first if is_from_start else stated.valid_from), key
+
+
+def _with_vat(tariff: Tariff, percent: Decimal, days: Validity) -> Tariff:
+    """Return a tariff with a rate of VAT from a day on. An invoice has one rate for each month."""
+    *earlier, _ = with_value(tariff.vat_history(), percent, days)
+    if earlier and (earlier[-1][0] + timedelta(days=1)).day != 1:
+        raise CellProblem("a new rate of VAT must begin on the first day of a month", "first")
+    rates = tuple(EarlierVat(until=last, percent=each) for last, each in earlier)
+    return replace(tariff, vat_percent=percent, earlier_vat=rates or msgspec.UNSET)
 
 
 def _with_new_tariff(form: PriceForm, cells: Cells) -> Tariff:

@@ -15,6 +15,7 @@ from chaincode.accounts.errors import IssuingLimitReached, LessOwed
 from chaincode.accounts.records import Debt, DebtLine, PageOfOrganisations
 from chaincode.api import AlreadyExists
 from chaincode.api.versions import DEBTS_ITEMISED
+from market import typed_numbers
 from market.units import NANO, money
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
@@ -122,10 +123,9 @@ def parse_month(text: str) -> date:
 
 def parse_cents(text: str) -> int:
     """Return an amount such as 12.34 or 12,34 in cents. May raise `UtilitiesError`."""
-    text = text.strip().replace(",", ".")
-    if not re.fullmatch(r"[0-9]{1,9}(\.[0-9]{1,2})?", text) or not Decimal(text):
+    if not (cents := typed_numbers.parse_cents(text, below=10**9)):
         raise UtilitiesError("give the amount that your bank has received, such as 12.34")
-    return int(Decimal(text) * 100)
+    return cents
 
 
 def month_after(month: date) -> date:

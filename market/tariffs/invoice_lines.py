@@ -95,6 +95,7 @@ class InvoiceLine:
     price : of one unit, in the currency; None where it changes from slot to slot
     amount_nano, cents : the exact amount, and the one that is billed
     first, last : the days of its price, where that holds for a part of the invoice's days only
+    meter : set if it is a share of another meter, to that meter's home
     """
 
     part: str
@@ -106,6 +107,7 @@ class InvoiceLine:
     cents: int = 0
     first: date | None = None
     last: date | None = None
+    meter: str | UnsetType = UNSET
 
     @property
     def is_supplied(self) -> bool:
@@ -190,6 +192,8 @@ def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Invoic
     ]
     income = [line for line in _income_lines(tariff, delivered, calendar) if line.quantity]
     income += [*_money_lines(delivered), *services]
+    if calendar.day.size:
+        tariff = tariff.taxed_as_on(date.fromordinal(int(calendar.day[0])))
     invoice = invoice_of(tariff, charges, income)
     return replace(invoice, private=PrivateTotals.of(delivered.private)) if delivered.private else invoice
 

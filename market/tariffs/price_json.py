@@ -1,5 +1,6 @@
-"""Day-ahead prices as the JSON of aWATTar (`/v1/marketdata`) and of Energy-Charts (`/price`)."""
+"""Day-ahead prices as the JSON of aWATTar (`/v1/marketdata`) and of Energy-Charts (`/price`, `/v2/price`)."""
 
+from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Final
@@ -57,6 +58,28 @@ class _EnergyCharts(msgspec.Struct):
         ]
 
 
+class _Values(msgspec.Struct):
+    day_ahead_price: Decimal | None
+
+
+class _Point(msgspec.Struct):
+    timestamp: Annotated[datetime, msgspec.Meta(tz=True)]
+    values: _Values
+
+
+class _EnergyChartsV2(msgspec.Struct):
+    data: list[_Point]
+    unit: str
+
+    def rows(self, currency: str) -> list[PriceRow]:
+        times_s = [int(each.timestamp.timestamp()) for each in self.data]
+        if not all(_FIRST_S <= each <= _LAST_S for each in times_s):
+            raise ValueError("has a time outside the years 1990 to 2100")
+        return _EnergyCharts(times_s, [each.values.day_ahead_price for each in self.data], self.unit).rows(
+            currency
+        )
+
+
 def read_json(file: Path, text: str, wanted: Wanted) -> PriceSeries:
     """Return the prices of an answer; `null` leaves a gap.
 
@@ -65,11 +88,13 @@ def read_json(file: Path, text: str, wanted: Wanted) -> PriceSeries:
     NoReadings : it is JSON of another kind
     DataError : names the faulty field
     """
-    if '"unix_seconds"' not in text and '"marketprice"' not in text and '"object"' not in text:
+    if not any(f'"{each}"' in text for each in ("unix_seconds", "day_ahead_price", "marketprice", "object")):
         raise NoReadings(file=file, problem="is JSON without prices of a known kind", remedy=_REMEDY)
     try:
         if '"unix_seconds"' in text:
             rows = msgspec.json.decode(text, type=_EnergyCharts).rows(wanted.currency)
+        elif '"day_ahead_price"' in text:
+            rows = msgspec.json.decode(text, type=_EnergyChartsV2).rows(wanted.currency)
         else:
             rows = msgspec.json.decode(text, type=_Awattar).rows(wanted.currency)
     except (msgspec.DecodeError, RecursionError) as error:

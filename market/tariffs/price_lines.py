@@ -67,6 +67,10 @@ INSIDE: Final = PriceKey(part="sharing", field=PER_KWH)
 """The price of a community's own energy, which stands in the sharing key."""
 
 
+VAT: Final = PriceKey(part="vat", field="percent")
+"""The rate of VAT, where pages list it among the prices."""
+
+
 class Price(NamedTuple):
     """An amount in the unit of its field; with `grid_percent`, the markup on that share of the grid price."""
 

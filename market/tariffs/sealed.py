@@ -47,6 +47,8 @@ def seal(tariff: Tariff, first: date, days: int = 1) -> str:
             spot[day] = prices.tolist()
     if tariff.spot is not None:
         tariff = replace(tariff, spot=tariff.spot.with_source(WITHHELD))
+    if tariff.earlier_vat or tariff.includes_suppliers_vat:  # earlier releases could not check the proof
+        tariff = replace(tariff.taxed_as_on(first), includes_suppliers_vat=msgspec.UNSET)
     tree = _with_values(msgspec.to_builtins(_Sealed(tariff, spot)))
     return json.dumps(tree, sort_keys=True, separators=(",", ":"))
 

@@ -3,6 +3,7 @@
 Prices are without VAT, which stands on the invoice alone.
 """
 
+from calendar import monthrange
 from collections.abc import Container, Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
@@ -31,6 +32,7 @@ from market.tariffs.charges import (
     sum_of_rates,
     whole_units,
 )
+from market.tariffs.earlier_values import require_rising
 from market.tariffs.errors import NoPrice as NoPrice
 from market.tariffs.errors import TariffError as TariffError
 from market.tariffs.spot import Spot, SpotPrices, in_slots
@@ -54,6 +56,20 @@ class SlotPrices:
     feed_in: Ints
 
 
+class EarlierVat(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A rate of VAT that holds up to the last day of a month."""
+
+    until: date
+    percent: Annotated[Decimal, Meta(description="a number such as 20, without the % sign")]
+
+    def __post_init__(self) -> None:
+        whole_units("percent", self.percent, per_unit=1_000, highest=100)
+        if self.percent < 0:
+            raise WrongField("percent", f"is {self.percent}; write a percentage from 0 to 100")
+        if self.until.day != monthrange(self.until.year, self.until.month)[1]:
+            raise WrongField("until", f"is {self.until}; write the last day of a month")
+
+
 class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=True):
     """A utility's tariff: its charges to a home, and its payments for feed-in.
 
@@ -67,6 +83,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     meter_fees, joining_fees, discounts, tariffs : only for bills by the official split; see `named`
     grid_prices : the grid operator's prices, which lines with `grid_percent` follow; they are not billed
     shared_fees : only in markets with a treasurer
+    earlier_vat : in such markets, the rates that hold before `vat_percent` begins, the oldest first
+    includes_suppliers_vat : set once a community without VAT has entered the grid price that it really pays
     """
 
     name: Annotated[str, Meta(min_length=1, max_length=100)]
@@ -86,10 +104,13 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     shared_fees: Annotated[tuple[SharedFee, ...], Meta(max_length=50)] | UnsetType = UNSET
     grid_prices: Annotated[tuple[Rate, ...], Meta(max_length=500)] | UnsetType = UNSET
     tariffs: Annotated[tuple[NamedTariff, ...], Meta(max_length=100)] | UnsetType = UNSET
+    earlier_vat: Annotated[tuple[EarlierVat, ...], Meta(max_length=50)] | UnsetType = UNSET
+    includes_suppliers_vat: bool | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         Validity.__post_init__(self)
         whole_units("vat_percent", self.vat_percent, per_unit=1_000, highest=100)
+        require_rising("earlier_vat", [each.until for each in self.earlier_vat or ()])
         try:
             time_zone(self.time_zone)
         except UnknownTimeZone as error:
@@ -128,6 +149,24 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         changed = copy(self)
         vars(changed).update(vars(self) | attached)
         return changed
+
+    def vat_history(self) -> list[tuple[date, Decimal]]:
+        """Return each rate of VAT with its last day; the newest holds until `date.max`."""
+        return [
+            *((each.until, each.percent) for each in self.earlier_vat or ()),
+            (date.max, self.vat_percent),
+        ]
+
+    def vat_on(self, day: date) -> Decimal:
+        """Return the rate of VAT of a day."""
+        return next(percent for last, percent in self.vat_history() if day <= last)
+
+    def taxed_as_on(self, day: date) -> "Tariff":
+        """Return a tariff that has one day's rate of VAT on all days."""
+        if not self.earlier_vat:
+            return self
+        taxed = msgspec.structs.replace(self, vat_percent=self.vat_on(day), earlier_vat=UNSET)
+        return taxed._with(**vars(self))  # noqa: SLF001 - it is a tariff too
 
     def find(self, name: str) -> NamedTariff | None:
         """Return one of its `tariffs`, whatever the case of the name's letters."""
@@ -200,7 +239,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         lines = ((part, line) for part in ALL_LINES for line in getattr(self, part) or ())
         current = {(part, line.undated()) for part, line in lines if line.covers(day)}
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
-        return self.time_zone, self.currency, self.vat_percent, current, is_hourly
+        return self.time_zone, self.currency, self.vat_on(date.fromordinal(day)), current, is_hourly
 
     def changes(self, spans: Iterable[Validity] | None = None) -> list[int]:
         """Return the tariff's first day, and each day on which a line (or one of `spans`) starts or stops."""

@@ -7,7 +7,7 @@ import secrets
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
-from datetime import date
+from datetime import date, timedelta
 from functools import cached_property
 from pathlib import Path
 from typing import IO, Final
@@ -275,7 +275,8 @@ class Town:
 
     def tariff(self, *, before: date = date.max) -> Tariff:
         """Return the tariff in force, ignoring those that begin from `before` on. May raise `TariffError`."""
-        return (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
+        tariff = (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
+        return tariff.taxed_as_on(before - timedelta(days=1))
 
     def stated_tariff(self) -> Tariff:
         """Read the tariff for days to come: a local file or a published one. May raise `TariffError`."""

@@ -14,6 +14,7 @@ import socket
 import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
+from email.headerregistry import Address
 from email.message import EmailMessage
 from email.policy import SMTP
 from email.utils import formatdate, make_msgid
@@ -30,6 +31,9 @@ from wattloom.timely import answer_in_time
 PATIENCE_S: Final = 20.0
 FINAL_PATIENCE_S: Final = 600.0
 """Timeout for the answer to a whole message, which the server may scan first. Source: RFC 5321, 4.5.3.2.6."""
+
+DATA_PATIENCE_S: Final = 120.0
+"""Timeout for the answer to the command DATA. Source: RFC 5321, 4.5.3.2.4."""
 
 LONGEST_REASON: Final = 300
 
@@ -84,19 +88,34 @@ class NoMailServer(NotSent):
 
 class _Server(smtplib.SMTP):
     final_patience_s = FINAL_PATIENCE_S
-    _has_message = False
+    has_message = False
+    """Whether the server has asked for the message, so that it may have got it."""
+
+    _has_offered = False
+
+    def putcmd(self, cmd: str, args: str = "") -> None:
+        """Send a command."""
+        self._has_offered = cmd.lower() == "data"
+        super().putcmd(cmd, args)
+
+    def name_client(self) -> None:
+        """Greet with the connection's own address if this machine has no domain name (RFC 5321, 4.1.4)."""
+        if self.local_hostname.startswith(("[", "localhost")) or self.local_hostname.endswith(".arpa"):
+            address = cast("socket.socket", self.sock).getsockname()[0].partition("%")[0]
+            self.local_hostname = f"[IPv6:{address}]" if ":" in address else f"[{address}]"
 
     def getreply(self) -> tuple[int, bytes]:
         """Read a reply. If the reply is too slow or does not come, close the connection."""
         sock = cast("socket.socket", self.sock)
-        sock.settimeout(self.final_patience_s if self._has_message else PATIENCE_S)
+        usual_s = min(DATA_PATIENCE_S, self.final_patience_s) if self._has_offered else PATIENCE_S
+        sock.settimeout(self.final_patience_s if self.has_message else usual_s)
         try:
             with answer_in_time(sock):
                 code, reason = super().getreply()
         except TimeoutError:
             self.close()
             raise
-        self._has_message = code == START_INPUT  # the next reply is to the message itself
+        self.has_message = code == START_INPUT  # the next reply is to the message itself
         return code, reason
 
 
@@ -121,6 +140,7 @@ def connected(settings: MailSettings, folder: Path, *, is_awaited: bool = False)
                 else _Server(host, port, timeout=PATIENCE_S)
             )
             stack.enter_context(closing(server))
+            server.name_client()
             server.final_patience_s = PATIENCE_S if is_awaited else FINAL_PATIENCE_S
             if settings.security == "starttls":
                 server.starttls(context=trust)
@@ -162,6 +182,7 @@ def send(
     subject: str,
     text: str,
     pdfs: Mapping[str, bytes] | None = None,
+    sender_name: str = "",
 ) -> None:
     """Send a message; `pdfs` maps file names to attachments. After an error, do not reuse the connection.
 
@@ -176,8 +197,11 @@ def send(
         raise MailRefused("the recipient's address is not valid")
     # The library decodes what looks like an encoded word (RFC 2047), even to line breaks and invalid text.
     message, subject = EmailMessage(), subject.replace("=?", "= ?")
-    message["From"], message["To"], message["Subject"] = sender, to, subject
-    message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=sender.partition("@")[2])
+    shown_name = " ".join(filter(str.isprintable, sender_name.split())).replace("=?", "= ?")
+    mailbox, _, domain = sender.partition("@")
+    message["From"] = Address(shown_name, mailbox, domain) if shown_name else sender
+    message["To"], message["Subject"] = to, subject
+    message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=domain)
     message["Auto-Submitted"] = "auto-generated"
     message.set_content(text, cte="quoted-printable")
     for name, content in (pdfs or {}).items():
@@ -188,6 +212,8 @@ def send(
     except smtplib.SMTPDataError as error:
         code, reason = error.smtp_code, cast("bytes", error.smtp_error)
     except OSError as error:
+        if isinstance(server, _Server) and not server.has_message:
+            raise NotSent("the mail server has ended the connection") from error
         raise MailError("the mail server did not say whether it took the message") from error
     if code != OK:
         _blame_sender(code, reason, sender, has_message=True)

@@ -21,7 +21,7 @@ from market.tariffs.charges import EnergyFrom
 from market.tariffs.history import TariffHistory, require_small_copy
 from market.tariffs.marketable import require_no_shared_fees, require_one_tariff, require_shared_only
 from market.tariffs.mistakes import no_prices
-from market.tariffs.tariff import Tariff
+from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
 from market.town.countries import ON_DEMAND_TARIFF
 from market.town.on_demand import read_rounds
@@ -95,11 +95,11 @@ class BillingMode(ABC):
     has_member_terms: ClassVar[bool] = False
     """Whether members can have their own tariff and VAT treatment, and the community a VAT treatment."""
 
+    has_other_meters: ClassVar[bool] = False
+    """Whether members can pay for a common meter by weights, or for a further meter of their own."""
+
     priced_energy: ClassVar[EnergyFrom]
     """The kind of energy to which the energy price in the console's price form applies."""
-
-    extra_prices: ClassVar[tuple[str, ...]] = ()
-    """The fields that the console's price form has besides energy, feed-in and the membership fee."""
 
     example_tariff: ClassVar[Template]
     """The tariff file with which a treasurer's new market begins."""
@@ -156,6 +156,9 @@ class _FullSupply(BillingMode):
         history.require_fit(tariff)
         require_one_tariff(tariff)
         require_no_shared_fees(tariff)
+        if tariff.earlier_vat:
+            remedy = "remove it, and set valid_from to the first day of the month from which a new rate holds"
+            raise TariffError(f"{tariff.name}, earlier_vat: is only for a treasurer's market; {remedy}")
         require_small_copy(tariff)
 
     def tariff_warnings(self, tariff: Tariff) -> list[str]:
@@ -189,8 +192,8 @@ class OnDemand(_FullSupply):
     """A community in full supply, whose service may rest until the treasurer asks for bills."""
 
     bills_days_on_request = True
+    has_other_meters = True
     has_treasurer = True
-    extra_prices = ("shared_fee",)
 
     def months_to_invoice(
         self, town: MarketFolder, records: Records, through: date, usual: Sequence[date], last: LastRun | None
@@ -240,7 +243,6 @@ class OfficialSplit(BillingMode):
     has_metering_points = True
     has_member_terms = True
     priced_energy = EnergyFrom.ANY
-    extra_prices = ("meter_fee", "joining_fee", "shared_fee", "discount_percent", "grid_cents")
     example_tariff = OFFICIAL_TARIFF
 
     def months_to_invoice(

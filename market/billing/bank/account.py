@@ -35,6 +35,12 @@ class EntryKind(StrEnum):
     WRITE_BACK = "write-back"
 
 
+DOCUMENT_ENTRIES: Final = frozenset(EntryKind) - {
+    *(EntryKind.PAYMENT, EntryKind.PAYOUT, EntryKind.RETURN, EntryKind.BY_HAND),
+    *(EntryKind.WRITE_OFF, EntryKind.WRITE_BACK),
+}
+"""The kinds of entries that stand for a document."""
+
 WORDS: Final = {
     EntryKind.INVOICE: "Invoice",
     EntryKind.CORRECTION: "Correction",

@@ -1,4 +1,4 @@
-"""The monthly accounting export: invoices issued, bank movements, and control sums.
+"""The accounting export of a month or a year: invoices issued, bank movements, and control sums.
 
 Amounts are cents; positive ones are owed by homes, or were received. Each control adds up its items, and
 compares them with a total from another source.
@@ -41,6 +41,7 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
         account, or (negative) earlier ones that pay; and what is left for the bank to move
     invoice_number, credit_note_number, vat_treatment, income_treatment : set where there are ranges or
         treatments; the last is the home's, and gives the rate of `self_billed_vat_cents`
+    dated_on : set if the document bears another date than `issued_on`; it is then in that date's export
     """
 
     number: int
@@ -65,6 +66,7 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     credit_note_number: str | UnsetType = UNSET
     vat_treatment: str | UnsetType = UNSET
     income_treatment: str | UnsetType = UNSET
+    dated_on: date | UnsetType = UNSET
 
 
 class BankRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,7 +126,9 @@ class OnLedger(NamedTuple):
 
 
 class Export(msgspec.Struct, frozen=True, kw_only=True):
-    """The accounting export of one month, such as 2026-05; `problems` is empty if all controls agree.
+    """The accounting export of a `month` such as 2026-05, or of a year such as 2026.
+
+    `problems` is empty if all controls agree.
 
     Fields
     ------
@@ -148,22 +152,26 @@ def make_export(
     books: Receivables,
     ledger: OnLedger | None,
     deposits: Sequence[Deposit] = (),
+    *,
+    whole_year: bool = False,
 ) -> Export:
-    """Return the export of the month that begins on a day; without `ledger`, its control sum is omitted."""
-    month, changes = f"{first:%Y-%m}", changes_of(issued)
-    written = [each for each in issued if f"{each.issued_on:%Y-%m}" == month]
+    """Return the export of a day's month or year; without `ledger`, its control sum is omitted."""
+    month, changes = f"{first:%Y}" if whole_year else f"{first:%Y-%m}", changes_of(issued)
+    written = [each for each in issued if _cut(each.document_date, month) == month]
     invoices = [row for each in written for row in _invoice_rows(each, changes[each.number])]
     repeats, known = shown_twice(books.journal), books.journal.movements.values()
     movements = [replace(each, cents=0) if each.movement_id in repeats else each for each in known]
     movements.sort(key=lambda each: each.day)
     rows = [row for each in movements for row in _bank_rows(each, books)]
     rows = [replace(each, kind="repeat") if each.movement in repeats else each for each in rows]
-    bank = _with_depositors([each for each in rows if f"{each.day:%Y-%m}" == month], deposits)
+    bank = _with_depositors([each for each in rows if _cut(each.day, month) == month], deposits)
     moved = [
-        each for each in movements if f"{each.day:%Y-%m}" == month and each.source is not MovementSource.CLERK
+        each
+        for each in movements
+        if _cut(each.day, month) == month and each.source is not MovementSource.CLERK
     ]
     all_off = sorted(_write_off_rows(books), key=lambda each: (each.day, each.invoice))
-    write_offs = [each for each in all_off if f"{each.day:%Y-%m}" == month]
+    write_offs = [each for each in all_off if _cut(each.day, month) == month]
     sums = [
         *_invoice_sums(invoices, written),
         *_bank_sums(bank, moved),
@@ -186,8 +194,13 @@ def make_export(
         problems=problems,
         write_offs=write_offs,
         warnings=list(_unbacked(month, books)),
-        deposits=[each for each in deposits if f"{each.day:%Y-%m}" == month],
+        deposits=[each for each in deposits if _cut(each.day, month) == month],
     )
+
+
+def _cut(day: date, period: str) -> str:
+    """Return a day's month or year, written as the export's period is."""
+    return day.isoformat()[: len(period)]
 
 
 def _with_depositors(rows: Sequence[BankRow], deposits: Sequence[Deposit]) -> list[BankRow]:
@@ -203,8 +216,8 @@ def _with_depositors(rows: Sequence[BankRow], deposits: Sequence[Deposit]) -> li
 
 def _deposit_sums(month: str, deposits: Sequence[Deposit]) -> list[Sum]:
     """Return the liability for deposits before and after the month; nothing if there were none so far."""
-    earlier = [each.amount_cents for each in deposits if f"{each.day:%Y-%m}" < month]
-    own = [each.amount_cents for each in deposits if f"{each.day:%Y-%m}" == month]
+    earlier = [each.amount_cents for each in deposits if _cut(each.day, month) < month]
+    own = [each.amount_cents for each in deposits if _cut(each.day, month) == month]
     if not earlier and not own:
         return []
     items = {
@@ -220,7 +233,7 @@ def _unbacked(month: str, books: Receivables) -> Iterator[str]:
     for case in (case for account in books.cases for case in books.cases_of(account)):
         days = [each.ordered_on for claim in case for each in claim.orders if each.cents < 0]
         days += [each.day for claim in case for _, each in claim.booked if each.cents < 0]
-        if (cents := unbacked_cents(case)) and month in {f"{each:%Y-%m}" for each in days}:
+        if (cents := unbacked_cents(case)) and month in {_cut(each, month) for each in days}:
             yield (
                 f"invoice {case[0].head.number} of {case[0].head.home}: {Decimal(cents).scaleb(-2)} was paid "
                 "out, but neither earned nor paid in through the bank"
@@ -261,7 +274,7 @@ def _gaps(month: str, journal: Journal) -> Iterator[str]:
     days = [each.last_day for each in journal.statements if each.last_day]
     for day in (each.last_day for each in journal.after_gaps() if each.last_day):
         before = max((each for each in days if each < day), default=day)
-        if f"{before:%Y-%m}" <= month <= f"{day:%Y-%m}":
+        if _cut(before, month) <= month <= _cut(day, month):
             yield f"bank: a statement is missing between those of {before} and {day}; hand it in"
 
 
@@ -278,6 +291,7 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
         yield InvoiceRow(
             number=issued.number,
             issued_on=issued.issued_on,
+            dated_on=issued.dated_on,
             due_on=issued.due_on,
             kind=_row_kind(issued, each, is_own=at < own),
             corrects=issued.extras.cancels or (issued.corrects if at < own else each.corrects),
@@ -380,11 +394,13 @@ def _open_sums(
     """Return the control sum that compares invoices minus payments with the amount open today."""
 
     def item_of(day: date, within: str, later: str) -> str:
-        return "open at the start" if f"{day:%Y-%m}" < month else later if f"{day:%Y-%m}" > month else within
+        return (
+            "open at the start" if _cut(day, month) < month else later if _cut(day, month) > month else within
+        )
 
     cents: Counter[str] = Counter()
     for invoice in issued:
-        cents[item_of(invoice.issued_on, "due", "due later")] += invoice.payment.due_cents
+        cents[item_of(invoice.document_date, "due", "due later")] += invoice.payment.due_cents
     for row in rows:
         within = "settled by hand" if row.kind == "by hand" else "paid"
         cents[item_of(row.day, within, "paid later")] -= row.paid_cents

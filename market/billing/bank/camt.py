@@ -9,6 +9,8 @@ import re
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
 from datetime import date
+from decimal import Decimal
+from itertools import product
 from typing import Final
 from xml.etree.ElementTree import Element
 
@@ -27,8 +29,12 @@ KINDS: Final = {
 }
 
 AMOUNT: Final = re.compile(r"\+?(?=\.?[0-9])0{0,30}([0-9]{0,13})(?:\.([0-9]{0,2})0*)?")
+FLOAT_ERROR: Final = Decimal("1e-8")
+"""The largest error that is rounded away in a balance: a millionth of a cent."""
+
 NO_REFERENCE: Final = {"NOTPROVIDED", "NONREF", "N/A"}
 LONGEST_TEXT: Final = 1_000
+MOST_INTERIM_BALANCES: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,25 +133,36 @@ class _Reader:
         balances = {_text(each, "Tp/CdOrPrtry/Cd"): each for each in element.iterfind("Bal")}
         opening, closing = balances.get("OPBD", balances.get("PRCD")), balances.get("CLBD")
         moved_cents, is_report = sum(each.cents for each in movements), self.source is MovementSource.REPORT
-        if is_report and opening is not None and closing is None:
-            closing = self._interim_balance(element, self._signed(opening) + moved_cents)
+        if is_report:
+            opening, closing = self._with_interim_balances(element, opening, closing, moved_cents)
         days = [each.day for each in movements] + ([] if closing is None else [self._day(closing, "Dt")])
         summary = Summary(
             source=self.source,
             statement_id=statement_id,
             iban=iban,
             last_day=max(days, default=None),
-            opening_cents=None if opening is None else self._signed(opening),
-            closing_cents=None if closing is None else self._signed(closing),
+            opening_cents=None if opening is None else self._balance(opening),
+            closing_cents=None if closing is None else self._balance(closing),
             first_day=min((each.day for each in movements if is_report and each.cents), default=UNSET),
         )
         self._require_balance(summary, moved_cents)
         return BankStatement(summary, [each for each in movements if each.cents], pending)
 
-    def _interim_balance(self, report: Element, expected_cents: int) -> Element | None:
-        """Return the interim balance that matches the entries, if any. A report may omit older entries."""
-        interim = (each for each in report.iterfind("Bal") if _text(each, "Tp/CdOrPrtry/Cd") == "ITBD")
-        return next((each for each in interim if self._signed(each) == expected_cents), None)
+    def _with_interim_balances(
+        self, report: Element, opening: Element | None, closing: Element | None, moved_cents: int
+    ) -> tuple[Element | None, Element | None]:
+        """Fill in a report's missing balances with interim ones, as the pages of a long report have them.
+
+        They must match the entries, because a report may also omit older entries.
+        """
+        interim = [each for each in report.iterfind("Bal") if _text(each, "Tp/CdOrPrtry/Cd") == "ITBD"]
+        interim = interim[:MOST_INTERIM_BALANCES]
+        for first, last in product(
+            interim if opening is None else [opening], interim if closing is None else [closing]
+        ):
+            if first is not last and self._balance(first) + moved_cents == self._balance(last):
+                return first, last
+        return opening, closing
 
     def _require_balance(self, summary: Summary, moved_cents: int) -> None:
         opening, closing = summary.opening_cents, summary.closing_cents
@@ -206,16 +223,24 @@ class _Reader:
             self._cents(each) for each in amounts if each is not None and each.get("Ccy") == self.currency
         )
 
-    def _signed(self, element: Element) -> int:
+    def _balance(self, element: Element) -> int:
+        """Return a balance. Some banks print it from a float, as in 100.0000000000005."""
+        text = element.findtext("Amt", "").strip()
+        if re.fullmatch(r"\+?[0-9]{1,13}\.[0-9]{3,40}", text):
+            rounded = round(Decimal(text), 2)
+            text = str(rounded) if abs(Decimal(text) - rounded) <= FLOAT_ERROR else text
+        return self._signed(element, text)
+
+    def _signed(self, element: Element, text: str | None = None) -> int:
         amount, sign = element.find("Amt"), {"CRDT": 1, "DBIT": -1}.get(_text(element, "CdtDbtInd"))
         if amount is None or sign is None:
             raise self._error("lacks its amount, or whether that is a credit or a debit")
         if amount.get("Ccy") != self.currency:
             raise self._error(f"has an amount in {amount.get('Ccy', '')[:3]!r}, not in {self.currency}")
-        return sign * self._cents(amount)
+        return sign * self._cents(amount, text)
 
-    def _cents(self, amount: Element) -> int:
-        text = (amount.text or "").strip()
+    def _cents(self, amount: Element, text: str | None = None) -> int:
+        text = (text or amount.text or "").strip()
         if (found := AMOUNT.fullmatch(text)) is None:
             raise self._error(f"{text[:30]!r} is no amount in whole cents, such as 1234.50")
         return int(found[1] or 0) * 100 + int((found[2] or "").ljust(2, "0"))

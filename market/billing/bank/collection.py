@@ -42,6 +42,14 @@ async def record_received(client: LedgerClient, collected: Collection) -> list[s
     ]
 
 
+async def even_out(client: LedgerClient, account: Account, reference: str) -> None:
+    """Book a payment or a payout that brings a ledger account to zero."""
+    if account.balance_nano < 0:
+        await _count_once(client, "accounts:mint", account.party_id, -account.balance_nano, reference)
+    elif account.own_nano:
+        await _count_once(client, "accounts:burn", account.party_id, account.own_nano, reference)
+
+
 async def take_out(
     client: LedgerClient, invoices: Iterable[IssuedInvoice], *, from_credit: Container[int] = ()
 ) -> list[IssuedInvoice]:

@@ -74,6 +74,7 @@ async def write_bank_files(
     done = last_banked(folder)
     new = [each for each in invoices if each.number > done]
     from_credit = plan.set_off | {each.number for each in new if each.corrects is not None}
+    from_credit |= {each.number for each in wanted if each.payment.is_whole}
     taken = {each.number for each in await take_out(client, wanted, from_credit=from_credit)}
     if refused := [each for each in wanted if each.number not in taken]:
         covered = [each for each in plan.ready if each.invoice.number in taken]
@@ -155,7 +156,7 @@ async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
     if not gap.unbooked:
         return ()
     invoices = read_invoices(folder, issued_numbers(folder) & set(gap.unbooked))
-    corrections = {each.number for each in invoices if each.corrects is not None}
+    corrections = {each.number for each in invoices if each.corrects is not None or each.payment.is_whole}
     booked = await take_out(client, invoices, from_credit=corrections)
     left = tuple(sorted(set(gap.unbooked) - {each.number for each in booked}))
     write_gap(folder, replace(gap, unbooked=left))

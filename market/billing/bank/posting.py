@@ -10,6 +10,7 @@ for payments that the file lacks, so no payment is posted twice after a crash or
 """
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -28,7 +29,7 @@ from market.billing.bank.items import Claim, Receivables, State
 from market.billing.bank.journal import JournalStep, Received, append
 from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.invoicing.numbering import BANK, state_format
+from market.billing.invoicing.numbering import BANK, last_banked, state_format
 from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.units import money
@@ -205,6 +206,21 @@ def _unpaid_nano(books: Receivables, claim: Claim) -> int:
     if paid_cents >= due_cents:
         return 0
     return max(claim.head.payment.ledger_nano, 0) * (due_cents - paid_cents) // due_cents
+
+
+def unposted_by_party(folder: Path) -> dict[str, int | None]:
+    """Return what the stored invoices will still add to each party's ledger account, less waiting payouts.
+
+    It is None for a party whose debt was paid from credit that release 0.2.0 kept, which is never posted.
+    """
+    books, waiting, done = Receivables(folder), waiting_numbers(folder), last_banked(folder)
+    found = Counter[str]()
+    for debt in _debts(books, _read_tallies(folder)):
+        found[debt.party_id] += debt.whole_nano - debt.tally.counted_nano
+    for number, head in books.heads.items():
+        if number > done or (number in waiting and head.payment.ledger_nano < 0):
+            found[head.party_id] += head.payment.ledger_nano
+    return {**found, **{each.head.party_id: None for each in books.claims.values() if each.from_kept_cents}}
 
 
 async def debts_on_ledger(books: Receivables, client: LedgerClient) -> list[Debt]:

@@ -12,12 +12,13 @@ from typing import Annotated
 
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import Int64Array
 from chaincode.metering.records import MAX_HOMES, MAX_ROUNDS, MAX_SLOTS, OpenPeriod, Part, Rule, Sharing
 from market.local_time import Ints, day_start_s, local_time
 from market.tariffs.charges import HIGHEST_CENTS, Percent, percent_of, require_percent
+from market.tariffs.earlier_values import require_rising
 from market.tariffs.mistakes import no_prices
 from market.tariffs.tariff import Tariff
 from wattloom import DAY_S
@@ -41,6 +42,14 @@ class NoGain(BillingError):
     """The key's price would leave a home worse off than the tariff."""
 
 
+class EarlierPrice(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The price of shared energy up to the day `until`; see `SharingKey` for the other fields."""
+
+    until: date
+    inside_cents_per_kwh: Decimal | None = None
+    inside_percent: Percent | None = None
+
+
 class SharingKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The rule by which a community shares its surplus.
 
@@ -50,12 +59,20 @@ class SharingKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     inside_cents_per_kwh : what a producer is paid; None: half of what sharing saves, in each slot
     inside_percent : the same price as a percentage of the utility's price in each slot
     parts : fixed parts by home
+    earlier_prices : the prices that hold before the key's own begins, the oldest first
     """
 
     rounds: Annotated[tuple[Rule, ...], Meta(min_length=1, max_length=MAX_ROUNDS)] = (Rule.USE,)
     inside_cents_per_kwh: Decimal | None = None
     inside_percent: Percent | None = None
     parts: dict[str, Annotated[int, Meta(ge=1, le=10**6)]] = msgspec.field(default_factory=dict)
+    earlier_prices: Annotated[tuple[EarlierPrice, ...], Meta(max_length=500)] | UnsetType = UNSET
+
+    def on(self, day: date) -> "SharingKey":
+        """Return the key with one day's price."""
+        found = next((each for each in self.earlier_prices or () if day <= each.until), self)
+        price = {"inside_cents_per_kwh": found.inside_cents_per_kwh, "inside_percent": found.inside_percent}
+        return msgspec.structs.replace(self, earlier_prices=UNSET, **price)
 
     def inside_prices(self, utility_nano_per_wh: Ints) -> Ints | None:
         """Return each slot's price of shared energy, given the utility's; None if the key sets no price."""
@@ -87,6 +104,16 @@ def _refuse_slips(key: SharingKey) -> None:
     if len(key.parts) > MAX_HOMES:
         what = f"has {len(key.parts):,} homes, and the ledger takes {MAX_HOMES:,}; share by `use` instead"
         raise WrongField("parts", what)
+    require_rising("earlier_prices", [each.until for each in key.earlier_prices or ()])
+    _refuse_wrong_price(key)
+    for at, each in enumerate(key.earlier_prices or ()):
+        try:
+            _refuse_wrong_price(each)
+        except WrongField as error:
+            raise error.below(("earlier_prices", at)) from error
+
+
+def _refuse_wrong_price(key: SharingKey | EarlierPrice) -> None:
     if key.inside_cents_per_kwh and abs(key.inside_cents_per_kwh) > HIGHEST_CENTS:
         what = f"is {key.inside_cents_per_kwh}; write cents per kWh, up to {HIGHEST_CENTS}"
         raise WrongField("inside_cents_per_kwh", what)
@@ -117,10 +144,14 @@ def make_period(
         raise BillingError(f"{len(starts)} slots are too many for a period: take at most {MAX_SLOTS}")
     for doubt in no_prices(tariff):
         log.warning(doubt)
+    if (day_key := key.on(first)) != key.on(first + timedelta(days=days - 1)):
+        raise BillingError(
+            "the price of shared energy changes within the period; settle each price's days apart"
+        )
     prices = tariff.prices(starts)
     highest = np.maximum(prices.utility - prices.neighbours, prices.feed_in)
     inside = (highest + prices.feed_in) // 2
-    if (stated := key.inside_prices(prices.utility)) is not None:
+    if (stated := day_key.inside_prices(prices.utility)) is not None:
         gives_way = (highest == prices.feed_in) | tariff.follows_spot(first)
         inside = np.where(gives_way, np.clip(stated, prices.feed_in, highest), stated)
     _require_gain(tariff, starts, inside, prices.feed_in, highest)

@@ -14,6 +14,7 @@ import msgspec
 import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.inside_prices import with_inside_price
 from market.billing.bills.key import SharingKey
 from market.billing.bills.services import lines_of
 from market.billing.bills.slot_bills import slot_bills
@@ -33,7 +34,7 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
     Fields
     ------
     tariff : the name of the further tariff that has the price; empty for the main one
-    inside_percent : that of the sharing key when the correction was entered
+    inside_percent, earlier_percents : those of the sharing key when the correction was entered
     """
 
     entered_on: date
@@ -41,6 +42,7 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
     price: Price
     tariff: str = ""
     inside_percent: Decimal | None = None
+    earlier_percents: tuple[Decimal, ...] | msgspec.UnsetType = msgspec.UNSET
 
     def touches(self, month: date) -> bool:
         """Tell whether it has days in the month that begins on `month`."""
@@ -52,12 +54,6 @@ class PriceCorrection(Validity, frozen=True, kw_only=True, forbid_unknown_fields
         if not (lines := getattr(owner, self.key.part, None)):
             return tariff
         return with_lists(tariff, self.tariff, {self.key.part: repriced(lines, [self.key], self.price, self)})
-
-
-def with_inside_price(key: SharingKey, price: Price) -> SharingKey:
-    """Return a sharing key with another price for the community's own energy."""
-    cents = price.amount if price.grid_percent is None else None
-    return msgspec.structs.replace(key, inside_cents_per_kwh=cents, inside_percent=price.grid_percent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,10 +102,11 @@ class CorrectedPrices:
             if each.key == INSIDE:
                 stated = with_inside_price(SharingKey(), each.price).inside_prices(new_utility)
                 inside = inside if stated is None else np.where(due, stated, inside)
-            elif each.inside_percent is not None:
-                # The sharing key has no history, so only the billed price shows whether it held on that day.
-                follows = due & (billed == percent_of(old_utility, each.inside_percent))
-                inside = np.where(follows, percent_of(new_utility, each.inside_percent), inside)
+                continue
+            for percent in filter(None, (*(each.earlier_percents or ()), each.inside_percent)):
+                # A key may have been edited, so only the billed price shows whether it held on that day.
+                follows = due & (billed == percent_of(old_utility, percent))
+                inside = np.where(follows, percent_of(new_utility, percent), inside)
         return inside
 
 

@@ -32,6 +32,11 @@ class InvoicedMonth:
         return self.latest.invoice.total_cents + sum(each.total_cents for each in self.carried)
 
     @property
+    def ledger_nano(self) -> int:
+        """The ledger's part of that total."""
+        return self.latest.reconciliation.ledger_nano + sum(each.ledger_nano for each in self.carried)
+
+    @property
     def days(self) -> tuple[DayFigures, ...]:
         """The month's daily figures, from the most recent invoice or carried difference."""
         return self.carried[-1].days if self.carried else self.latest.days
@@ -43,12 +48,11 @@ class InvoicedMonth:
             - sum(getattr(each, name) for each in (self.latest.invoice, *self.carried))
             for name in TOTALS
         }
-        ledger_nano = self.latest.reconciliation.ledger_nano + sum(each.ledger_nano for each in self.carried)
         return Difference(
             month=self.latest.first.replace(day=1),
             corrects=self.latest.number,
             vat_percent=now.invoice.vat_percent,
-            ledger_nano=now.reconciliation.ledger_nano - ledger_nano,
+            ledger_nano=now.reconciliation.ledger_nano - self.ledger_nano,
             days=now.days,
             vat_treatment=now.invoice.vat_treatment,
             income_treatment=now.invoice.income_treatment,
@@ -86,6 +90,11 @@ def standing_of(sent: Sequence[IssuedInvoice], month: date) -> InvoicedMonth | N
     )
 
 
+def first_invoice_of(sent: Sequence[IssuedInvoice], month: date) -> IssuedInvoice:
+    """Return the invoice that first billed a month, from a home's ordered invoices."""
+    return next(each for each in sent if month in each.months)
+
+
 def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
     """Return each document's effect on the books, by number.
 
@@ -100,7 +109,7 @@ def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
         own = []
         for month in each.months:
             before = standing_of(sent[each.home], month)
-            own += before.changes_by(each) if before else [whole_of(each.of_month(month))]
+            own += before.changes_by(each.of_month(month)) if before else [whole_of(each.of_month(month))]
         changes[each.number] = [*(own or [whole_of(each)]), *each.differences, *each.extras.instalments]
         sent[each.home].append(each)
     return changes

@@ -41,6 +41,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     late_prices_nano : what spot prices add that came after the ledger had billed by a substitute
     corrected_nano : what prices add that were corrected after the ledger had billed
     discount_nano, shared_fees_nano : the discounts (negative), and the home's shares of the common fees
+    other_meters_nano : its shares of common and further meters
     fixed_nano : fixed and peak charges
     vat_nano : on all charges
     income_vat_nano : the VAT that the home owes on its supplies, and is paid (negative)
@@ -57,6 +58,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     corrected_nano: int = 0
     discount_nano: int = 0
     shared_fees_nano: int = 0
+    other_meters_nano: int = 0
     fixed_nano: int
     vat_nano: int
     income_vat_nano: int = 0

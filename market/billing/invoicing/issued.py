@@ -61,7 +61,10 @@ class DocumentKind(StrEnum):
 
 
 class MonthPart(Record, frozen=True, kw_only=True):
-    """One month's figures within an invoice that covers several months."""
+    """One month's figures within an invoice that covers several months.
+
+    In a correction, `before_cents` is what was billed for the month so far.
+    """
 
     first: date
     last: date
@@ -70,11 +73,13 @@ class MonthPart(Record, frozen=True, kw_only=True):
     alone_cents: int
     rebate_nano: int | None
     reconciliation: Reconciliation
+    before_cents: int | UnsetType = UNSET
 
     @classmethod
     def of(cls, issued: "IssuedInvoice") -> "MonthPart":
         """Return the figures of an invoice of one month."""
-        return cls(**{name: getattr(issued, name) for name in cls.__struct_fields__})
+        figures = {name: getattr(issued, name) for name in cls.__struct_fields__}
+        return cls(**figures | ({"before_cents": UNSET} if issued.corrects is None else {}))
 
 
 class Reissued(Record, frozen=True, kw_only=True):
@@ -90,7 +95,7 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
     Fields
     ------
     kind : of a reissue, that of the document which it repeats
-    months : the parts of an invoice of several months
+    months : the parts of an invoice or a correction of several months
     instalments : those that it deducts, with negative amounts; `corrects` is the instalment's number
     reissued : those of the documents that it names which have another number by now
     cancels, old_date : number and date of the document that a cancellation takes back, or a reissue replaces
@@ -149,6 +154,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     by_official_split : set if it bills shared energy only; `metered` then counts that energy
     numbers : set where the utility has number ranges
     balance : the customer's account on the day of issue; unset in documents up to format 4
+    dated_on : 31 December of the year before `issued_on`, if the clerk has chosen that as its date
     """
 
     format: int = 2
@@ -177,6 +183,12 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     by_official_split: bool | UnsetType = UNSET
     numbers: PrintedNumbers | UnsetType = UNSET
     balance: InvoiceBalance | UnsetType = UNSET
+    dated_on: date | UnsetType = UNSET
+
+    @property
+    def document_date(self) -> date:
+        """The date that decides its number range and its bookkeeping month; deadlines use `issued_on`."""
+        return self.dated_on or self.issued_on
 
     @property
     def pay_cents(self) -> int:
@@ -243,7 +255,8 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         for part in self.extras.months:
             if part.first.replace(day=1) == month:
                 days = tuple(each for each in self.days if part.first <= each.day <= part.last)
-                return msgspec.structs.replace(self, days=days, **msgspec.structs.asdict(part))
+                figures = msgspec.structs.asdict(part) | {"before_cents": part.before_cents or 0}
+                return msgspec.structs.replace(self, days=days, **figures)
         return self
 
     @property
@@ -279,8 +292,15 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def left_out(self) -> list[date]:
-        """The days between its first and last that it does not bill."""
-        days = (self.first + timedelta(days=more) for more in range((self.last - self.first).days))
+        """The days between its first and last that it does not bill; a correction may skip whole months."""
+        days = [self.first + timedelta(days=more) for more in range((self.last - self.first).days)]
+        if self.extras.months and self.extras.months[0].before_cents is not UNSET:
+            months = {
+                each.first.replace(day=1)
+                for each in self.extras.months
+                if self.of_month(each.first.replace(day=1)).days
+            }
+            days = [day for day in days if day.replace(day=1) in months]
         return sorted(set(days) - {each.day for each in self.days}) if self.days else []
 
     def changed_days(self) -> Iterator[tuple[DayFigures, DayFigures]]:

@@ -1,7 +1,8 @@
 """Issue invoices, corrections and instalments: give each its number, and compute its payment.
 
-A number is used once, and none is left out. A correction is a new document with the whole month's figures: it
-asks for the difference to the version before. A small difference waits for the home's next invoice instead.
+A number is used once, and none is left out. A correction is a new document with the whole figures of an
+invoice's changed months: it asks for the difference to the version before. A small difference waits for the
+home's next invoice instead.
 """
 
 from collections import defaultdict
@@ -19,11 +20,18 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.choices import chosen
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
-from market.billing.invoicing.corrections import InvoicedMonth, has_amounts, standing_of, whole_of
+from market.billing.invoicing.corrections import (
+    InvoicedMonth,
+    first_invoice_of,
+    has_amounts,
+    standing_of,
+    whole_of,
+)
 from market.billing.invoicing.home_month import DayFigures, HomeMonth
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
 from market.billing.invoicing.joining import join_months
 from market.billing.invoicing.meter_section import MetersOf, metered_of
+from market.billing.invoicing.meter_shares import MeterShares
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
 from market.billing.invoicing.new_invoice import MonthFigures
 from market.billing.invoicing.new_invoice import NewInvoice as NewInvoice
@@ -36,12 +44,13 @@ from market.billing.invoicing.other_documents import (
     open_instalments,
     with_reissues,
 )
-from market.billing.invoicing.payment import InvoicePayment, split_payment
+from market.billing.invoicing.payment import InvoicePayment, split_payment, whole_payment
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.self_billing import self_billed, vat_status
-from market.billing.invoicing.shared_fees import FeeShares, with_same_shares
+from market.billing.invoicing.shared_fees import FeeShares, member_days, with_same_shares
 from market.billing.invoicing.split_invoice import metered_by_split
 from market.billing.invoicing.terms import InvoiceTerms
+from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.vat import charged_percent, is_taxed_otherwise
 from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
@@ -90,6 +99,8 @@ class Issuer:
         passed
     terms, through : the homes' invoice periods, by default months; and the last month that is over
     ranges : gives documents their printed numbers
+    credit_rule : which credits are settled as one amount; without it, only the accounts decide
+    dated_on : the date that the documents bear in place of `today`
 
     Attributes
     ----------
@@ -114,6 +125,8 @@ class Issuer:
         terms: InvoiceTerms | None = None,
         through: date = date.max,
         ranges: NumberRanges | None = None,
+        credit_rule: CreditRule | None = None,
+        dated_on: date | None = None,
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
@@ -130,6 +143,8 @@ class Issuer:
         self._gathered: dict[tuple[str, tuple[date, date]], list[MonthFigures]] = defaultdict(list)
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
+        self._corrected: dict[str, list[MonthFigures]] = defaultdict(list)
+        self._credit_rule, self._last_stored, self._dated_on = credit_rule, self._number, dated_on
 
     def add(
         self, month: Month, *, without: Container[str] = (), held: Mapping[str, list[str]] | None = None
@@ -150,14 +165,22 @@ class Issuer:
             by_home.setdefault(each.statement.home, []).append(each)
         count, wrong, days = len(self.new), dict[str, list[str]](), list[Sequence[DayFigures]]()
         shares = FeeShares.of(month, self._customers.homes, self.sent)
-        for home in sorted(home for home in by_home if home not in without):
+        meters = self._split_meters(month, by_home, held or {})
+        if self._terms.span("", month.first, None)[1] <= self._through:  # report a meter that nobody pays for
+            wrong |= {each: meters.obstacles[each] for each in month.other_meters if each in meters.obstacles}
+        for home in sorted(
+            home for home in by_home if home not in without and home not in month.other_meters
+        ):
             before, span = standing_of(self.sent[home], month.first), self._span(home, month.first)
+            self._issue_corrections(home, through=months_later(month.first, -1))
             if before is None and span[1] > self._through and home in self._customers.homes:
                 self._ask_instalment(home, month)
                 continue
             found = (held or {}).get(home) or bill_home(
                 month, home, self._customers.homes.get(home), by_home[home], before
             )
+            if isinstance(found, HomeMonth):
+                found = meters.added_to(home, found)
             if isinstance(found, HomeMonth):
                 customer = self._customer(home, month.first)
                 found = self_billed(
@@ -173,10 +196,21 @@ class Issuer:
                 wrong[home] = found
                 if before is None:
                     self._incomplete.add((home, span))
+            self._issue_corrections(home, through=month.first)
             if month.first == span[1]:
                 self._close(home, span)
         imbalances = find_imbalances(month.tariff, month.billed, self._customers.homes, month.by_tariff)
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
+
+    def _split_meters(
+        self, month: Month, billed: Mapping[str, list[BilledPeriod]], held: Mapping[str, list[str]]
+    ) -> MeterShares:
+        shares, homes = MeterShares(), self._customers.homes
+        days = member_days(month, homes, self.sent) if month.other_meters else {}
+        for meter in sorted(month.other_meters):
+            found = held.get(meter) or bill_home(month, meter, homes.get(meter), billed.get(meter, ()), None)
+            shares.split(month, meter, found, days)
+        return shares
 
     def is_due(self, home: str, month: date) -> bool:
         """Tell whether the home's invoice period that contains `month` is over."""
@@ -192,28 +226,34 @@ class Issuer:
             account = self._accounts.get(party_id) or Account(party_id=party_id)
             self._accounts[party_id] = account.able_to_pay(nano).credit(-nano)
 
+    def finish_corrections(self) -> None:
+        """Issue the corrections that still wait for a later month of their invoice."""
+        for home in sorted(self._corrected):
+            self._issue_corrections(home)
+
     def finish(self, *, last_chance: date) -> dict[str, list[Difference]]:
         """Issue corrections for differences that cannot be carried forward; return the others by home.
 
         A difference cannot be carried if the home has had its last invoice, or if no later run covers its
         month, which holds up to the month that begins on `last_chance`.
         """
+        self.finish_corrections()
         for home, span in sorted(self._gathered):  # their last month has an invoice already
             self._close(home, span)
         self._cancel_instalments()
-        waiting = defaultdict(list)
+        waiting = {}
         for home, small in sorted(self._small.items()):
             until = self._customers.homes[home].until
             has_had_last = until is not None and until <= max(each.last for each in self.sent[home])
-            for each in small:
-                if each.figures is None:
-                    continue
-                if has_had_last or each.difference.month <= last_chance:
-                    self._issue(home, [each.figures])
-                else:
-                    waiting[home].append(each.difference)
+            for each in list(small):
+                if each.figures and (has_had_last or each.difference.month <= last_chance):
+                    small.remove(each)
+                    self._corrected[home].append(each.figures)
+            self._issue_corrections(home)
+            if differences := [each.difference for each in small if each.figures]:
+                waiting[home] = differences
         self._small.clear()
-        return dict(waiting)
+        return waiting
 
     def _correct(self, home: str, month: Month, figures: HomeMonth, before: InvoicedMonth) -> None:
         difference = before.difference_to(figures)
@@ -228,11 +268,34 @@ class Issuer:
         is_retaxed = is_taxed_otherwise(before.latest.invoice, figures.invoice)
         needs_document = has_other_days or is_large or is_credited or is_retaxed
         if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
-            self._issue(home, [MonthFigures.of(month, figures)])
+            self._corrected[home].append(MonthFigures.of(month, figures))
         elif is_noted:
             self._small[home].append(
                 _Small(difference, MonthFigures.of(month, figures) if is_change else None)
             )
+
+    def _issue_corrections(self, home: str, *, through: date = date.max) -> None:
+        """Issue one correction for each invoice that ends by the month `through`, or several if VAT differs.
+
+        It includes the small differences of the invoice's other months.
+        """
+        pending, small, sent = self._corrected[home], self._small.get(home, []), self.sent[home]
+        while pending and (invoice := first_invoice_of(sent, pending[0].first)).months[-1] <= through:
+            months = [each for each in pending if each.first in invoice.months]
+            months += [
+                each.figures for each in small if each.figures and each.figures.first in invoice.months
+            ]
+            pending[:] = [each for each in pending if each.first not in invoice.months]
+            small[:] = [each for each in small if not (each.figures and each.figures.first in invoice.months)]
+            months.sort(key=lambda each: each.first)
+            for _, alike in groupby(months, lambda each: self._vat_of(home, each)):
+                self._issue(home, list(alike))
+
+    def _vat_of(self, home: str, month: MonthFigures) -> tuple[object, ...]:
+        """Return the VAT terms of a month; only months with equal terms can share a document."""
+        utility, customer = self._customers.utility, self._customer(home, month.first)
+        treatments = [chosen(party.vat_treatments, month.first) for party in (utility, customer)]
+        return charged_percent(utility, month.tariff, month.first), customer.owes_vat, treatments
 
     def _customer(self, home: str, first: date) -> Customer:
         """Return a home's customer with the VAT status of a month."""
@@ -243,9 +306,19 @@ class Issuer:
         """Tell whether a home has left by this month and has remaining earnings that can be paid out."""
         until = self._customers.homes[home].until
         has_left = until is not None and until < months_later(first, 1)
-        return (
-            has_left
-            and self._payment(home, figures.party_id, 0, 0, open_nano=figures.open_nano).due_cents < 0
+        if not has_left or not self.sent[home][-1].payment.left_nano:
+            return False
+        is_whole = self._is_whole(home, self.sent[home][-1], (), figures.open_nano)
+        payment = self._payment(home, figures.party_id, 0, 0, open_nano=figures.open_nano, is_whole=is_whole)
+        return payment.due_cents < 0
+
+    def _is_whole(
+        self, home: str, draft: IssuedInvoice, changes: Sequence[Difference], open_nano: int
+    ) -> bool:
+        sent = self.sent[home]
+        unstored = [each for each in sent if each.number > self._last_stored]
+        return self._credit_rule is not None and self._credit_rule.is_whole(
+            draft, changes, sent=sent, unstored=unstored, open_nano=open_nano
         )
 
     def _span(self, home: str, month: date) -> tuple[date, date]:
@@ -259,29 +332,29 @@ class Issuer:
             self.waiting_months.update(each.first for each in months)
             return
 
-        def vat_of(each: MonthFigures) -> tuple[object, ...]:
-            alone = None if each.has_days else each.first
-            utility, customer = self._customers.utility, self._customer(home, each.first)
-            treatments = [chosen(party.vat_treatments, each.first) for party in (utility, customer)]
-            return charged_percent(utility, each.tariff, each.first), customer.owes_vat, treatments, alone
-
-        for _, alike in groupby(months, vat_of):
+        for _, alike in groupby(months, lambda each: (self._vat_of(home, each), each.has_days or each.first)):
             self._issue(home, list(alike), self._small.pop(home, []))
 
     def _issue(self, home: str, months: Sequence[MonthFigures], small: Sequence[_Small] = ()) -> None:
-        """Issue an invoice of some months, or the correction of one."""
-        before = standing_of(self.sent[home], months[0].first)
+        """Issue an invoice of some months, or a correction of some months of one invoice."""
+        standings = [standing_of(self.sent[home], each.first) for each in months]
         figures, differences = [each.packed.unpack() for each in months], [each.difference for each in small]
-        draft = join_months([self._draft(home, *each, before) for each in zip(months, figures, strict=True)])
-        changes = [before.difference_to(draft) if before else whole_of(draft), *differences]
+        drafts = [self._draft(home, *each) for each in zip(months, figures, standings, strict=True)]
+        draft, before = join_months(drafts), standings[0]
+        if len({each.corrects for each in drafts}) > 1:  # earlier corrections had only some of the months
+            draft = change(draft, corrects=first_invoice_of(self.sent[home], months[0].first).number)
+        own = [old.difference_to(new) for old, new in zip(standings, drafts, strict=True) if old]
+        changes, open_nano = [*(own or [whole_of(draft)]), *differences], sum(e.open_nano for e in figures)
+        held_nano = sum(map(_estimated_earnings_nano, figures)) if self._holds_estimates else 0
         payment = self._payment(
             home,
             draft.party_id,
             sum(each.total_cents for each in changes),
             sum(each.ledger_nano for each in changes),
-            open_nano=sum(each.open_nano for each in figures),
+            open_nano=open_nano,
             before=before,
-            held_nano=sum(map(_estimated_earnings_nano, figures)) if self._holds_estimates else 0,
+            held_nano=held_nano,
+            is_whole=not held_nano and self._is_whole(home, draft, changes, open_nano),
         )
         if deducted := [] if before else self._deducted(home, months[-1].first):
             draft = change(draft, special=change(draft.extras, instalments=tuple(deducted)))
@@ -336,6 +409,7 @@ class Issuer:
         self, document: IssuedInvoice, months: Sequence[MonthFigures] = (), changes: Sequence[Difference] = ()
     ) -> None:
         document = with_reissues(document, self._others[document.home])
+        document = change(document, dated_on=self._dated_on) if self._dated_on else document
         document = self._ranges.numbered(document, changes) if self._ranges else document
         self._number = document.number
         (self.sent if document.months else self._others)[document.home].append(document)
@@ -387,8 +461,14 @@ class Issuer:
         open_nano: int,
         before: InvoicedMonth | None = None,
         held_nano: int = 0,
+        is_whole: bool = False,
     ) -> InvoicePayment:
         sent, until, unpaid_nano = self.sent[home], self._customers.homes[home].until, 0
+        left_nano, set_off_cents = (
+            (sent[-1].payment.left_nano, sent[-1].payment.set_off_cents) if sent else (0, 0)
+        )
+        if is_whole:
+            return whole_payment(asked_cents, billed_nano, left_nano=left_nano, set_off_cents=set_off_cents)
         if before is not None and billed_nano < 0 and self._unpaid_nano is not None:
             has_left = until is not None and until < self._today
             unpaid_nano = self._unpaid_nano(before.latest.number, has_left)
@@ -402,8 +482,8 @@ class Issuer:
             billed_nano,
             self._accounts.get(party_id),
             open_nano=open_nano,
-            left_nano=sent[-1].payment.left_nano if sent else 0,
-            set_off_cents=sent[-1].payment.set_off_cents if sent else 0,
+            left_nano=left_nano,
+            set_off_cents=set_off_cents,
             has_bank=bool(self._customers.homes[home].iban),
             unpaid_nano=unpaid_nano,
         )
@@ -449,7 +529,9 @@ def make_month(
         meters_of=meters_of,
         unpaid_nano=unpaid_nano,
     )
-    return issuer.add(Month(first, tariff, billed, left_out=closed))
+    made = issuer.add(Month(first, tariff, billed, left_out=closed))
+    issuer.finish_corrections()
+    return replace(made, new=issuer.new)
 
 
 def _is_there(customer: Customer, day: date) -> bool:

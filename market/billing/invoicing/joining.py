@@ -1,4 +1,4 @@
-"""Join months into the invoice of a quarter or a year.
+"""Join months into the invoice of a quarter or a year, or into one correction of it.
 
 Each month is computed and rounded by itself, so the total is that of monthly invoices, and a month's proof
 and its corrections work as they do there.
@@ -20,7 +20,7 @@ from market.units import WH_PER_KWH
 
 
 def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
-    """Return one invoice with the figures of some months, which have days and the same VAT, in order."""
+    """Return one invoice with the figures of some months, which have the same VAT, in order."""
     last = months[-1]
     if len(months) == 1:
         return last
@@ -42,6 +42,9 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
     return replace(
         last,
         first=months[0].first,
+        version=max(each.version for each in months),
+        before_cents=sum(each.before_cents for each in months),
+        before_days=tuple(day for each in months for day in each.before_days),
         tariff=", ".join(dict.fromkeys(tariffs)),
         invoice=invoice,
         alone_cents=sum(each.alone_cents for each in months),

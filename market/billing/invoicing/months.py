@@ -12,6 +12,7 @@ from market.billing.invoicing.corrected_prices import CorrectedPrices
 from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.home_month import HomeMonth, bill_month
 from market.billing.invoicing.late_prices import with_late_prices
+from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
 from market.local_time import local_time
 from market.tariffs.tariff import Tariff
@@ -42,6 +43,7 @@ class Month:
         bill can no longer be corrected
     member_days : with `by_split`, the days on which each member has a metering point
     corrected : set if `tariff` has prices that were corrected after the ledger had billed
+    other_meters : the homes that get no invoice, each with its name on invoices and its members' weights
     """
 
     first: date
@@ -57,6 +59,7 @@ class Month:
     moved_too_late: Container[str] = ()
     member_days: Mapping[str, Collection[date]] | None = None
     corrected: CorrectedPrices | None = None
+    other_meters: Mapping[str, tuple[str, Weights]] = field(default_factory=dict)
 
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""

@@ -30,10 +30,10 @@ from wattloom.formats import FolderFormat
 
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
 
-INVOICES_FOLDER: Final = FolderFormat("invoices", version=5)
+INVOICES_FOLDER: Final = FolderFormat("invoices", version=6)
 """The format of the invoice folder. Earlier releases must refuse it: they would ignore the `Gap` of format 2,
-could not read the invoices of formats 3 and 5, and would demand amounts that format 4 has set off or written
-off.
+could not read the invoices of formats 3, 5 and 6, and would demand amounts that format 4 has set off or
+written off.
 """
 
 LOCK: Final = "writing.lock"

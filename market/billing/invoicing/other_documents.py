@@ -86,7 +86,10 @@ def make_cancellation(
         **totals,
     )
     special = Special(
-        kind=DocumentKind.CANCELLATION, cancels=old.number, old_date=old.issued_on, is_reissued=is_reissued
+        kind=DocumentKind.CANCELLATION,
+        cancels=old.number,
+        old_date=old.document_date,
+        is_reissued=is_reissued,
     )
     new = _document(heading, special, invoice, old.first, old.last)
     new = replace(new, corrects=old.claim_number, differences=tuple(others))
@@ -101,7 +104,7 @@ def make_reissue(heading: Heading, old: IssuedInvoice) -> IssuedInvoice:
     special = replace(
         old.extras,
         cancels=old.number,
-        old_date=old.issued_on,
+        old_date=old.document_date,
         copy_of=old.claim_number,
         first_corrects=first.corrects,
         first_payment=first.payment,
@@ -117,6 +120,7 @@ def make_reissue(heading: Heading, old: IssuedInvoice) -> IssuedInvoice:
         special=special,
         numbers=UNSET,
         balance=UNSET,
+        dated_on=UNSET,
     )
     return _without_payment(new, heading)
 

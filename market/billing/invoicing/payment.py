@@ -1,5 +1,8 @@
 """Split an invoice's total into the bank payment and the earnings that stay in the ledger account."""
 
+from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
+
 from chaincode.accounts.records import Account
 from chaincode.api import Record
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
@@ -15,6 +18,7 @@ class InvoicePayment(Record, frozen=True, kw_only=True):
     carried_cents : paid with earnings of earlier invoices; negative: earned, and left in the home's account
     left_nano : all earnings that are left there now, for a later invoice
     set_off_cents : the part of these that has paid for VAT and charges, and is still to be taken out
+    is_whole : set if it takes a credit out of the account even while the account is in debt for other days
     """
 
     due_cents: int
@@ -22,6 +26,7 @@ class InvoicePayment(Record, frozen=True, kw_only=True):
     carried_cents: int
     left_nano: int
     set_off_cents: int = 0
+    is_whole: bool | UnsetType = UNSET
 
     @property
     def credit_cents(self) -> int:
@@ -77,3 +82,11 @@ def split_payment(
         left_nano=now_left_nano,
         set_off_cents=owed_cents - due_cents,
     )
+
+
+def whole_payment(
+    total_cents: int, billed_nano: int, *, left_nano: int, set_off_cents: int
+) -> InvoicePayment:
+    """Return a payment that leaves nothing in the home's account; see `split_payment` for the arguments."""
+    payment = split_payment(total_cents, billed_nano, None, left_nano=left_nano, set_off_cents=set_off_cents)
+    return replace(payment, is_whole=True) if payment.ledger_nano < 0 else payment

@@ -25,6 +25,16 @@ PRINTED: Final = re.compile(
 """Matches prefix, year and serial number, also as people type them."""
 
 
+_TYPED: Final = re.compile(rf"{PRINTED.pattern}|[^\s,;/()]+", re.IGNORECASE)
+
+
+class UnknownNumber(BillingError):
+    """A typed text names no document."""
+
+    def __init__(self, typed: str) -> None:
+        super().__init__(f"there is no invoice {typed[:30]!r}; write a number such as 17 or RE-2026-0001")
+
+
 def printed_in(text: str) -> list[str]:
     """Return the numbers of ranges that a text names."""
     return [
@@ -35,12 +45,46 @@ def printed_in(text: str) -> list[str]:
 class _Head(msgspec.Struct):
     number: int
     issued_on: date
+    dated_on: date | None = None
     numbers: PrintedNumbers = PrintedNumbers()
+
+    @property
+    def year(self) -> int:
+        return (self.dated_on or self.issued_on).year
 
 
 def read_printed(folder: Path) -> dict[int, PrintedNumbers]:
     """Return the printed numbers of all documents. May raise `BillingError`."""
     return {each.number: each.numbers for each in _heads(folder)}
+
+
+def find_numbers(folder: Path, typed: str) -> list[int]:
+    """Return the running numbers of the documents in a text, such as `RE-2026-0002, 17`.
+
+    Digits alone are a running number. A document that is named twice, as in `RE-2026-0002 (2)`, counts once.
+
+    Raises
+    ------
+    UnknownNumber : a word is no number, or no document has such a printed number
+    """
+    heads = _heads(folder) if PRINTED.search(typed) else []
+    known = {printed: each.number for each in heads for printed in printed_in(each.numbers.text)}
+    numbers = []
+    for found in _TYPED.finditer(typed):
+        if re.fullmatch("[0-9]{1,9}", found[0]):
+            numbers.append(int(found[0]))
+        elif found[1] and (printed := printed_in(found[0])[0]) in known:
+            numbers.append(known[printed])
+        else:
+            raise UnknownNumber(found[0])
+    return list(dict.fromkeys(numbers))
+
+
+def find_number(folder: Path, typed: str) -> int:
+    """Return the running number of the one document that a text names. May raise `UnknownNumber`."""
+    if len(numbers := find_numbers(folder, typed)) != 1:
+        raise UnknownNumber(typed)
+    return numbers[0]
 
 
 def with_printed(number: int, printed: str | msgspec.UnsetType) -> str:
@@ -72,13 +116,13 @@ class NumberRanges:
         self._last_of_year: dict[int, int] = {}
         self._last: dict[tuple[str, int], tuple[int, int]] = {}
         for each in _heads(folder) if utility.invoice_prefix else ():
-            self._note(each.number, each.issued_on.year, each.numbers)
+            self._note(each.number, each.year, each.numbers)
 
     def numbered(self, new: IssuedInvoice, changes: Sequence[Difference] = ()) -> IssuedInvoice:
         """Assign a new document its printed numbers; `changes` are an invoice's bookkeeping entries."""
         if not all(self._prefixes):
             return new
-        sides, year, extras = self._sides(new, changes), new.issued_on.year, new.extras
+        sides, year, extras = self._sides(new, changes), new.document_date.year, new.extras
         own = self._next(sides, new.number, year)
         self._note(new.number, year, own)
         others = {new.corrects, extras.cancels, extras.first_corrects}
@@ -99,6 +143,9 @@ class NumberRanges:
         elif new.kind is DocumentKind.INVOICE:
             charges = bool(new.invoice.charges) or any(each.net_cents or each.vat_cents for each in changes)
             credits_ = new.invoice.has_supplies or any(each.income_cents for each in changes)
+            if new.by_official_split and new.metered:  # a metering point without energy has no line
+                charges |= any(not each.feed_in for each in new.metered.meters)
+                credits_ |= any(each.feed_in for each in new.metered.meters)
         else:  # a single credit makes the utility's own sales less
             charges, credits_ = True, False
         return charges or not credits_, credits_

@@ -12,6 +12,7 @@ from market.billing.customers import Customer
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.home_month import HomeMonth, with_changed_invoice
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.meter_shares import with_lines
 from market.billing.invoicing.months import Month, days_of
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
@@ -43,7 +44,7 @@ class FeeShares:
         among equals in the order of their names.
         """
         lines, all_days = defaultdict[str, list[InvoiceLine]](list), days_of(month.first)
-        members = _member_days(month, customers, sent) if month.tariff.shared_fees else {}
+        members = member_days(month, customers, sent) if month.tariff.shared_fees else {}
         for fee in month.tariff.shared_fees or ():
             days = [
                 day
@@ -75,10 +76,11 @@ class FeeShares:
 
 def with_same_shares(invoice: Invoice, actual: Invoice) -> Invoice:
     """Add the shares of an actual invoice to one that it is compared with, like the other fixed charges."""
-    return with_charges(invoice, [line for line in actual.charges if line.part == SHARED_FEE])
+    charges = [line for line in actual.charges if line.part == SHARED_FEE or line.meter]
+    return with_lines(invoice, charges, [line for line in actual.income if line.meter])
 
 
-def _member_days(
+def member_days(
     month: Month, customers: Mapping[str, Customer], sent: Mapping[str, Sequence[IssuedInvoice]]
 ) -> dict[str, Collection[date]]:
     """Return each member's days. An erased member keeps its invoiced days, and with them its share."""
@@ -91,4 +93,4 @@ def _member_days(
         home: set(filter(customer.is_there, (*billable, *invoiced.get(home, ()))))
         for home, customer in customers.items()
     }
-    return {**invoiced, **known}
+    return {home: days for home, days in {**invoiced, **known}.items() if home not in month.other_meters}

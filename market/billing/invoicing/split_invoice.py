@@ -17,10 +17,10 @@ from market.billing.invoicing.meter_section import Metered, MeterUse
 from market.billing.invoicing.off_ledger_days import no_days
 from market.data.splits.points import STEP_S
 from market.local_time import Ints, local_time
-from market.tariffs.charges import Discount, Fixed, MeterFee
+from market.tariffs.charges import Discount, Fixed, Rate
 from market.tariffs.invoice_lines import InvoiceLine, fixed_lines, invoice_of, with_charges
 from market.tariffs.tariff import Tariff
-from market.tariffs.times import Calendar
+from market.tariffs.times import Bools, Calendar
 from market.units import NANO, WH_PER_KWH
 
 RECEIVED, GIVEN = "Energy from the community", "Energy to the community"
@@ -30,14 +30,14 @@ def bill_split_month(
     tariff: Tariff,
     statement: SplitStatement,
     provisional: Container[date],
-    meter_fees: Sequence[Sequence[MeterFee]],
+    point_tariffs: Sequence[Tariff],
     joined_on: date | None,
 ) -> HomeMonth:
     """Compute a member's invoice of a month; fixed charges are due for the days with a metering point.
 
     Parameters
     ----------
-    meter_fees : those of each of the statement's points
+    point_tariffs : the tariff of each of the statement's points
     joined_on : the member's first day; None if it is charged no joining fee. Only the month of that day has
         the fee, so corrections, which state a month anew, cannot charge it again
 
@@ -45,13 +45,14 @@ def bill_split_month(
     ------
     NoPrice : the tariff does not cover these days
     """
-    lines = [line for each in statement.points for line in _lines(each, tariff.zone)]
+    points = list(zip(statement.points, point_tariffs, strict=True))
+    lines = [line for each in points for line in _lines(*each)]
     days = _days(statement, tariff.zone, provisional)
     charges = [each for each in lines if each.part == "energy"]
-    for point, fees in zip(statement.points, meter_fees, strict=True):
+    for point, of_point in points:
         own = [
             replace(e, name=f"{e.name}, {point.point}")
-            for e in fees
+            for e in of_point.meter_fees or ()
             if e.direction in (None, point.direction)
         ]
         charges += _fees(tariff, own, np.unique(_ordinals(point.slots, tariff.zone)).tolist()) if own else ()
@@ -125,20 +126,35 @@ def split_table(statements: Sequence[SplitStatement], zone: tzinfo) -> bytes:
     return "\n".join([*rows, ""]).encode()
 
 
-def _lines(point: PointStatement, zone: tzinfo) -> Iterator[InvoiceLine]:
+def _lines(point: PointStatement, tariff: Tariff) -> Iterator[InvoiceLine]:
     part, name = ("energy", RECEIVED) if point.sign > 0 else ("income", GIVEN)
-    days, prices = _ordinals(point.slots, zone), point.arrays()[1]
-    for each in point.by_price():
+    days, prices = _ordinals(point.slots, tariff.zone), point.arrays()[1]
+    windows = _windows(point, tariff) if len(point.nano_per_wh) > 1 else {}
+    for each in (each for each in point.by_price() if each.milli_wh):
+        own = {times: due[prices == each.nano_per_wh] for times, due in windows.items()}
+        is_timed = bool(own) and np.any(list(own.values()), axis=0).all()
+        times = " / ".join(times for times, due in own.items() if is_timed and due.any())
         first, last = (date.fromordinal(int(day)) for day in days[prices == each.nano_per_wh][[0, -1]])
         yield InvoiceLine(
             part,
-            f"{name}, {point.point}",
+            ", ".join(filter(None, (name, point.point, times))),
             Decimal(each.milli_wh) / MILLI_WH_PER_KWH,
             "kWh",
             Decimal(each.nano_per_wh * WH_PER_KWH) / NANO,
             each.amount_nano,
             **({} if first.day == 1 and _ends_month(last) else {"first": first, "last": last}),  # type: ignore[arg-type]
         )
+
+
+def _windows(point: PointStatement, tariff: Tariff) -> dict[str, Bools]:
+    """Return the slots of each time window that has a price of its own, by the window's text."""
+    rates: Sequence[Rate] = tariff.charges if point.sign > 0 else tariff.feed_in
+    if any(each.grid_percent for each in rates):
+        rates = (*rates, *(tariff.grid_prices or ()))
+    calendar, found = _calendar(point.slots, tariff.zone), dict[str, Bools]()
+    for each in (each for each in rates if each.part_of_week):
+        found[each.part_of_week] = each.holds(calendar) | found.get(each.part_of_week, False)
+    return found
 
 
 def _fees(tariff: Tariff, fees: Sequence[Fixed], days: Sequence[int]) -> list[InvoiceLine]:
@@ -181,8 +197,12 @@ def _whole_wh(milli_wh: int) -> int:
 
 
 @lru_cache(maxsize=64)
+def _calendar(slots: range, zone: tzinfo) -> Calendar:
+    return Calendar.of(slots, zone)
+
+
 def _ordinals(slots: range, zone: tzinfo) -> Ints:
-    return Calendar.of(slots, zone).day
+    return _calendar(slots, zone).day
 
 
 @lru_cache(maxsize=16)

@@ -178,7 +178,7 @@ def _has_gap(books: Receivables, items: Sequence[OpenItem]) -> bool:
 
 
 def _line(books: Receivables, item: OpenItem) -> ReminderLine:
-    issued_on = books.heads[item.number].issued_on
+    issued_on = read_invoices(books.folder, [item.number])[0].document_date  # as the customer sees it
     return ReminderLine(
         number=item.number,
         issued_on=issued_on,

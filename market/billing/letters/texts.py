@@ -43,11 +43,17 @@ def payment_text(issued: IssuedInvoice, words: Wording) -> str:
     return f"{text} {earlier}"
 
 
-def mail_text(title: str, customer: Customer, utility: Utility, words: Wording, payment: str = "") -> str:
-    """Return the body of the e-mail to which a document is attached; `payment` is its `payment_text`."""
+def mail_text(
+    title: str, customer: Customer, utility: Utility, words: Wording, payment: str = "", *, own_text: str = ""
+) -> str:
+    """Return the body of the e-mail to which a document is attached.
+
+    `payment` is its `payment_text`. The sender's `own_text` replaces the sentence about the attachment.
+    """
     paragraphs = (
         words.say("Hello %(name)s,", name=customer.name),
-        words.say("You find this document attached as a PDF: %(title)s", title=title),
+        own_text.replace("{document}", title)
+        or words.say("You find this document attached as a PDF: %(title)s", title=title),
         payment,
         "\n".join(filter(None, (utility.name, *utility.address, utility.contact))),
     )

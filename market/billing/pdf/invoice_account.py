@@ -82,7 +82,7 @@ def _notes(balance: InvoiceBalance, words: Wording) -> Iterator[str]:
         )
     if balance.kept_cents:
         yield words.say(
-            "Earnings of %(amount)s stay in your account for later invoices.",
+            "A credit of %(amount)s stays in your account for later invoices.",
             amount=words.money(abs(balance.kept_cents)),
         )
     if balance.same_run_cents:

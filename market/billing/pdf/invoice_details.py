@@ -120,7 +120,9 @@ class _Details:
         if issued.extras.instalments:
             cents = sum(each.total_cents for each in issued.extras.instalments)
             yield words.say("Instalments that we deduct"), cents
-        if (carried_cents := issued.payment.carried_cents) > 0:
+        if (carried_cents := issued.payment.carried_cents) > 0 and not issued.invoice.has_supplies:
+            yield words.say("Credit from earlier documents"), -carried_cents
+        elif carried_cents > 0:
             yield words.say("Earned in earlier months"), -carried_cents
         elif carried_cents:
             yield words.say("Stays in your account in the market"), -carried_cents

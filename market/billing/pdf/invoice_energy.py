@@ -32,6 +32,10 @@ METERS: Final = (96, 37, 37), "LRR"
 """Widths in mm, and alignments, of the columns."""
 
 
+NO_ZERO_ROWS: Final = 6
+"""The first format whose invoices leave out a direction without energy. Older ones are drawn as sent."""
+
+
 class _Bar(NamedTuple):
     """A bar of the chart: its place from the left, its label, and the energy of each of the `FLOWS`."""
 
@@ -67,15 +71,19 @@ def draw_meters(paper: PdfDocument, issued: IssuedInvoice, words: Wording, table
     for each in metered.meters:
         name = words.say("%(meter)s (feed-in)", meter=each.meter) if each.feed_in else each.meter
         paper.row((name, words.moment(each.start), words.moment(each.end)), *METERS)
-    drawn, fed_in = (f"{words.kwh(each, 3)} kWh" for each in (metered.drawn_wh, metered.fed_in_wh))
-    names = words.say("Drawn from the grid"), words.say("Fed into the grid")
+    names = words.say("Consumption by the meter"), words.say("Feed-in by the meter")
     if issued.by_official_split:
         names = words.say("Energy from the community"), words.say("Energy to the community")
-    paper.row((names[0], "", drawn), *METERS, ruled=bool(metered.meters))
-    paper.row((names[1], "", fed_in), *METERS)
+    rows = [(name, wh) for name, wh in zip(names, (metered.drawn_wh, metered.fed_in_wh), strict=True)]
+    if issued.format >= NO_ZERO_ROWS:
+        rows = [(name, wh) for name, wh in rows if wh]
+    for at, (name, wh) in enumerate(rows or [(names[0], 0)]):
+        paper.row((name, "", f"{words.kwh(wh, 3)} kWh"), *METERS, ruled=bool(metered.meters) and not at)
     if days := words.days(each.day for each in issued.days if each.estimated):
         paper.note(words.say("This includes estimates for %(days)s.", days=days))
-    if table:
+    if table and issued.utility.has_members:  # the file's name has the home's pseudonym
+        paper.note(words.say("On request, we send you all values as a table."))
+    elif table:
         paper.note(words.say("On request, we send you all values as a table (%(file)s).", file=table))
 
 

@@ -112,14 +112,16 @@ class _Invoice(Letter):
         self._contacts()
         if issued.days:
             self._link()
-        self.ln(4)
-        self.senders_text(issued.utility.closing_text or "")
+        if issued.utility.closing_text:
+            self.ln(4)
+            self.senders_text(issued.utility.closing_text)
 
     def _facts(self) -> dict[str, str]:
         issued, words = self.issued, self.words
         has_other_reference = issued.numbers and not issued.utility.printed_reference
         return {
-            words.say("Date"): words.day(issued.issued_on),
+            words.say("Date"): words.day(issued.document_date),
+            words.say("Written on"): words.day(issued.issued_on) if issued.dated_on else "",
             words.say("Period"): words.short_span(issued.first, issued.last),
             words.say("Tariff"): issued.tariff,
             words.say("Reference"): transfer_reference(issued, words) if has_other_reference else "",
@@ -167,7 +169,7 @@ class _Invoice(Letter):
         issued, title = self.issued, title_of(self.issued, self.words)
         if self._is_draft:
             self.ln(2)
-            self.note(self.words.say("The invoice will end with a page that has its QR-bill."))
+            self.note(self.words.say("The invoice will end with its QR-bill."))
             return
         printed = issued.numbers.text if issued.numbers else str(issued.claim_number)
         self.qr_bill_page(title, number=issued.claim_number, printed=printed, cents=issued.pay_cents)

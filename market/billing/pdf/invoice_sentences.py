@@ -171,6 +171,10 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say(
             "We bill the energy that your grid operator has counted as shared. Your supplier bills the rest."
         )
+    if any(each.meter for each in (*issued.invoice.charges, *issued.invoice.income)):
+        yield words.say(
+            "These figures are for your own meter. The line items also have your other meters and shares."
+        )
     if (days := words.days(each.day for each in issued.days if each.estimated)) and issued.by_official_split:
         yield words.say(
             "* Provisional values: %(days)s. If the final ones differ, we correct the amount.", days=days
@@ -198,17 +202,30 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     values = {"number": issued.printed(issued.corrects), "total": words.money(issued.invoice.total_cents)}
     if issued.invoice.total_cents == issued.before_cents:
         yield words.say("This corrects invoice %(number)s. Its total stays %(total)s.", **values)
+    elif issued.extras.months:
+        yield words.say(
+            "This corrects invoice %(number)s. These months make %(total)s in place of %(before)s.",
+            before=words.money(issued.before_cents),
+            **values,
+        )
     else:
         yield words.say(
             "This corrects invoice %(number)s. The month makes %(total)s in place of %(before)s.",
             before=words.money(issued.before_cents),
             **values,
         )
+    for each in issued.extras.months:
+        yield words.say(
+            "%(month)s: %(total)s in place of %(before)s",
+            month=words.month(each.first),
+            total=words.money(each.invoice.total_cents),
+            before=words.money(each.before_cents or 0),
+        )
     if issued.invoice.vat_treatment or issued.invoice.income_treatment:
         yield (
-            words.say("It states the month anew, with its VAT, and replaces what was stated before.")
+            words.say("It states the period anew, with its VAT, and replaces what was stated before.")
             if states_vat(issued) or issued.invoice.self_billed
-            else words.say("It states the month anew, and replaces what was stated before.")
+            else words.say("It states the period anew, and replaces what was stated before.")
         )
     now, earlier = ({each.day for each in days} for days in (issued.days, issued.before_days))
     if days := words.days(earlier - now):

@@ -17,6 +17,9 @@ from market.billing.wording import Wording
 WINDOW_TOP, WINDOW_WIDTH = 45, 85
 """Where the window of an envelope begins, and the width that shows in it, mm."""
 
+QR_BILL_TOP: Final = 188
+"""Where text must end to leave room for the 105 mm of a QR-bill and its cutting line, mm."""
+
 WINDOW_LINES: Final = 7
 FACTS_LEFT, FACT_NAME_WIDTH = 112, 29
 BODY_TOP: Final = 80
@@ -150,14 +153,18 @@ class Letter(PdfDocument):
             self.ln(1.5)
 
     def qr_bill_page(self, title: str, *, number: int, printed: str, cents: int) -> None:
-        """Add a page whose foot is a QR-bill; see `draw_qr_bill` for the arguments."""
+        """Put a QR-bill at the foot of the last page, or of a new one; see `draw_qr_bill` for the arguments.
+
+        The first page keeps its own foot, which has the sender's legal details.
+        """
         from market.billing.pdf.qr_bill import draw_qr_bill  # only letters in francs need its libraries
 
-        self.add_page()
+        if self.page == 1 or self.y > QR_BILL_TOP or not self._has_foot:  # the last: it has a QR-bill already
+            self.add_page()
+            self.put(self.utility.name, size=13, bold=True)
+            self.ln(8)
+            self.put(title, size=10)
         self._has_foot = False
-        self.put(self.utility.name, size=13, bold=True)
-        self.ln(8)
-        self.put(title, size=10)
         draw_qr_bill(self, self.utility, self.customer, number=number, printed=printed, cents=cents)
 
 

@@ -5,10 +5,15 @@ import warnings
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import numpy as np
 
 from market.billing.bills.key import BillingError
 from market.billing.customers import Utility
+
+if TYPE_CHECKING:
+    from PIL import Image
 
 MAX_LOGO_BYTES: Final = 1 << 20
 MAX_LOGO_PIXELS: Final = 4_000
@@ -46,7 +51,7 @@ def make_logo(content: bytes) -> Logo:
             original = Image.open(io.BytesIO(content), formats=("PNG", "JPEG"))
         if max(original.size) > MAX_LOGO_PIXELS:
             raise BadLogo("the logo has more than 4,000 pixels on a side; save a smaller copy")
-        image = ImageOps.exif_transpose(original).convert("RGBA")
+        image = _in_8_bits(ImageOps.exif_transpose(original)).convert("RGBA")
     except (OSError, ValueError, SyntaxError, Image.DecompressionBombError) as error:
         raise BadLogo(
             "the logo is not a readable PNG or JPEG file; save it in one of these formats"
@@ -57,6 +62,17 @@ def make_logo(content: bytes) -> Logo:
     image.thumbnail((BOX_MM[0] * PIXELS_PER_MM, BOX_MM[1] * PIXELS_PER_MM))
     image.save(jpeg := io.BytesIO(), "JPEG", quality=92, subsampling=0)
     return Logo(jpeg.getvalue(), width_mm, height_mm, ".png" if original.format == "PNG" else ".jpg")
+
+
+def _in_8_bits(image: "Image.Image") -> "Image.Image":
+    """Scale a 16-bit greyscale picture, whose values Pillow's `convert` would clip to white."""
+    from PIL import Image  # as above
+
+    if not image.mode.startswith("I"):
+        return image
+    values = np.asarray(image)
+    opacity = np.where(values == image.info.get("transparency", -1), 0, 255)
+    return Image.fromarray(np.dstack([values >> 8, opacity]).astype(np.uint8))
 
 
 def logo_of(utility: Utility, folder: Path) -> Logo | None:

@@ -1,4 +1,4 @@
-"""The QR-bill of an invoice in Swiss francs, on a page of its own; the library qrbill lays it out."""
+"""The QR-bill of an invoice in Swiss francs, at the foot of a page; the library qrbill lays it out."""
 
 import io
 import xml.etree.ElementTree as ET

@@ -17,7 +17,7 @@ from market.billing.bank.account import (
 from market.billing.bank.booking import claims_of
 from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
-from market.billing.invoicing.ranges import with_printed
+from market.billing.invoicing.ranges import find_number, with_printed
 from market.office.accounts import join
 from market.office.customers import homes_customers
 from market.office.deposits import stored_deposits, with_deposits
@@ -34,7 +34,7 @@ def account(
         str | None, typer.Argument(help="Name of a home, such as home0001. Default: list all accounts.")
     ] = None,
     invoice: Annotated[
-        int | None,
+        str | None,
         typer.Option(
             help="Show the account that has this invoice, such as 17, in place of a home's. Default: none."
         ),
@@ -53,8 +53,8 @@ def account(
         if home is not None and home not in books.tenancies and home not in homes_customers(town, records):
             fail(f"{home[:80]!r} has no customer; see `wattloom market homes {folder}`")
     if invoice is not None:
-        claims_of(books, [invoice])
-        name = books.accounts[invoice]
+        claims_of(books, [number := find_number(town.invoices, invoice)])
+        name = books.accounts[number]
     elif home is not None:
         name = books.account_of(home)
     else:

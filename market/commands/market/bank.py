@@ -12,7 +12,7 @@ from market.billing.bank.arrears import AGES, Arrear, MovementLine, lines_of
 from market.billing.bank.delivery import read_file
 from market.billing.bank.items import Receivables, State
 from market.billing.bank.reasons import reason_in_words
-from market.billing.invoicing.ranges import name_invoices, with_printed
+from market.billing.invoicing.ranges import find_numbers, name_invoices, with_printed
 from market.office.bank import BankDesk, BookingResult, LaterOrders
 from market.office.bank_files import as_bank
 from market.office.today import bank_today
@@ -25,7 +25,7 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 T = TypeVar("T")
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
-Numbers = Annotated[list[int], typer.Argument(help="Invoice numbers, such as 17 21.")]
+Numbers = Annotated[list[str], typer.Argument(help="Invoice numbers, such as 17 or RE-2026-0001.")]
 Book = Annotated[bool, typer.Option("--write", help="Book it. Default: only show what would be booked.")]
 Write = Annotated[bool, typer.Option("--write", help="Write the bank file. Default: only show its payments.")]
 Anyway = Annotated[
@@ -70,7 +70,9 @@ def assign(
     This also corrects a movement that is booked already.
     """
     _show_outcome(
-        folder, at_desk(folder, lambda desk: desk.assign(movement, invoices, book=write)), as_json=as_json
+        folder,
+        at_desk(folder, lambda desk: desk.assign(movement, _numbers(folder, invoices), book=write)),
+        as_json=as_json,
     )
 
 
@@ -101,7 +103,9 @@ def mark_paid(
     For a debt that is never paid, use write-off: a credit note would pay this money back.
     """
     _show_outcome(
-        folder, at_desk(folder, lambda desk: desk.settle(invoices, note, book=write)), as_json=as_json
+        folder,
+        at_desk(folder, lambda desk: desk.settle(_numbers(folder, invoices), note, book=write)),
+        as_json=as_json,
     )
 
 
@@ -116,7 +120,9 @@ def write_off(
     as_json: AsJson = False,
 ) -> None:
     """Write off what is open of invoices. It is no payment, and stands apart in the books with its VAT."""
-    found = at_desk(folder, lambda desk: desk.write_off(invoices, note, book=write, undo=undo))
+    found = at_desk(
+        folder, lambda desk: desk.write_off(_numbers(folder, invoices), note, book=write, undo=undo)
+    )
     if as_json:
         show_json(found)
     else:
@@ -178,7 +184,9 @@ def collect_again(
 
     It uses the customers' present accounts and mandates, and is dated after the period of notice.
     """
-    found = at_desk(folder, lambda desk: desk.order(invoices, is_debit=True, anyway=anyway, write=write))
+    found = at_desk(
+        folder, lambda desk: desk.order(_numbers(folder, invoices), is_debit=True, anyway=anyway, write=write)
+    )
     _show_orders(folder, found, as_json=as_json)
     if write:
         tell(f"tell these customers today: amount, day, mandate, and the creditor ID {found.creditor_id}")
@@ -188,7 +196,10 @@ def refund(
     folder: Folder, invoices: Numbers, anyway: Anyway = False, write: Write = False, as_json: AsJson = False
 ) -> None:
     """Write a bank file that refunds overpayments, credit notes and returned payouts."""
-    found = at_desk(folder, lambda desk: desk.order(invoices, is_debit=False, anyway=anyway, write=write))
+    found = at_desk(
+        folder,
+        lambda desk: desk.order(_numbers(folder, invoices), is_debit=False, anyway=anyway, write=write),
+    )
     _show_orders(folder, found, as_json=as_json)
 
 
@@ -293,6 +304,10 @@ def _row(each: Arrear) -> tuple[object, ...]:
         money(item.open_cents),
         state,
     )
+
+
+def _numbers(folder: Path, typed: Sequence[str]) -> list[int]:
+    return find_numbers(Town(folder).invoices, ", ".join(typed))
 
 
 def _listed(numbers: Sequence[int]) -> str:

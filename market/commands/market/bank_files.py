@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
-from datetime import datetime
+from datetime import date, datetime
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
@@ -12,7 +12,7 @@ import typer
 
 from identity import files
 from market.endpoint import LedgerClient
-from market.office.today import bank_today
+from market.office.today import bank_today, market_today
 from market.town.folder import Town
 from market.units import money
 from network.client import ClientError, Refused
@@ -50,7 +50,7 @@ def bank_files(
         ),
     ] = False,
     release: Annotated[
-        list[int] | None,
+        list[str] | None,
         typer.Option(
             metavar="NUMBER",
             help="Invoice whose payment is held since a restore or a return, or by mark-paid, and may go to "
@@ -64,7 +64,7 @@ def bank_files(
     The exit code is 1 while a payment waits for you.
     """
     from market.billing.invoicing.numbering import InvoicesHeld
-    from market.billing.invoicing.ranges import name_invoices
+    from market.billing.invoicing.ranges import find_numbers, name_invoices
     from market.office import bank_files as office
     from market.town.ledger import endpoint_of  # loads the service
 
@@ -95,7 +95,7 @@ def bank_files(
             (show_json if as_json else partial(_show_renewed, named))(renewed)
             raise typer.Exit(1 if renewed.waiting else 0)
         if release:
-            office.release(town, release)
+            office.release(town, find_numbers(town.invoices, ", ".join(release)))
         if write:
             written = on_ledger(lambda bank: office.write_ready(town, records, bank, today))
         state = office.state_of(town, records, today)
@@ -113,13 +113,13 @@ def bank_files(
 def bookkeeping(
     folder: Folder,
     month: Annotated[
-        datetime,
+        datetime | None,
         typer.Option(
             formats=["%Y-%m"],
             metavar="YYYY-MM",
-            help="Month in which the invoices were written and the bank has booked, such as 2026-05.",
+            help="Month of the invoices' dates and the bank's bookings, such as 2026-05. Default: none.",
         ),
-    ],
+    ] = None,
     to: Annotated[
         Path | None,
         typer.Option(help="Folder for the CSV files, such as books. Default: only show the sums."),
@@ -129,23 +129,41 @@ def bookkeeping(
         typer.Option("--semicolons", help="Write semicolons and decimal commas, for German spreadsheets."),
     ] = False,
     as_json: AsJson = False,
+    year: Annotated[
+        int | None,
+        typer.Option(
+            min=2000,
+            max=2999,
+            help="Year to export in place of a month, such as 2026; --to then also gets each customer's "
+            "yearly statement. Default: none.",
+        ),
+    ] = None,
 ) -> None:
-    """Export a month's invoices, bank movements and control sums for bookkeeping.
+    """Export the invoices, bank movements and control sums of a month or a year for bookkeeping.
 
     The exit code is 1 if a control sum differs, or the ledger cannot be asked.
     """
     from market.office.bookkeeping import export_month, tables_of
+    from market.office.yearly_statements import yearly_statements
     from market.town.ledger import endpoint_of  # as above
 
     town = Town(folder)
     if to is not None and to.exists():
         require_folder("--to", to)
-    export = export_month(town, endpoint_of(town), month.date())
+    if (month is None) == (year is None):
+        fail("give either --month or --year")
+    first = month.date() if month else date(year or 1, 1, 1)
+    export = export_month(town, endpoint_of(town), first, whole_year=month is None)
     written = []
     if to is not None:
         for name, content in tables_of(export, semicolons=semicolons).items():
             written.append(to / f"{export.month}-{name}.csv")
             files.replace(written[-1], content, mode=files.PRIVATE)
+    if to is not None and year is not None:
+        with closing(town.records()) as records:
+            for each in yearly_statements(town, records, year, market_today(town, records)):
+                written.append(to / each.name)
+                files.replace(written[-1], each.pdf, mode=files.PRIVATE)
     if as_json:
         show_json(export)
     else:

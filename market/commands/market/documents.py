@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from market.billing.invoicing.ranges import find_number
 from market.town.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, show_json, show_table, warn
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Home = Annotated[str, typer.Argument(help="Name of a home, such as home0001.")]
-Number = Annotated[int, typer.Argument(help="Invoice number, such as 17.")]
+Number = Annotated[str, typer.Argument(help="Invoice number, such as 17 or RE-2026-0001.")]
 Amount = Annotated[str, typer.Argument(help="Amount without VAT, such as 12.50.")]
 Text = Annotated[str, typer.Option(help="Text of the invoice's line, such as 'Meter test'.")]
 Vat = Annotated[
@@ -102,7 +103,7 @@ def credit(
     vat: Vat = "",
     day: Day = None,
     invoice: Annotated[
-        int | None, typer.Option(help="Invoice to set it off against first, such as 17. Default: none.")
+        str | None, typer.Option(help="Invoice to set it off against first, such as 17. Default: none.")
     ] = None,
     write: Write = False,
     as_json: AsJson = False,
@@ -112,16 +113,15 @@ def credit(
 
     with _desk(folder) as desk:
         cents, on = -cents_of(amount), day.date() if day else None
-        new = desk.charge(
-            home, text, cents, vat_percent=percent_of(vat), day=on, invoice=invoice, write=write
-        )
+        number = None if invoice is None else find_number(desk.town.invoices, invoice)
+        new = desk.charge(home, text, cents, vat_percent=percent_of(vat), day=on, invoice=number, write=write)
     _show(desk, new, write=write, as_json=as_json)
 
 
 def cancel(folder: Folder, invoice: Number, write: Write = False, as_json: AsJson = False) -> None:
     """Cancel a charge, a credit or an instalment."""
     with _desk(folder) as desk:
-        new = desk.cancel(invoice, write=write)
+        new = desk.cancel(find_number(desk.town.invoices, invoice), write=write)
     _show(desk, new, write=write, as_json=as_json)
 
 
@@ -131,7 +131,7 @@ def reissue(folder: Folder, invoice: Number, write: Write = False, as_json: AsJs
     Change the customer first. Amounts and payments stay as they are.
     """
     with _desk(folder) as desk:
-        new = desk.reissue(invoice, write=write)
+        new = desk.reissue(find_number(desk.town.invoices, invoice), write=write)
     _show(desk, new, write=write, as_json=as_json)
 
 

@@ -51,6 +51,12 @@ def invoices(
             help="New or empty folder for draft PDFs of the preview, such as drafts. Default: none."
         ),
     ] = None,
+    year_end: Annotated[
+        bool,
+        typer.Option(
+            "--year-end", help="In January, date the documents 31 December, with that year's numbers."
+        ),
+    ] = False,
 ) -> None:
     """Preview or write the invoices and corrections of months that are over, while the market runs.
 
@@ -91,6 +97,7 @@ def invoices(
                         is_preview=not write,
                         progress=progress,
                         drafts=planned.extend,
+                        at_year_end=year_end,
                     )
                 )
             except Refused as error:

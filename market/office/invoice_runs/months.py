@@ -19,11 +19,14 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import BilledPeriod, read_billed, read_trades_of
 from market.billing.bills.key import CORRECT_S
 from market.billing.bills.services import read_served
+from market.billing.invoicing.meter_weights import Weights, read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.months import Month, days_of, months_later, name_days
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn
 from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
+from market.households.household import Household
 from market.local_time import Ints
+from market.office.customers import homes_customers
 from market.office.invoice_runs.late_corrections import outdated_bills, read_late_corrections
 from market.tariffs.errors import NoPrice
 from market.tariffs.stored_prices import DayPrices, Stage, StoredPrices
@@ -47,6 +50,7 @@ class Office:
     ----------
     utility, bank : ledger clients that sign as these officers
     now_s : the market's time
+    at_year_end : whether a run dates its documents 31 December of last year
     """
 
     town: Town
@@ -54,6 +58,7 @@ class Office:
     utility: LedgerClient
     bank: LedgerClient
     now_s: int
+    at_year_end: bool = False
 
     @property
     def archive(self) -> LedgerClient:
@@ -137,37 +142,16 @@ async def read_month(
     invoiced : days that invoices have billed by the tariff; no later setting takes them back
     only : the homes to read, for a preview; by default, all
     """
-    town, records, calendar = office.town, office.records, office.town.settings.calendar
-    statements = []
-    for slots in map(town.settings.slots_of, days_of(first)):  # the rows of a whole month take much memory
-        statements += await asyncio.to_thread(records.statements, slots.start, slots.stop)
-    billed = await read_billed(office.archive, [each for each in statements if not only or each.home in only])
-    periods = {day: await _period(office, day) for day in days_of(first)}
-    stated = {calendar.day(start_s) for start_s in {each.slot_start_s for each in statements}}
-    never_opened = [day for day, period in periods.items() if period is None and day not in stated]
-    corrected = read_late_corrections(town).intersection(periods)
-    closed = [day for day, it in periods.items() if it and (it.closes_s < office.now_s or day in corrected)]
-    outdated, warnings = await asyncio.to_thread(_outdated_days, office, sorted(corrected), billed)
-    has_bill = {(each.statement.home, each.period.slot_start_s) for each in billed}
-    taken_back = {
-        (each.statement.home, each.period.slot_start_s)
-        for each in billed
-        if is_withdrawn(each) and each.bill.quality is Vouching.STATED
-    }
-    tariff, homes = _tariff_of(town, first).with_spot(prices), records.households()
-    from_day = first_closed_day(town)
-    left_out = {day for day in never_opened if is_by_hand or day < from_day}
-    by_tariff: dict[str, dict[date, TariffDay]] = defaultdict(dict)
-    reasons, due = {}, {calendar.day(start_s) for start_s in records.due_days()}
-    exchange = ExchangeQuery(town, [*never_opened, *closed])
-    for day in sorted([*never_opened, *closed]):
-        start_s, reasons[day] = town.settings.slots_of(day).start, NO_READINGS
-        present = [each.home for each in homes if each.takes_part(day) and (not only or each.home in only)]
-        # Homes whose bill is replaced: they got this day back by a corrected move, or have new readings.
-        regained = {home for home in present if (home, start_s) in taken_back}
-        regained.update(home for home in present if (home, day) in outdated)
-        unbilled = [home for home in present if home in regained or (home, start_s) not in has_bill]
-        if not unbilled or (day in left_out and day not in invoiced):
+    town, calendar = office.town, office.town.settings.calendar
+    days = await _read_days(office, first, only)
+    tariff, from_day = _tariff_of(town, first).with_spot(prices), first_closed_day(town)
+    left_out = {day for day in days.never_opened if is_by_hand or day < from_day}
+    due = {calendar.day(start_s) for start_s in office.records.due_days()}
+    exchange = ExchangeQuery(town, [*days.never_opened, *days.closed])
+    by_tariff, reasons = defaultdict[str, dict[date, TariffDay]](dict), dict[date, str]()
+    for day in sorted([*days.never_opened, *days.closed]):
+        reasons[day] = NO_READINGS
+        if not (unbilled := days.unbilled_homes(day)) or (day in left_out and day not in invoiced):
             continue
         # Billing the day by the tariff would lose its shared energy.
         if town.mode.bills_days_on_request and day in due:
@@ -178,21 +162,107 @@ async def read_month(
         except NoPrice as error:
             reasons[day] = str(error)
             continue
-        for home, found in (await _tariff_days(office, day, unbilled, periods[day])).items():
-            if home not in regained:
-                by_tariff[home][day] = found
-            elif found.metered_wh.any() or (home, day) in outdated:
-                # The home's bill on the ledger already includes the day's trades and services.
-                by_tariff[home][day] = dataclasses.replace(found, paid_nano=0 * found.paid_nano, served=())
+        for home, found in (await _tariff_days(office, day, unbilled, days.periods[day])).items():
+            if (own := days.beyond_ledger(home, found)) is not None:
+                by_tariff[home][day] = own
     prices.late.update(late := await asyncio.to_thread(_late_prices, office, first))
-    on_ledger = tariff.with_spot(town.spot_prices) if late else None
-    organisation = town.settings.organisation
-    month = Month(first, tariff, billed, by_tariff, reasons, left_out, due, organisation, on_ledger)
-    absent = {(each.home, day) for day in closed for each in homes if not each.takes_part(day)}
-    standing = (each for each in billed if each.bill.amount_nano and not is_withdrawn(each))
-    lost = {(each.statement.home, calendar.day(each.period.slot_start_s)) for each in standing} & absent
-    month = dataclasses.replace(month, moved_too_late={home for home, _ in lost})
-    return TownMonth(month, never_opened, warnings)
+    month = Month(
+        first,
+        tariff,
+        days.billed,
+        by_tariff,
+        reasons,
+        left_out,
+        due,
+        town.settings.organisation,
+        on_ledger=tariff.with_spot(town.spot_prices) if late else None,
+        moved_too_late=days.moved_too_late(),
+        other_meters=_other_meters(office, first),
+    )
+    return TownMonth(month, days.never_opened, days.warnings)
+
+
+@dataclass(frozen=True, slots=True)
+class _LedgerDays:
+    """What the ledger has of a month's days.
+
+    Attributes
+    ----------
+    closed : the days whose bills the ledger can no longer change
+    bills : by home and day
+    outdated : the homes and days whose bills were made from other readings than the stored ones
+    """
+
+    homes: Sequence[Household]
+    billed: list[BilledPeriod]
+    periods: dict[date, Period | None]
+    never_opened: list[date]
+    closed: list[date]
+    bills: dict[tuple[str, date], BilledPeriod]
+    outdated: set[tuple[str, date]]
+    warnings: list[str]
+
+    def unbilled_homes(self, day: date) -> list[str]:
+        """Return the homes that take part on a day, and have no bill that still holds."""
+        present = (each.home for each in self.homes if each.takes_part(day))
+        return [home for home in present if (home, day) not in self.bills or self._is_replaced(home, day)]
+
+    def beyond_ledger(self, home: str, found: TariffDay) -> TariffDay | None:
+        """Return a day by the tariff without what the home's bill includes; None if nothing is left."""
+        if not self._is_replaced(home, found.day):
+            return found
+        if found.metered_wh.any() or (home, found.day) in self.outdated:
+            return dataclasses.replace(found, paid_nano=0 * found.paid_nano, served=())
+        return None
+
+    def moved_too_late(self) -> set[str]:
+        """Return the homes that a closed day has billed, although a move has since taken it from them."""
+        absent = ((each.home, day) for day in self.closed for each in self.homes if not each.takes_part(day))
+        bills = filter(None, map(self.bills.get, absent))
+        return {each.statement.home for each in bills if each.bill.amount_nano and not is_withdrawn(each)}
+
+    def _is_replaced(self, home: str, day: date) -> bool:
+        """Tell whether a home has new readings of a billed day, or got the day back by a corrected move."""
+        bill = self.bills.get((home, day))
+        is_regained = bill is not None and is_withdrawn(bill) and bill.bill.quality is Vouching.STATED
+        return is_regained or (home, day) in self.outdated
+
+
+async def _read_days(office: Office, first: date, only: Collection[str]) -> _LedgerDays:
+    town, statements = office.town, []
+    for slots in map(town.settings.slots_of, days_of(first)):  # the rows of a whole month take much memory
+        statements += await asyncio.to_thread(office.records.statements, slots.start, slots.stop)
+    billed = await read_billed(office.archive, [each for each in statements if not only or each.home in only])
+    periods = {day: await _period(office, day) for day in days_of(first)}
+    stated = {at_s: town.settings.calendar.day(at_s) for at_s in {each.slot_start_s for each in statements}}
+    corrected = read_late_corrections(town).intersection(periods)
+    outdated, warnings = await asyncio.to_thread(_outdated_days, office, sorted(corrected), billed)
+    return _LedgerDays(
+        homes=[each for each in office.records.households() if not only or each.home in only],
+        billed=billed,
+        periods=periods,
+        never_opened=[
+            day for day, period in periods.items() if period is None and day not in stated.values()
+        ],
+        closed=[
+            day for day, it in periods.items() if it and (it.closes_s < office.now_s or day in corrected)
+        ],
+        bills={(each.statement.home, stated[each.statement.slot_start_s]): each for each in billed},
+        outdated=outdated,
+        warnings=warnings,
+    )
+
+
+def _other_meters(office: Office, first: date) -> dict[str, tuple[str, Weights]]:
+    """Return a month's split meters. Invoices call one by its ID if it has its member's own name."""
+    if not (split := weights_in(read_weights(office.town.invoices), first)):
+        return {}
+    homes, customers = office.records.households(), homes_customers(office.town, office.records)
+    names = {each.home: each.meter for each in homes}
+    for meter in split.keys() & customers.keys():
+        if customers[meter].name not in {customers[each].name for each in split[meter] if each in customers}:
+            names[meter] = customers[meter].name
+    return {meter: (names.get(meter, meter), with_next_tenants(own, homes)) for meter, own in split.items()}
 
 
 def _outdated_days(

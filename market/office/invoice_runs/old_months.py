@@ -9,6 +9,7 @@ from datetime import date
 from typing import NamedTuple
 
 from market.billing.customers import Customers
+from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import days_of, months_later
 from market.billing.invoicing.numbering import Gap
 from market.billing.invoicing.terms import InvoiceTerms
@@ -34,10 +35,11 @@ def find_old_months(
     from market.billing.invoicing.documents import invoiced_months  # loads slowly
 
     settings, found = office.town.settings, OldMonths(defaultdict(set), [])
+    weights = read_weights(office.town.invoices)
     wanted = [
         (home, month)
         for home, month in _due_months(office, customers, terms, months[-1])
-        if month not in months and not gap.may_cover(month)
+        if month not in months and not gap.may_cover(month) and home not in weights_in(weights, month)
     ]
     invoiced = invoiced_months(office.town.invoices) if wanted else {}
     passed_over: dict[date, set[str]] = defaultdict(set)

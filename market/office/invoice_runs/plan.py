@@ -5,22 +5,27 @@ from collections import defaultdict
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date
+from functools import cache
 from typing import Final
 
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Account
+from chaincode.api.records import split_party
 from market.billing.bank.account_terms import AccountTerms, terms_under
 from market.billing.bank.invoice_balances import with_balances
 from market.billing.bank.items import Receivables
-from market.billing.bank.posting import learn, unpaid_on_ledger
+from market.billing.bank.posting import learn, unpaid_on_ledger, unposted_by_party
+from market.billing.bills.billed import read_billed
 from market.billing.customers import Customers
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer, MonthOfInvoices, NewInvoice
+from market.billing.invoicing.meter_weights import read_weights
 from market.billing.invoicing.months import days_of, months_later, name_days
 from market.billing.invoicing.numbering import LOST, last_lost
 from market.billing.invoicing.ranges import NumberRanges
+from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.pdf.logo import logo_warnings
 from market.billing.pdf.particulars import missing_particulars
 from market.office.invoice_runs import after_restore
@@ -47,6 +52,7 @@ from market.office.invoice_runs.report import (
 from market.office.invoice_runs.scope import RunScope, choose_months
 from market.office.invoice_runs.split_bills import make_split_bills, settle_split
 from market.office.invoice_runs.uneven_accounts import VoidBill, void_bills
+from market.office.invoice_runs.year_end import DECEMBER_CHANGES, require_year_end
 from market.office.old_records import old_records_warning
 from market.office.tariff_entry import follow_tariff_file
 from market.tariffs.tariff import Tariff
@@ -117,7 +123,25 @@ async def _make_issuer(
         terms=scope.terms,
         through=scope.through,
         ranges=await asyncio.to_thread(NumberRanges, folder, customers.utility),
+        credit_rule=_credit_rule(office, accounts),
+        dated_on=require_year_end(folder, office.today) if office.at_year_end else None,
     )
+
+
+def _credit_rule(office: Office, accounts: dict[str, Account]) -> CreditRule:
+    """Return the market's rule. It asks the ledger only when it is needed, and only from another thread."""
+    town, loop = office.town, asyncio.get_running_loop()
+    unposted = cache(lambda: unposted_by_party(town.invoices))
+
+    def awaited_nano(party_id: str, after: date) -> int | None:
+        if (invoiced_nano := unposted().get(party_id, 0)) is None:
+            return None
+        start_s, home = town.settings.slots_of(after).stop, split_party(party_id)[1]
+        reading = read_billed(office.archive, office.records.statements(start_s, office.now_s, home=home))
+        billed = asyncio.run_coroutine_threadsafe(reading, loop).result()
+        return invoiced_nano + sum(each.bill.paid_nano + sum(each.trades.paid_nano.values) for each in billed)
+
+    return CreditRule(town.mode.has_agents, town.settings.accounts.set_off, accounts, awaited_nano)
 
 
 class _Planner:
@@ -137,7 +161,9 @@ class _Planner:
         self._issuer, self._plan, self._settles = issuer, plan, settles
         self._invoiced_days = {day for each in scope.issued for day in each.tariff_days}
         self._of_lost_homes = after_restore.of_lost_homes(office.town, scope.issued, scope.homes)
-        self._unsettled = set[str]()
+        self._unsettled = {
+            each.meter for each in read_weights(office.town.invoices)
+        }  # the run evens them out
         self._provisional = defaultdict[str, list[date]](list)
 
     async def add_month(self, first: date) -> None:
@@ -229,7 +255,8 @@ class _Planner:
     async def finish(self) -> RunPlan:
         """Issue the remaining invoices, complete the report, and return the plan."""
         plan, run, issuer = self._plan, self._plan.run, self._issuer
-        for home, waiting in issuer.finish(last_chance=self._scope.oldest_correctable).items():
+        small = await asyncio.to_thread(issuer.finish, last_chance=self._scope.oldest_correctable)
+        for home, waiting in small.items():
             run.small.extend(Pending(home=home, month=each.month, cents=each.total_cents) for each in waiting)
         plan.new.extend(issuer.new)
         folder = self._office.town.invoices
@@ -272,6 +299,8 @@ class _Planner:
         for home in sorted(self._provisional.keys() & {each.issued.home for each in plan.new}):
             named = ", ".join(name_days(self._provisional[home]))
             run.warnings.append(f"{home}, {named}: provisional readings are invoiced, and corrected later")
+        if plan.new and office.at_year_end:
+            run.warnings.append(DECEMBER_CHANGES)
         if plan.new:
             by_tariff = map(office.town.mode.tariff_warnings, plan.tariffs.values())
             run.warnings.extend(dict.fromkeys(one for each in by_tariff for one in each))

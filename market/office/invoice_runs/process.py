@@ -77,14 +77,22 @@ _job_processes: Final[set[subprocess.Popen[bytes]]] = set()
 """Children of `start_job`. A child ends when its standard input closes, so the pipe must stay referenced."""
 
 
-def start_job(town: Town, ledger: Endpoint, *, is_preview: bool, wait_s: float, account: str = "") -> None:
+def start_job(
+    town: Town,
+    ledger: Endpoint,
+    *,
+    is_preview: bool,
+    wait_s: float,
+    account: str = "",
+    at_year_end: bool = False,
+) -> None:
     """Start a clerk's run or preview, and wait at most `wait_s` for its end; `latest_job` has its state.
 
     Raises
     ------
     InvoicesBusy : another job is running
     """
-    job = Job(is_preview=is_preview, after_number=last_number(town.invoices))
+    job = Job(is_preview=is_preview, after_number=last_number(town.invoices), at_year_end=at_year_end)
     if (lock := lock_job(town, tries=LOCK_TRIES)) is None:
         raise InvoicesBusy
     with lock:  # the child's copy of the descriptor keeps it locked
@@ -194,6 +202,7 @@ async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> RunRepo
             progress=progress,
             drafts=drafts,
             account=request.account,
+            at_year_end=request.job.at_year_end,
         )
 
 

@@ -35,6 +35,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     problem, lacks_ledger : why it failed, and whether the cause was a ledger that did not answer
     preview, after_number : the result of a preview, and the number of the last invoice at that time
     is_outdated : whether homes or customers have changed since the preview
+    at_year_end : whether it dates the documents 31 December of last year
     """
 
     is_preview: bool
@@ -48,6 +49,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     preview: RunReport | None = None
     after_number: int = 0
     is_outdated: bool = False
+    at_year_end: bool = False
 
 
 def latest_job(town: Town) -> Job | None:

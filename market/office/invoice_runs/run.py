@@ -13,19 +13,19 @@ from sqlalchemy.exc import OperationalError
 
 from market.billing.bank import planning, renewing
 from market.billing.bank.account_terms import follow_setting
+from market.billing.bank.collection import even_out
 from market.billing.bank.orders import read_orders
 from market.billing.bank.reserves import reserve_for_run
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import note_written, require_resumed, writing
 from market.endpoint import Endpoint
 from market.office.change_log import SERVICE, author_of, follow_files, log_invoice_run
 from market.office.customers import customers_of
 from market.office.invoice_runs.drafts import forget_drafts
-from market.office.invoice_runs.months import (
-    Office,
-)
+from market.office.invoice_runs.months import Office, read_known_accounts
 from market.office.invoice_runs.plan import Progress, make_plan
 from market.office.invoice_runs.report import (
     CHANGED,
@@ -36,6 +36,7 @@ from market.office.invoice_runs.report import (
 )
 from market.office.invoice_runs.single_documents import finish_reissue
 from market.office.invoice_runs.uneven_accounts import book_void_bills
+from market.office.invoice_runs.year_end import require_year_end
 from market.office.old_records import note_last_invoice
 from market.office.waiting_days import bill_waiting_days
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
@@ -58,6 +59,7 @@ async def clerks_run(
     progress: Progress = lambda *_: None,
     drafts: Drafts = lambda _: None,
     account: str = "",
+    at_year_end: bool = False,
 ) -> RunReport:
     """Preview or write a run for a clerk, and note a written one in the journal; raises as `write_run`.
 
@@ -67,10 +69,12 @@ async def clerks_run(
     now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
     if last is not None and town.is_simulated and town.settings.ledger.gateways:
         now_s = last.at_s  # a simulated network's endpoint has the machine's time, which may be months later
+    if at_year_end:  # refuse it before any day is billed
+        require_year_end(town.invoices, town.settings.calendar.day(now_s))
     if not is_preview:
         await bill_waiting_days(town, records, town.settings.calendar.day(now_s))
     async with ledger.client(town.member("utility")) as utility:
-        office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
+        office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s, at_year_end)
         if is_preview:
             return await preview_run(office, progress=progress, drafts=drafts)
         run = await write_run(office, progress=progress, by=author_of(account))
@@ -151,6 +155,7 @@ async def write_run(
                 await asyncio.to_thread(write_document, folder, new.issued)
         later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         note_written(folder)
+        await _even_out_meters(office, through)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
         names += [file.name for file in later.written if file.suffix == ".xml"]
         listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []
@@ -170,6 +175,13 @@ async def write_run(
         if last_change(town) == change:
             (folder / CHANGED).unlink(missing_ok=True)
     return run
+
+
+async def _even_out_meters(office: Office, through: date) -> None:
+    """Bring the ledger accounts of split meters to zero, because their members pay for them by invoice."""
+    split = weights_in(read_weights(office.town.invoices), through)
+    for account in (await read_known_accounts(office, split)).values():
+        await even_out(office.bank, account, f"members-{office.now_s}-{abs(account.balance_nano)}")
 
 
 def note_run(records: Records, result: DutyResult) -> None:

@@ -1,12 +1,14 @@
 """Choose the months that an invoice run looks at."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
+from pathlib import Path
 
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.meter_weights import read_weights
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import Gap, require_resumed
 from market.billing.invoicing.terms import InvoiceTerms, read_terms
@@ -60,12 +62,23 @@ async def choose_months(
     usual = _usual_months(through, last, customers)
     months = town.mode.months_to_invoice(town, office.records, through, usual, last)
     if last is not None:
-        months = sorted({*months, *months_to_correct(town.path, last.today, last.through)})
+        months = sorted(
+            {*months, *months_to_correct(town.path, last.today, last.through), *_reweighted(folder, last)}
+        )
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
     terms = read_terms(folder, town.settings.day.invoice_period)
     old = await asyncio.to_thread(find_old_months, office, customers, terms, months, gap)
     return RunScope(through, months, old, gap, issued, homes, terms)
+
+
+def _reweighted(folder: Path, last: RunReport) -> Iterator[date]:
+    """Yield the invoiced months of weights that were entered lately, as `months_to_correct` does."""
+    for each in read_weights(folder):
+        month = each.since
+        while month <= last.through and each.entered_on >= months_later(last.today, -MONTHS):
+            yield month
+            month = months_later(month, 1)
 
 
 def _usual_months(through: date, last: RunReport | None, customers: Customers) -> list[date]:

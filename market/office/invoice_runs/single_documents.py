@@ -3,7 +3,6 @@
 Each returns what it would write, and stores that only with `write`. The next run takes payments to the bank.
 """
 
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
@@ -42,6 +41,7 @@ from market.office.old_records import note_last_invoice
 from market.town.folder import Town
 from market.town.records import Records
 from market.town.records.change_log import ChangeAuthor, ChangeSubject
+from market.typed_numbers import PERCENT, parse_cents, parse_number
 from market.units import money
 
 PATIENCE_S: Final = 5.0
@@ -78,17 +78,18 @@ class TermsOfHome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def cents_of(text: str) -> int:
-    """Return the cents of an amount as it is typed, with a point or a comma."""
-    if not re.fullmatch(r"[0-9]{1,6}([.,][0-9]{1,2})?", text.strip()):
+    """Return the cents of an amount as it is typed."""
+    if (cents := parse_cents(text, below=10**6)) is None:
         raise DocumentRefused("Write an amount such as 12.50, without a sign, and below a million.")
-    return int(Decimal(text.strip().replace(",", ".")) * 100)
+    return cents
 
 
 def percent_of(text: str) -> Decimal | None:
     """Return a rate of VAT as it is typed; None if it is empty."""
-    if text.strip() and not re.fullmatch(r"[0-9]{1,2}([.,][0-9]{1,2})?", text.strip()):
+    percent = parse_number(text, decimals=2, units=PERCENT)
+    if text.strip() and (percent is None or percent.is_signed() or percent >= 100):
         raise DocumentRefused("Write the rate of VAT as a number such as 20, or 0 for none.")
-    return Decimal(text.strip().replace(",", ".")) if text.strip() else None
+    return percent
 
 
 def _texts(terms: HomeTerms) -> dict[str, str]:

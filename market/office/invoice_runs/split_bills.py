@@ -108,7 +108,10 @@ class SplitPricing:
 
     def __init__(self, town: Town, customers: Customers, tariff: Tariff, values: SplitMonth) -> None:
         self._town, self._customers, self._values = town, customers, values
-        taxed = replace(tariff, vat_percent=charged_percent(customers.utility, tariff, values.first))
+        taxed = replace(
+            tariff.taxed_as_on(values.first),
+            vat_percent=charged_percent(customers.utility, tariff, values.first),
+        )
         self._tariff = cache(lambda member, point: taxed.named(member).named(point))
         self._prices = cache(lambda member, point, slots: self._tariff(member, point).prices(slots))
 
@@ -129,10 +132,10 @@ class SplitPricing:
         points = tuple(_priced(each, self._prices(name, each.point.tariff, each.slots)) for each in own)
         salt = self._town.secret_of(f"{party_id}/{start_s}/split")
         statement = SplitStatement(party_id=party_id, slot_start_s=start_s, salt=salt, points=points)
-        fees = [self._tariff(name, each.point.tariff).meter_fees or () for each in own]
+        tariffs = [self._tariff(name, each.point.tariff) for each in own]
         joined_on = None if customer.joining_fee_paid else customer.since
-        month = bill_split_month(self._tariff(name, ""), statement, provisional, fees, joined_on)
-        discounts = [self._tariff(name, each.point.tariff).discounts or () for each in own]
+        month = bill_split_month(self._tariff(name, ""), statement, provisional, tariffs, joined_on)
+        discounts = [each.discounts or () for each in tariffs]
         return statement, with_discounts(self._tariff(name, ""), month, discounts)
 
 

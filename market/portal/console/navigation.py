@@ -51,7 +51,7 @@ def _sections() -> dict[str, list[Entry]]:
             Entry("console.grid.show", gettext("Grid"), when=is_utility),
         ],
         gettext("Customers"): [
-            Entry("homes.show", gettext("Homes"), also=(*of_homes, "office.members")),
+            Entry("homes.show", gettext("Homes"), also=(*of_homes, "office.members", "office.other_meters")),
             Entry("office.readings.show", gettext("Readings"), also=("office.meters",)),
             Entry("office.changes.show", gettext("Changes")),
         ],
@@ -73,7 +73,7 @@ def _sections() -> dict[str, list[Entry]]:
             Entry("console.proposals.show", gettext("Proposals"), when=has_network),
         ],
         gettext("Settings"): [
-            Entry("office.community.show", gettext("Community")),
+            Entry("office.community.show", gettext("Community"), also=("office.backup",)),
             Entry("office.mail_settings.show", gettext("E-mail"), when=town.mode.has_treasurer),
             Entry("office.tokens.show", gettext("API tokens"), when=is_utility),
             Entry("account.show", gettext("Account")),

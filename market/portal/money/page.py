@@ -24,6 +24,7 @@ from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.slot_table import price_cell
 from market.office.deposits import home_statement
+from market.office.yearly_statements import yearly_statements
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.formats import exact_price, is_nothing, price
@@ -164,9 +165,28 @@ def account() -> PageResponse[AccountStatement]:
     portal, home = the_portal(), own_household().home
     found = home_statement(portal.town, portal.views, home)
     own_nano = max(portal.views.balance_nano(portal.town.party(home)), 0)
+    first_year = min((int(each.month[:4]) for each in found.items), default=portal.today().year)
+    years = range(first_year, portal.today().year) if sees_customer() else ()
     return show(
-        "money_account.html", found if sees_customer() else replace(found, name=""), own_nano=own_nano
+        "money_account.html",
+        found if sees_customer() else replace(found, name=""),
+        own_nano=own_nano,
+        years=years,
     )
+
+
+@bp.get("/money/account/<int:year>.pdf")
+def yearly_statement(year: int) -> Response:
+    """Return the customer's statement of a year: the billed months, and the entries of the account."""
+    portal, home = the_portal(), own_household().home
+    if not sees_customer():
+        abort(403)
+    if not 2000 <= year <= portal.today().year:
+        abort(404)
+    found = next(
+        yearly_statements(portal.town, portal.records, year, portal.today(), home=home), None
+    ) or abort(404)
+    return download(found.pdf, f"statement-{year}.pdf", "application/pdf")
 
 
 @bp.get("/money/savings", endpoint="savings")

@@ -3,8 +3,8 @@
 Each form is sent twice: first it shows what it would do, and with the field `confirmed` it does that.
 """
 
-import re
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from datetime import date
 from typing import Final, TypeVar
 
@@ -18,7 +18,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.ranges import name_invoices
+from market.billing.invoicing.ranges import UnknownNumber, find_number, find_numbers, name_invoices
 from market.office.approvals import GuardedBankDesk
 from market.office.bank import BankDesk, BookingResult
 from market.office.bank_files import as_bank
@@ -69,7 +69,14 @@ def bank() -> PageResponse[Bank]:
 def movements() -> PageResponse[Movements]:
     """Show the movements of all statements, or those with a name, a text or an invoice number."""
     sought = request.args.get("q", "").strip().casefold()[:140]
-    found = [each for each in lines_of(Receivables(the_portal().town.invoices)) if _fits(each, sought)]
+    numbers = set[int]()
+    with suppress(UnknownNumber):
+        numbers.add(find_number(the_portal().town.invoices, sought))
+    found = [
+        each
+        for each in lines_of(Receivables(the_portal().town.invoices))
+        if numbers & each.shares.keys() or _fits(each, sought)
+    ]
     return show("bank_movements.html", Movements(lines=found[::-1][:SHOWN], found=len(found)))
 
 
@@ -185,13 +192,8 @@ def _is_confirmed() -> bool:
 
 def _numbers() -> list[int]:
     """Return the invoices that are ticked or typed. May raise `BillingError`."""
-    typed = " ".join(request.form.getlist("invoice")).replace(",", " ").split()
-    if not all(re.fullmatch(r"[0-9]{1,9}", each) for each in typed):
-        raise BillingError(gettext("Write invoice numbers such as 17, 21."))
-    return [int(each) for each in typed]
+    return find_numbers(the_portal().town.invoices, ", ".join(request.form.getlist("invoice")))
 
 
 def _fits(line: MovementLine, sought: str) -> bool:
-    if re.fullmatch(r"[0-9]{1,9}", sought):
-        return int(sought) in line.shares
-    return sought in f"{line.name} {line.iban} {line.text}".casefold()
+    return not sought.isdecimal() and sought in f"{line.name} {line.iban} {line.text}".casefold()

@@ -1,6 +1,8 @@
 """Bank files: download them, see which payments wait and why, and renew a file that the bank never got."""
 
+import io
 import re
+import zipfile
 from contextlib import suppress
 from datetime import date, timedelta
 
@@ -15,6 +17,7 @@ from market.office import bank_files as office
 from market.office.bank_files import BankFilesState
 from market.office.bookkeeping import export_month, tables_of
 from market.office.invoice_list import sent_invoices
+from market.office.yearly_statements import yearly_statements
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
@@ -82,7 +85,7 @@ def renew(name: str) -> ResponseReturnValue:
 @bp.get("/office/bookkeeping")
 @bp.get("/office/bookkeeping.json", endpoint="bookkeeping_as_json")
 def bookkeeping() -> PageResponse[Export]:
-    """Show the export of a `month` for bookkeeping, such as 2026-05; without one, of the month before."""
+    """Show the export of a `month` for bookkeeping, such as 2026-05 or 2026; by default, last month."""
     return answers.show("bookkeeping.html", _export())
 
 
@@ -96,6 +99,25 @@ def bookkeeping_as_csv(table: str) -> Response:
     return download(content, f"{export.month}-{table}.csv", "text/csv")
 
 
+@bp.get("/office/bookkeeping/statements.zip")
+def statements() -> Response:
+    """Return the yearly statements of all customers for a `year`, as PDFs."""
+    portal, year = the_portal(), request.args.get("year", 0, type=int)
+    content, homes = io.BytesIO(), set[str]()
+    with zipfile.ZipFile(content, "w") as archive:
+        for each in (
+            yearly_statements(portal.town, portal.records, year, portal.today())
+            if 2000 <= year <= portal.today().year
+            else ()
+        ):
+            archive.writestr(each.name, each.pdf)
+            homes.add(each.home)
+    if not homes:
+        raise ConsoleError(gettext("No customer has invoices or payments in this year."), 404)
+    note_visits(homes, CUSTOMER)
+    return download(content.getvalue(), f"statements-{year}.zip", "application/zip")
+
+
 def _export() -> Export:
     month = request.args.get(
         "month", f"{the_portal().today().replace(day=1) - timedelta(days=1):%Y-%m}"
@@ -104,10 +126,11 @@ def _export() -> Export:
 
 
 def export_of(month: str) -> Export:
-    """Return the export of a month such as 2026-05; raise `ConsoleError` for another text."""
-    if not re.fullmatch(r"[12]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
+    """Return the export of a month such as 2026-05, or a year; raise `ConsoleError` for another text."""
+    if not re.fullmatch(r"[12]\d{3}(-(0[1-9]|1[0-2]))?", month, re.ASCII):
         raise ConsoleError(gettext("Write the month as 2026-05."))
-    return export_month(the_portal().town, the_portal().ledger(), date.fromisoformat(f"{month}-01"))
+    first = date.fromisoformat(f"{month}-01-01"[:10])
+    return export_month(the_portal().town, the_portal().ledger(), first, whole_year="-" not in month)
 
 
 def _remedies() -> dict[str, str]:

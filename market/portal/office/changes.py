@@ -173,6 +173,7 @@ def _subjects() -> dict[ChangeSubject, str]:
         ChangeSubject.ERASURE: gettext("A resident has asked for erasure"),
         ChangeSubject.BANK: gettext("Payments"),
         ChangeSubject.DOCUMENT: gettext("Document written"),
+        ChangeSubject.BACKUP: gettext("Download of a backup"),
         ChangeSubject.MAIL: gettext("Document by e-mail"),
         ChangeSubject.MAIL_SETTINGS: gettext("E-mail settings"),
         ChangeSubject.PERMISSIONS: gettext("Permissions changed"),

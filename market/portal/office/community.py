@@ -79,7 +79,7 @@ def first_steps() -> list[tuple[str, str]]:
 
 
 def _community_cells(page: CommunityPage) -> dict[str, str]:
-    cells = community_cells(page.community, is_official=the_portal().town.settings.is_official)
+    cells = community_cells(page.community, has_ranges=the_portal().town.mode.has_treasurer)
     if page.community is None and request.is_secure:  # without TLS, this is no address for customers
         cells["portal_url"] = request.host_url.rstrip("/")
     return cells

@@ -139,7 +139,9 @@ def opened_home(name: str) -> Household:
 
 
 def _form_of(customer: Customer | None) -> dict[str, str]:
-    return cells_of(customer) | {"address": "\n".join(customer.address if customer else ())}
+    if customer is None:
+        return cells_of(None) | {"language": the_portal().town.settings.language}
+    return cells_of(customer) | {"address": "\n".join(customer.address)}
 
 
 def _figures(home: Household) -> CustomerPage:

@@ -1,7 +1,7 @@
 """The forms for a home's invoice terms, and for single documents such as a charge or a credit."""
 
-import re
 from collections.abc import Callable
+from contextlib import suppress
 
 import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
@@ -10,6 +10,7 @@ from flask.typing import ResponseReturnValue
 from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.numbering import InvoicesBusy
+from market.billing.invoicing.ranges import UnknownNumber, find_number
 from market.billing.invoicing.terms import PERIOD_MONTHS
 from market.office.approvals import GuardedDocumentDesk
 from market.office.invoice_list import Listed, listed_of
@@ -128,9 +129,10 @@ def _number(name: str) -> int:
     """Return the form's invoice number, if that is one of the home's."""
     typed = request.form.get("invoice", "").strip()
     own = {each.number for each in _figures(name).documents}
-    if not re.fullmatch(r"[0-9]{1,9}", typed) or int(typed) not in own:
-        raise DocumentRefused("There is no invoice %(number)s.", number=typed[:20])
-    return int(typed)
+    with suppress(UnknownNumber):
+        if (number := find_number(the_portal().town.invoices, typed)) in own:
+            return number
+    raise DocumentRefused("There is no invoice %(number)s.", number=typed[:30])
 
 
 def _preview_or_write(name: str, make: Callable[[DocumentDesk], list[IssuedInvoice]]) -> ResponseReturnValue:

@@ -30,6 +30,7 @@ from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, forget_preview, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
 from market.office.invoice_runs.split_bills import NO_CREDIT, NO_VALUES, NOT_FINAL, TOO_DEAR, TOO_MUCH
+from market.office.invoice_runs.year_end import year_end
 from market.office.waiting_days import ask_for_bills, waiting_days
 from market.portal import answers
 from market.portal.answers import PageResponse, download
@@ -60,6 +61,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     ------
     waiting_days, is_billing, billing_notes : of a market that bills on demand: the days with new readings,
         whether the service is billing them, and what it has left undone the last time
+    year_end : last year's 31 December, while new documents may bear that date
     """
 
     job: Job | None
@@ -71,6 +73,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     waiting_days: list[date] = []
     is_billing: bool = False
     billing_notes: list[str] = []
+    year_end: date | None = None
 
 
 @bp.get("/office/invoices", endpoint="show")
@@ -84,6 +87,7 @@ def invoices() -> PageResponse[InvoicesPage]:
         is_billing=is_asked(town.path),
         waiting_days=waiting_days(town, the_portal().records, the_portal().today()),
         billing_notes=read_rounds(town.path).notes,
+        year_end=year_end(town.invoices, the_portal().today()),
         job=_job(),
         last_run=last_run(town),
         found=len(found),
@@ -103,6 +107,7 @@ def invoices() -> PageResponse[InvoicesPage]:
 def start() -> ResponseReturnValue:
     """Start a preview; with `write`, the run that the latest preview has shown.
 
+    With `year_end`, a preview dates the documents 31 December.
     With `bill`, have the service bill the days that wait.
     """
     if "bill" in request.form and the_portal().town.mode.bills_days_on_request:
@@ -113,11 +118,19 @@ def start() -> ResponseReturnValue:
     if job is None or not job.is_running:  # else the button was pressed twice
         # Only the page's own form asks for this check, because programs could always write after an import.
         is_outdated = job is not None and job.is_outdated and "check_preview" in request.form
+        if job is not None and "check_preview" in request.form:
+            is_outdated |= job.at_year_end != ("year_end" in request.form)  # the preview has another date
         if not is_preview and (job is None or job.preview is None or is_outdated):
             raise ConsoleError(gettext("This preview is out of date. Make a new one."), 409)
+        at_year_end = "year_end" in request.form if is_preview else bool(job and job.at_year_end)
         try:
             start_job(
-                portal.town, portal.ledger(), is_preview=is_preview, wait_s=WAIT_S, account=the_account().name
+                portal.town,
+                portal.ledger(),
+                is_preview=is_preview,
+                wait_s=WAIT_S,
+                account=the_account().name,
+                at_year_end=at_year_end,
             )
         except InvoicesBusy:
             raise ConsoleError(

@@ -10,7 +10,7 @@ from flask.typing import ResponseReturnValue
 from market.billing.letters.outbox import Mailing, MailState
 from market.billing.letters.reminders import pdf_of, read_reminder, reminder_numbers
 from market.office.invoice_runs.single_documents import DocumentRefused, cents_of
-from market.office.mailing import PostRoom, mailings_of
+from market.office.mailing import PostRoom, document_name, mailings_of
 from market.office.reminders import ListedReminder, ReminderRun, listed, preview_reminders, write_reminders
 from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
@@ -83,7 +83,8 @@ def mail() -> PageResponse[MailPage]:
 def send() -> ResponseReturnValue:
     """Send the document that the form names, or else those that wait."""
     portal, form = the_portal(), request.form
-    named = [f"{form.get('kind')}-{form['number'].strip()}"] if "number" in form else []
+    typed = [f"{form.get('kind')}-{form['number'].strip()}"] if "number" in form else []
+    named = [document_name(portal.town, each) for each in typed]
     # The form says which attempt the clerk saw, so that a reload or a second click sends nothing.
     seen_s = form.get("seen_s", 0, type=int)
     room = PostRoom(

@@ -9,10 +9,12 @@ from flask.typing import ResponseReturnValue
 
 from market.office import moves
 from market.office.moves import ChangeResult, MeterChange, Move, Tenancy, next_tenant, tenancy_of
+from market.office.roster import ImportRoster
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
+from market.portal.people.access import sees_customer
 from market.town.refusals import ChangeRefused
 
 bp = Blueprint("moves", __name__)
@@ -56,7 +58,7 @@ def enter_move(name: str) -> ResponseReturnValue:
             first_day=first_day,
             last_day=last_day,
             stays="stays" in form,
-            next_home=form.get("next_home", "").strip(),
+            next_home=form.get("next_home", "").strip() or (_next_name(name) if "moves_in" in form else ""),
             next_first_day=next_first_day,
         )
         return moves.move(
@@ -89,6 +91,22 @@ def enter_meter(name: str) -> ResponseReturnValue:
         )
 
     return _answer("change_meter.html", name, enter)
+
+
+@bp.app_template_global()
+def shows_ledger_names() -> bool:
+    """Tell whether pages show homes' pseudonyms. A treasurer knows the members by their names."""
+    return not (the_portal().town.mode.has_treasurer and sees_customer())
+
+
+def _next_name(name: str) -> str:
+    """Return the ledger name of a home's next tenant: the one that is entered, or else an unused one."""
+    portal, after = the_portal(), _figures(name).next_home
+    return (
+        after.home
+        if after
+        else ImportRoster(portal.town, portal.records, portal.today(), named=set()).new_name()
+    )
 
 
 def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> ResponseReturnValue:

@@ -7,17 +7,17 @@ from typing import Final, Protocol
 from babel.numbers import format_decimal
 from flask import url_for
 
-from market.billing.bills.key import SharingKey
 from market.office.cells import BadCells
 from market.office.invoice_runs.split_bills import KEPT_TARIFF, TOO_DEAR
+from market.office.price_doubts import looks_like_whole_currency
 from market.office.price_form import NEW_ROWS, PriceForm
-from market.office.prices import inside_price
+from market.office.price_kinds import may_follow_grid
 from market.portal.console.words import all_decimals
 from market.portal.context import the_portal
 from market.portal.formats import cents_unit
 from market.portal.language import gettext, language, locale
 from market.portal.people.access import may_open
-from market.tariffs.price_lines import INSIDE, PER_KWH, PriceKey
+from market.tariffs.price_lines import INSIDE, PER_KWH, VAT, Price, PriceKey
 
 
 class AnyPrice(Protocol):
@@ -51,6 +51,7 @@ def price_name(key: PriceKey, cell: str = "") -> str:
         else gettext("Price of given energy"),
         "grid_prices": gettext("Grid operator's price"),
         INSIDE.part: gettext("Price of the community's own energy"),
+        VAT.part: gettext("VAT"),
     }
     if cell in usual and mode.has_treasurer:
         return usual[cell]
@@ -91,9 +92,21 @@ def price_text(key: PriceKey, price: AnyPrice | None) -> str:
     return f"{all_decimals(price.amount)} {price_period(key)}".strip()
 
 
-def inside_text(key: SharingKey) -> str:
-    """Format the price that a sharing key states for the community's own energy."""
-    return price_text(INSIDE, inside_price(key))
+def price_may_follow_grid(key: PriceKey) -> bool:
+    """Tell whether this market takes a price as a percentage of the grid price."""
+    return may_follow_grid(key, the_portal().town.mode)
+
+
+def unit_warning(key: PriceKey, price: Price) -> str:
+    """Return a warning if a price looks like francs or euros that were typed as cents."""
+    if not looks_like_whole_currency(key, price):
+        return ""
+    return gettext(
+        "%(name)s is only %(price)s per kWh. If you mean %(meant)s, write that number.",
+        name=price_name(key),
+        price=price_text(key, price),
+        meant=price_text(key, Price(price.amount * 100)),
+    )
 
 
 def price_period(key: PriceKey) -> str:
@@ -160,5 +173,6 @@ TEMPLATE_GLOBALS: Final = (
     price_remedy,
     time_words,
     new_price_rows,
-    inside_text,
+    price_may_follow_grid,
+    unit_warning,
 )

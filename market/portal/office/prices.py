@@ -1,28 +1,32 @@
 """The page Prices, on which a treasurer enters the community's tariffs and assigns them to members."""
 
+from collections.abc import Iterator
 from contextlib import suppress
-from datetime import date
+from datetime import date, timedelta
 from decimal import Decimal
 
 import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.billing.bills.key import BillingError
+from market.billing.bills.inside_prices import inside_price
+from market.billing.bills.key import BillingError, SharingKey
 from market.billing.choices import chosen
 from market.office.cells import BadCells
 from market.office.customers import customers_in_file, homes_customers
 from market.office.home_table import HomeTable, Row
+from market.office.price_doubts import may_lack_suppliers_vat, tiny_prices
+from market.office.price_kinds import is_for_all
 from market.office.prices import (
     PricePlan,
     PriceRow,
     first_free_day,
     has_comments,
-    inside_price,
     plan_prices,
     plan_text,
     price_rows,
     save_plan,
+    single_prices,
     treasurers_form,
 )
 from market.portal.answers import PageResponse, show
@@ -33,7 +37,7 @@ from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
 from market.tariffs.errors import TariffError
 from market.tariffs.mistakes import doubts
-from market.tariffs.price_lines import PriceKey, prices_of
+from market.tariffs.price_lines import VAT, PriceKey, prices_of
 from market.tariffs.tariff import Tariff
 from market.town.countries import EXAMPLE_PRICES
 from wattloom.form import FieldError, read_text
@@ -69,6 +73,7 @@ class PricesPage(msgspec.Struct, frozen=True, kw_only=True):
     rows : None if the tariff has more prices than a row, or a mistake, which `problem` then names
     is_vat_chosen : whether the community's VAT treatment takes the place of `vat_percent`
     inside_cents, inside_percent : the price of the community's own energy, where it supplies its members
+    other_prices : that price and the rates of VAT, each with its days
     first_free : the first day that is not billed; None if none is billed
     """
 
@@ -82,6 +87,7 @@ class PricesPage(msgspec.Struct, frozen=True, kw_only=True):
     is_vat_chosen: bool = False
     inside_cents: Decimal | None = None
     inside_percent: Decimal | None = None
+    other_prices: list[DatedPrice] = []
     first_free: date | None = None
 
 
@@ -139,7 +145,11 @@ def assign() -> ResponseReturnValue:
 def _preview(plan: PricePlan) -> str:
     page = _page()
     loses_comments = "text" not in request.form and not page.is_example and has_comments(page.text)
-    return _again(faults={}, plan=plan, warnings=doubts(plan.tariff), loses_comments=loses_comments)
+    tiny = list(tiny_prices(plan.tariff, plan.key, page.first_free or date.min))
+    warnings = [
+        each for each in doubts(plan.tariff) if not (tiny and each.startswith("energy costs at most"))
+    ]
+    return _again(faults={}, plan=plan, warnings=warnings, planned_tiny=tiny, loses_comments=loses_comments)
 
 
 def _again(**words: object) -> str:
@@ -165,9 +175,7 @@ def _form(page: PricesPage) -> dict[str, object]:
     }
     cells |= {"new_tariff": request.args.get("new_tariff", ""), "since": str(page.first_free or "")}
     is_new = "new_tariff" in request.values and portal.town.mode.has_member_terms
-    fields = [
-        each for each in form.fields() if not (is_new and each.key.part in ("grid_prices", "shared_fees"))
-    ]
+    fields = [each for each in form.fields() if not (is_new and is_for_all(each.key))]
     members = sorted(home for each in page.tariffs for home in each.members)
     return {
         "cells": cells | request.form.to_dict(),
@@ -175,6 +183,8 @@ def _form(page: PricesPage) -> dict[str, object]:
         "listed": listed,
         "is_new": is_new,
         "members": members,
+        "tiny": list(tiny_prices(form.stated, portal.town.sharing_key(), form.free)),
+        "may_lack_vat": may_lack_suppliers_vat(form.stated, portal.town.mode),
     }
 
 
@@ -192,6 +202,8 @@ def _page() -> PricesPage:
     homes = (each.home for each in portal.records.households() if each.home in customers)
     own = {home: tariff.find(chosen(customers[home].tariffs, date.max)) for home in homes}
     names = {home: found.name if found else "" for home, found in own.items()}
+    is_vat_chosen = written is not None and bool(chosen(written.utility.vat_treatments, date.min))
+    others = _other_prices(tariff, key)
     return PricesPage(
         text=text,
         rows=price_rows(tariff),
@@ -206,7 +218,8 @@ def _page() -> PricesPage:
         is_example=tariff.source == EXAMPLE_PRICES,
         currency=tariff.currency,
         vat_percent=tariff.vat_percent,
-        is_vat_chosen=written is not None and bool(chosen(written.utility.vat_treatments, date.min)),
+        is_vat_chosen=is_vat_chosen,
+        other_prices=[each for each in others if not (is_vat_chosen and each.key == VAT)],
         inside_cents=key.inside_cents_per_kwh,
         inside_percent=key.inside_percent,
         first_free=None if free == date.min else free,
@@ -224,3 +237,15 @@ def _dated_prices(tariff: Tariff) -> list[DatedPrice]:
         )
         for key, price, line in prices_of(tariff)
     ]
+
+
+def _other_prices(tariff: Tariff, sharing: SharingKey) -> Iterator[DatedPrice]:
+    for key, history in single_prices(tariff, sharing).items():
+        first = tariff.valid_from
+        for until, price in history:
+            last = None if until == date.max else until
+            if price is not None and until >= first:
+                yield DatedPrice(
+                    key=key, amount=price.amount, grid_percent=price.grid_percent, first=first, last=last
+                )
+            first = max(first, last + timedelta(days=1)) if last else first

@@ -55,7 +55,7 @@ def create_community(folder: Path, kind: CommunityKind, cells: Cells, *, ledger_
     settings = first_settings(
         country, is_official=kind.is_official, time_zone=country.time_zone, ledger_address=ledger_address
     )
-    details = community_cells(None, is_official=kind.is_official)
+    details = community_cells(None, has_ranges=True)
     details |= {name: cells.get(name, "") for name in DETAILS}
     prices = {name: cells.get(name, "") for name in PRICES}
     if kind.is_official:

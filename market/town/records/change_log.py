@@ -63,6 +63,7 @@ class ChangeSubject(StrEnum):
     BANK = "bank"
     DOCUMENT = "document"
     MAIL = "mail"
+    BACKUP = "backup"
     MAIL_SETTINGS = "mail-settings"
     GRID = "grid"
     PERMISSIONS = "permissions"

@@ -50,7 +50,7 @@ from tests.market.tariffs.spot_samples import table
 START = date(2024, 10, 27)
 """Quarter and year end after two instalments."""
 USUAL_KWH = {"ann": (3, 0), "sun": (1, 12), "tom": (4, 0)}
-"""Drawn and fed in. Tom has no mandate."""
+"""Drawn and fed in. Tom has no mandate, and at times no IBAN."""
 TARIFF = """
 name: Of {day}
 source: made up for tests
@@ -89,7 +89,8 @@ def homes(it):
 
 def is_for_clerk(model, it):
     """Tell whether only `collect-again` or `refund` moves a document's open amount."""
-    can_move = it.open < 0 or (it.open > 0 and model.homes[it.home].has_mandate)
+    home = model.homes[it.home]
+    can_move = (it.open < 0 and home.has_iban) or (it.open > 0 and home.has_mandate)
     return can_move and not it.awaited and not model.waits_for_file(it) and it.number <= model.banked
 
 
@@ -142,9 +143,9 @@ class Months:
             for order, reference in zip(each.orders, own, strict=True):
                 order.reference = reference
         books = Receivables(self.town.invoices)
-        assert {each.number: each.open_cents for each in books.items()} == {
-            each.number: each.open for each in model.documents
-        }
+        open_cents = {each.number: each.open_cents for each in books.items()}
+        expected = {each.number: each.open for each in model.documents}
+        assert open_cents == expected, open_cents.items() ^ expected.items()
         for account in model.accounts:
             for name in account:
                 found = statement_of(books, name)
@@ -252,6 +253,7 @@ class Months:
             stated, it.announced = issued.balance, it.open
             assert (issued.pay_cents, stated.document_cents) == (it.open, it.cents)
             assert stated.closing_cents == model.balance(account)
+            assert issued.headline_cents <= max(stated.closing_cents + model.withheld(account), 0)
             homes, closing_cents, paid_cents = self.last_stated.get(it.home, ((), 0, 0))
             if homes == account:
                 assert stated.previous_cents == closing_cents
@@ -294,7 +296,9 @@ class Months:
         while found := self.stored(f"issued/{len(model.documents) + 1}.json"):
             kind = found.get("special", {}).get("kind", "correction" if found["corrects"] else "invoice")
             month = month_of(date.fromisoformat(found["first"]))
-            self.add(due.pop((found["party_id"].removeprefix("town."), month, kind)))
+            name = found["party_id"].removeprefix("town.")
+            month = model.homes[name].invoiced[month][1].month if kind == "correction" else month
+            self.add(due.pop((name, month, kind)))  # a second correction of one invoice is missing here
         assert not [each for each in due.values() if each.cents or each.kind != "correction"]
         self.compare_stated(new := model.documents[count_before:])
         self.follow_files()
@@ -346,6 +350,27 @@ class Months:
         today, kwh = self.model.today, (self.pick([0, 1, 9]), USUAL_KWH[name][1] * self.pick([0, 1]))
         first = today - self.pick([10, 20, 30]) * DAY
         self.post += [(today, name, first + each * DAY, kwh) for each in range(self.pick([2, 8]))]
+
+    @event(3, lambda it: [name for name, home in it.model.homes.items() if len(home.invoiced) > 1])
+    async def lower_readings_in_an_earlier_month(self, name):
+        """The correction comes while the invoice of a later month is open, or its days are billed."""
+        today = self.model.today
+        days = [
+            day
+            for day in days_between(today - 50 * DAY, today - 36 * DAY)
+            if day in self.model.homes[name].readings
+        ]
+        self.post += [(today, name, day, (0, USUAL_KWH[name][1])) for day in days]
+        await self.serve(1)
+        await self.clerks_run(None)
+
+    @event(2)
+    async def iban_is_removed_or_entered(self, _):
+        home = self.model.homes["tom"]
+        home.has_iban = not home.has_iban
+        customer = self.market.records.customers("tom")["tom"]
+        customer = replace(customer, iban=CUSTOMERS["tom"].iban if home.has_iban else "")
+        self.market.records.put_households((), customers={"tom": customer})
 
     @event(1, lambda it: homes(it)[1:] and homes(it))
     async def late_move_out(self, name):
@@ -406,7 +431,9 @@ class Months:
 
     @event(1, documents(lambda _, it: it.kind not in {"cancellation", "copy"} and not it.is_closed))
     async def reissue(self, it):
-        customer = replace(CUSTOMERS[it.home], address=(f"Road {next(self.ids)}",))
+        customer = replace(
+            self.market.records.customers(it.home)[it.home], address=(f"Road {next(self.ids)}",)
+        )
         self.market.records.put_households((), customers={it.home: customer})
         self.writer.reissue(it.number_now, write=True)
         for sign in (-1, 1):
@@ -483,7 +510,8 @@ class Months:
     async def pay(self, it, cents):
         day, text = self.model.today, f"Invoice {it.number} thanks x{next(self.ids)}"
         it.transferred += cents
-        await self.book(lambda ref: transfer(cents, text, iban=ACCOUNTS[it.home], day=day, bank_ref=ref))
+        payer = {"iban": ACCOUNTS[it.home], "name": "" if it.has_iban else CUSTOMERS[it.home].name}
+        await self.book(lambda ref: transfer(cents, text, day=day, bank_ref=ref, **payer))
 
     @event(2, lambda it: [each for each in it.statements if each[2]["day"] < it.model.today])
     async def statement_again(self, subject):
@@ -554,6 +582,8 @@ class Months:
         model = self.model
         self.post = [(model.today, *each[1:]) for each in self.post]
         self.delays.clear()
+        if not model.homes["tom"].has_iban:
+            await self.iban_is_removed_or_entered(None)
         for name in homes(self):
             self.move_out(name, month_of(model.today) - DAY)
         await self.serve(5, away=4)

@@ -39,12 +39,13 @@ class Tariff(NamedTuple):
 
 @dataclass
 class Home:
-    """`invoiced` has the sum of each month so far, and its first document."""
+    """`invoiced` has the sum of each month so far, and the invoice that first billed it."""
 
     name: str
     has_mandate: bool
     since: date
     until: date = date.max
+    has_iban: bool = True
     period: str = "month"
     instalment_cents: int = 0
     instalments_from: date = date.max
@@ -91,6 +92,7 @@ class Document:
     is_closed: bool = False
     """Cancelled, or deducted by a settlement."""
     is_released: bool = False
+    has_iban: bool = True
     reminded_until: date = date.min
     open: int = 0
     written_off: int = 0
@@ -176,9 +178,11 @@ class Model:
     # Documents
 
     def corrections(self, home):
-        for month, (cents, first) in home.invoiced.items():
-            now = self.cost(home, month)
-            yield Document(home.name, "correction", now - cents, month, [first], {month: now})
+        """Yield one correction for each invoice."""
+        for first in dict.fromkeys(first for _, first in home.invoiced.values()):
+            now = {month: self.cost(home, month) for month in first.months}
+            cents = sum(now[month] - home.invoiced[month][0] for month in now)
+            yield Document(home.name, "correction", cents, first.month, [first], now)
 
     def to_write(self, through):
         """Yield the documents of a run for the months up to `through`; a correction may be for nothing."""
@@ -215,6 +219,8 @@ class Model:
     def add(self, new, number, due, due_on):
         """Take a document that was written, with what it states as due."""
         assert due <= max(new.cents, 0), "the bank is asked for more than the document"
+        if new.kind == "correction" and new.cents < 0 and new.home != "sun":
+            assert due <= new.cents, "a part of a refund stays on the ledger"
         new.number = new.number_now = number
         new.due, new.due_on, home = due, due_on, self.homes[new.home]
         self.documents.append(new)
@@ -222,7 +228,8 @@ class Model:
         self.cases = [case for case in self.cases if case not in joined]
         self.cases.append([*(each for case in joined for each in case), new])
         for month, cents in new.months.items():
-            home.invoiced[month] = cents, new
+            home.invoiced[month] = cents, home.invoiced.get(month, (0, new))[1]
+        new.has_iban = home.has_iban
         if new.kind == "instalment":
             home.instalments[new.month] = new
         for each in new.names if new.kind in {"invoice", "cancellation"} else ():
@@ -244,6 +251,13 @@ class Model:
 
     def kept(self, name):
         return sum(each.due - each.cents for each in self.documents if each.home == name)
+
+    def withheld(self, account):
+        """Return the credit that pays no debt: a clerk must release it, set-off is off, or it is earnings."""
+        own = self.of(account)
+        is_on = self.across_until >= len(self.documents)
+        waiting = sum(max(-each.open, 0) for each in own if self.rests_on_mark(each) or not is_on)
+        return waiting + (self.kept("sun") if "sun" in account else 0)
 
     def rests_on_mark(self, it):
         return any(each.marked for case in self.cases if it in case for each in case)
@@ -271,7 +285,8 @@ class Model:
     # The bank
 
     def waits_for_file(self, it):
-        return not it.orders and it.open * it.due > 0 and (it.open < 0 or self.homes[it.home].has_mandate)
+        can_move = it.has_iban if it.open < 0 else self.homes[it.home].has_mandate
+        return not it.orders and it.open * it.due > 0 and can_move
 
     def waits_for_clerk(self, it):
         return self.waits_for_file(it) and it.open < 0 and self.rests_on_mark(it) and not it.is_released

@@ -1,8 +1,8 @@
 """Random months: the service and a model agree on each balance, and on all that is asked and paid out.
 
 After each event, the documents, the orders in the bank files, the open amounts and the balances must be the
-model's. On its day of issue, each document's stored balance, e-mail and run summary must agree with them too.
-A failure's output lists the events.
+model's. On its day of issue, each document's stored balance, e-mail and run summary must agree with them too,
+and no document may ask for more than the balance that it prints. A failure's output lists the events.
 """
 
 import ast
@@ -39,8 +39,9 @@ async def test_months_with_every_event_come_out_as_the_model_says(tmp_path):
     months = Months(tmp_path, random.Random(SEED).choice)
     async with months.stack:
         await months.begin()
-        for _ in range(STEPS):
-            await months.step()
+        for step in range(2 * STEPS):
+            if step < STEPS or months.done.keys() != EVENTS.keys():
+                await months.step()
         await months.end()
     assert months.done.keys() == EVENTS.keys(), "choose a seed that draws each event"
 

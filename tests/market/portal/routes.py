@@ -95,6 +95,7 @@ TABLE = {
         GET /money/shared[.json]
     """,
     (GUEST, RESIDENT, STAFF): """
+        GET /money/account/<int:year>.pdf
         GET /money/invoice/<int:number>.pdf
     """,
     (RESIDENT, AUDITOR, STAFF): """
@@ -192,7 +193,9 @@ TABLE = {
         POST /office/bank-files
         GET /office/bank-files/<name>.xml
         GET,POST /office/bank-files/<name>/renew
+        GET,POST /office/backup
         GET /office/bookkeeping[.json]
+        GET /office/bookkeeping/statements.zip
         GET /office/bookkeeping/<any(invoices, bank, sums):table>.csv
         GET /office/bookkeeping/deposits.csv
         GET /office/bookkeeping/write-offs.csv
@@ -240,6 +243,8 @@ TABLE = {
         GET /office/community[.json]
         POST /office/community
         GET /office/community/logo.jpg
+        GET /office/other-meters[.json]
+        POST /office/other-meters
         GET /office/prices[.json]
         POST /office/prices
         POST /office/prices/members

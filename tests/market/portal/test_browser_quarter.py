@@ -57,7 +57,7 @@ def end_bernds_membership(clerk):
 def give_anna_a_second_tariff(clerk):
     clerk.do("Open **Prices**, then **Add a tariff**. Enter `Sozial` as **Name of the tariff**.")
     clerk.do("Enter `7,25` as **Price of received energy**, and press **Preview**.")
-    clerk.do("Press **Save these prices**. *The prices are saved.* Tick **Anna (home0001)**.")
+    clerk.do("Press **Save these prices**. *The prices are saved.* Tick **Anna**.")
     clerk.do(f"Enter `{MONTHS[1]}` as **This tariff from the first of a month**.")
     clerk.tab.locator("#members").get_by_role("button", name="Preview").click()
     clerk.do("*What would change* Press **Save**.")
@@ -108,7 +108,7 @@ def test_a_quarter_with_a_joiner_a_leaver_a_second_tariff_and_a_corrected_price(
         correct_the_price(clerk, "10,375")
         corrected = write_invoices(clerk)
         assert invoiced_cents(corrected) == by_hand(points, "10.375")
-        assert [len(each) - 1 for each in corrected.values()] == [1, 3, 2, 0], "one for each changed month"
+        assert [len(each) - 1 for each in corrected.values()] == [1, 1, 1, 0], "one for each changed invoice"
         clerk.run(["wattloom", "market", "backup", "eeg", "--to", "."])
     assert len(list(tmp_path.glob("*.tar.gz"))) == 1
     assert "error" not in clerk.log.read_text("utf-8")

@@ -179,7 +179,7 @@ async def test_only_the_answer_to_the_whole_message_is_awaited_for_ten_minutes(o
     timeouts_s = []  # of the socket, at each reply
     monkeypatch.setattr("wattloom.timely.longest_s", lambda timeout_s: timeouts_s.append(timeout_s) or 600)
     send(office, "invoice-1")
-    assert (set(timeouts_s[:-2]), timeouts_s[-2:]) == ({20}, [600, 20])
+    assert (set(timeouts_s[:-3]), timeouts_s[-3:]) == ({20}, [120, 600, 20])
 
 
 async def test_a_wrong_password_and_a_lost_pdf_lose_nothing(office, inbox, sample):

@@ -140,16 +140,19 @@ def test_a_missing_day_holds_the_whole_period_back(tariff):
     assert [each.months for each in books.run(3)] == [[month(1), month(2), month(3)]]
 
 
-def test_one_month_of_a_quarter_is_corrected_or_carried_and_only_once(tariff):
+def test_a_quarter_gets_one_correction_and_a_small_change_alone_is_carried_once(tariff):
     books = Books(tariff, "quarter")
     books.run(3)
     books.wh = {2: 600, 3: 501}
     [correction] = books.run(4, first=2)
-    assert (correction.corrects, correction.months) == (1, [month(2)])
-    assert correction.asked_cents == sum(by_hand(29, wh=600)) - sum(by_hand(29))
+    assert (correction.corrects, correction.months) == (1, [month(2), month(3)])
+    assert correction.asked_cents == sum(by_hand(29, wh=600) + by_hand(31, wh=501)) - sum(
+        by_hand(29) + by_hand(31)
+    )
+    books.wh = {2: 600, 3: 502}
     [second] = books.run(6, first=2)
     assert [(each.month, each.total_cents) for each in second.differences] == [
-        (month(3), sum(by_hand(31, wh=501)) - sum(by_hand(31)))
+        (month(3), sum(by_hand(31, wh=502)) - sum(by_hand(31, wh=501)))
     ]
     assert books.run(6) == []
 

@@ -86,7 +86,7 @@ def test_each_meter_has_its_time_and_each_direction_its_energy(tmp_path):
         "OLD1 1 Mar 2026, 00:00 11 Mar 2026, 11:00",
         "NEW2 11 Mar 2026, 11:00 29 Mar 2026, 00:00",
         "ann (feed-in) 1 Mar 2026, 00:00",
-        "Drawn from the grid 252.000 kWh Fed into the grid 336.000 kWh",
+        "Consumption by the meter 252.000 kWh Feed-in by the meter 336.000 kWh",
     )
 
 

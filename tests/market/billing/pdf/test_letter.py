@@ -1,6 +1,7 @@
 """The invoice as a letter: its two pages, the sender's logo and texts, the EPC code, drafts and countries."""
 
 import dataclasses
+import io
 import re
 import tarfile
 from datetime import date
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from PIL import Image
 from typer.testing import CliRunner
 
 from chaincode.api.records import decode
@@ -220,3 +222,9 @@ def test_a_lost_pdf_of_the_last_release_is_drawn_with_its_figures_number_and_ref
         figures = re.findall(r"(?<![\w.,-])-?\d+[.,]\d{2,}\b|invoice-\d+|[A-Z]+-\d{4}-\d{4}", old)
         assert len(figures) >= 3
         assert not lacking(printed(issued), *figures, issued.printed_number), name
+
+
+def test_a_logo_in_16_bit_grey_keeps_its_shade():
+    Image.new("I;16", (40, 20), 0x4000).save(content := io.BytesIO(), "PNG")
+    with Image.open(io.BytesIO(make_logo(content.getvalue()).jpeg)) as printed_logo:
+        assert printed_logo.getpixel((5, 5)) == (64, 64, 64)

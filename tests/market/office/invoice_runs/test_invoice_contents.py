@@ -38,5 +38,5 @@ async def test_a_producer_with_a_new_meter_and_a_silent_neighbour_get_complete_i
     ann, bob = (read_pdf(file.read_bytes()) for file in sorted(town.path.glob("invoices/2024-06/*.pdf")))
     assert f"Estimated, because readings are missing: {DAYS[-1].day} June 2024" in ann
     assert "Mandate reference: M-1" in ann
-    for part in ("王秀英", "Gutschrift", "OLD2", "AT2", "Ins Netz eingespeist 144,000 kWh"):
+    for part in ("王秀英", "Gutschrift", "OLD2", "AT2", "Einspeisung laut Zähler 144,000 kWh"):
         assert part in bob

@@ -11,7 +11,7 @@ from msgspec import structs
 from market.data.splits.points import PointDirection
 from market.office.change_log import author_of
 from market.office.members import point_changes
-from market.office.prices import save_tariff_text
+from market.office.prices import plan_text, save_plan
 from market.tariffs.tariff import TariffError
 from market.town.records.points import MeteringPoint
 from tests.market.office.official import import_members, make_community, point_id
@@ -94,7 +94,7 @@ def test_a_tariff_that_takes_too_long_to_read_is_refused(staff, town, tmp_path, 
     else:
         split = make_community(tmp_path / "split")
         with closing(split.records()) as records, pytest.raises(TariffError, match="too much memory or time"):
-            save_tariff_text(split, records, text, author_of("carl"))
+            save_plan(split, records, plan_text(split, records, text), author_of("carl"))
 
 
 def test_an_edit_of_the_sharing_key_is_logged(town):

@@ -1,0 +1,264 @@
+"""A vZEV in a real building: dated prices, other meters, printed numbers, the year's end and the backup.
+
+In each hour, Ann draws 0.5 kWh, the stairs and her garage draw 0.25 kWh each, and Bob feeds in 0.5 kWh.
+"""
+
+# ruff: noqa: F811 - the fixture `town` is imported
+
+import asyncio
+import io
+import re
+import tarfile
+import zipfile
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date
+
+import pytest
+from msgspec.structs import replace
+
+from market.billing.bank.collection import read_accounts
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.documents import pdf_of, read_issued
+from market.billing.invoicing.ranges import UnknownNumber, find_numbers
+from market.office.bookkeeping import export_month
+from market.office.home_table import read_home_table
+from market.office.importing import import_homes
+from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.run import write_run
+from market.portal.people.accounts import Role
+from market.service.on_demand import answer_request
+from market.town.readings.inbox import take_inbox
+from market.town.records.change_log import ChangeSubject
+from tests.market.billing.papers import lacking, read_pdf
+from tests.market.office.official import UTILITY
+from tests.market.portal.conftest import PASSWORD, with_ledger
+from tests.market.portal.price_forms import enter, faults, portal_of, prefilled, rows_of
+from tests.market.service.on_demand_town import evening, town  # noqa: F401 - fixture
+from tests.market.service.town import start_s
+
+DAYS, TODAY = [date(2024, 12, 30), date(2024, 12, 31)], date(2025, 1, 5)
+KWH = {"A": (0.5, 0), "B": (0, 0.5), "G": (0.25, 0), "S": (0.25, 0)}
+MEMBERS = """\
+Mitgliedsnummer;Messpunkt;Eintritt;Name;Strasse;PLZ;Ort
+101;A;30.12.24;Ann;Gasse 1;4020;Linz
+102;B;30.12.24;Bob;Gasse 1;4020;Linz
+101;G;30.12.24;Ann;Gasse 1;4020;Linz
+;S;30.12.24;Stairs;Gasse 1;4020;Linz
+"""
+ANN, BOB, GARAGE, STAIRS = (f"home000{each}" for each in "1234")
+
+
+@pytest.fixture
+def portal(town):
+    (town.path / "customers.yaml").write_text(f"{UTILITY}  invoice_prefix: RE\n  credit_note_prefix: GS\n")
+    (file := town.path / "members.csv").write_text(MEMBERS)
+    with portal_of(town, start_s(TODAY)) as made:
+        result = import_homes(
+            town, made.records, read_home_table(file), today=TODAY, now_s=start_s(DAYS[0]), apply=True
+        )
+        assert result.is_applied
+        assert not [each for each in result.warnings if "not imported" in each.sentence]
+        yield made
+
+
+@pytest.fixture
+def staff(sign_in):
+    browser = sign_in("", Role.STAFF)
+    enter(browser, first="2024-01-01", energy_cents="30", inside_cents="20", fee="31", vat_percent="0 %")
+    return browser
+
+
+def write(town, days=(), *, kwh=KWH, today=TODAY, at_year_end=False):
+    """Bill and invoice; return the run, and the ledger balances of the garage and the stairs."""
+
+    async def work():
+        async with evening(town, today) as market:
+            rows = [
+                f"{day}T{hour:02}:00+01:00,{meter},{drawn},{fed}\n"
+                for day in days
+                for hour in range(24)
+                for meter, (drawn, fed) in kwh.items()
+            ]
+            if rows:
+                town.inbox.mkdir(exist_ok=True)
+                (town.inbox / f"{len(rows)}.csv").write_text(
+                    "slot_start,home_id,import_kwh,export_kwh\n" + "".join(rows)
+                )
+                take_inbox(town, market.records)
+            await answer_request(market)
+            office = Office(
+                town,
+                market.records,
+                market.utility,
+                market.member("bank"),
+                int(market.clock.seconds()),
+                at_year_end,
+            )
+            run = await write_run(office)
+            accounts = await read_accounts(office.bank, map(town.party, (GARAGE, STAIRS)))
+            return run, [each.balance_nano for each in accounts.values()]
+
+    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        return thread.submit(asyncio.run, work()).result()
+
+
+def asked(run):
+    return {each.home: each.asked_cents for each in run.invoices}
+
+
+def weigh(staff, since="2024-12-01", meter=STAIRS, **weights):
+    cells = {f"weight-{home}": text for home, text in weights.items()}
+    return staff.post("/office/other-meters", data={"meter": meter, "since": since, **cells})
+
+
+def test_members_pay_for_their_further_meters_and_for_a_common_meter_by_weights(town, staff):
+    assert faults(weigh(staff, **{ANN: "1,234"})) == [f"weight-{ANN}"]
+    assert faults(weigh(staff, meter=ANN, **{BOB: "1"})) == ["since"], "Ann pays for her garage"
+    assert weigh(staff, **{ANN: "4", BOB: "3"}).status_code == 303
+
+    held, _ = write(town, DAYS, kwh={meter: each for meter, each in KWH.items() if meter != "S"})
+    assert held.invoices == []
+    assert {(each.home, each.reasons[0].partition(",")[0]) for each in held.held} == {
+        (ANN, "Stairs"),
+        (BOB, "Stairs"),
+    }
+
+    # Half of all energy is Bob's, at 20 cents. The stairs use 6 kWh of each kind, for 1.20 and 1.80, and
+    # 4/7 of that are 0.69 and 1.03. Each member pays a fee of 2.00, and the other meters pay none.
+    run, balances = write(town, DAYS)
+    assert asked(run) == {ANN: 600 + 300 + 69 + 103 + 200, BOB: -480 + 51 + 77 + 200}
+    assert (balances, run.warnings, run.held) == ([0, 0], [], [])
+    text = read_pdf(pdf_of(town.invoices, read_issued(town.invoices)[0]).read_bytes())
+    assert not lacking(
+        text, "Member no. 101", "Stairs (57.14 %), Energy from the grid", "G, Energy from neighbours"
+    )
+    assert not lacking(text, "Consumption by the meter 24.000 kWh")
+
+    assert weigh(staff, **{ANN: "1", BOB: "3"}).status_code == 303
+    assert faults(weigh(staff)) == ["since"], "an invoiced month stays split"
+    run, balances = write(town, today=date(2025, 3, 9))
+    assert (asked(run), balances) == ({ANN: 75 - 172, BOB: 225 - 128}, [0, 0])
+
+
+def test_the_next_tenant_takes_a_weight_over_and_needs_no_ledger_name(town, staff, monkeypatch):
+    monkeypatch.setitem(vars(town), "settings", replace(town.settings, language="de"))
+    weigh(staff, **{ANN: "1", BOB: "1"})
+    page = staff.get(f"/office/homes/{BOB}/move")
+    assert "pseudonym" not in page.text
+    move = {"last_day": str(DAYS[0]), "moves_in": "1", "save": "1"}
+    assert staff.post(f"/office/homes/{BOB}/move", data=move).status_code == 200
+    assert '<option value="de" selected>' in staff.get("/office/homes/home0005").text
+    file = town.path / "customers.yaml"
+    file.write_text(f"{file.read_text()}homes:\n  home0005: {{name: Carl}}\n")
+    write(town, DAYS)
+    shares = {
+        each.customer.name: sum(line.cents for line in each.invoice.charges if line.meter == STAIRS)
+        for each in read_issued(town.invoices)
+    }
+    assert shares == {"Ann": 150, "Bob": 75, "Carl": 75}
+
+
+def test_a_new_price_of_own_energy_and_a_new_vat_leave_earlier_days_alone(town, staff):
+    assert faults(
+        staff.post(
+            "/office/prices",
+            data=prefilled(staff.get("/office/prices")) | {"first": "2025-01-02", "vat_percent": "8.1"},
+        )
+    ) == ["first"]
+    enter(staff, first="2024-12-31", inside_cents="18")
+    preview = enter(staff, first="2025-01-01", inside_cents="17", vat_percent="8.1")
+    assert [row[1:] for row in rows_of(preview, "changes")] == [
+        ["1 Jan 2025", "18 ct/kWh", "17 ct/kWh"],
+        ["1 Jan 2025", "0 %", "8.1 %"],
+    ]
+    own = [row[1:] for row in rows_of(staff.get("/office/prices"), "prices") if "own energy" in row[0]]
+    assert own == [
+        ["20 ct/kWh", "1 Jan 2024", "30 Dec 2024"],
+        ["18 ct/kWh", "31 Dec 2024", "31 Dec 2024"],
+        ["17 ct/kWh", "1 Jan 2025", ""],
+    ]
+    for home in (ANN, BOB, GARAGE, STAIRS):
+        staff.post(f"/office/homes/{home}/move", data={"last_day": "2025-01-01", "save": "1"})
+    write(town, [*DAYS, date(2025, 1, 1)], today=date(2025, 2, 3))
+    found = [
+        (each.invoice.income_cents, float(each.invoice.vat_percent))
+        for each in read_issued(town.invoices)
+        if each.home == BOB
+    ]
+    assert found == [(-12 * (20 + 18), 0), (-12 * 17, 8.1)]
+
+
+def test_doubtful_prices_get_a_warning_and_keep_their_amounts(town, staff):
+    reclaim, file = "cannot reclaim the VAT", town.path / "tariff.yaml"
+    assert reclaim not in staff.get("/office/prices").text
+    file.write_text(re.sub("includes_suppliers_vat.*", "", file.read_text()))
+    page = staff.get("/office/prices")
+    assert reclaim in page.text
+    assert (prefilled(page)["energy_cents"], "including its supplier" in page.text) == ("30", True)
+    preview = enter(staff, feed_in_cents="0.08", inside_cents="0.145", shared_fee="1'234.50")
+    for each in (preview, staff.get("/office/prices")):
+        assert re.findall(r"If you mean ([\d.]+) ct", each.text)[:2] == ["14.5", "8"]
+
+
+def test_the_year_is_closed_with_invoices_of_31_december(town, portal, staff, sign_in):
+    weigh(staff, **{ANN: "1"})
+    run, _ = write(town, DAYS, at_year_end=True)
+    assert any("bookkeeping of December" in each for each in run.warnings)
+    ann, bob = read_issued(town.invoices)
+    assert (ann.printed_number, ann.issued_on, ann.due_on) == ("RE-2024-0001", TODAY, date(2025, 1, 20))
+    text = read_pdf(pdf_of(town.invoices, ann).read_bytes())
+    assert not lacking(
+        text, "Date 31 December 2024", "Written on 5 January 2025", "Your account on 5 January 2025"
+    )
+
+    credit = {
+        "kind": "credit",
+        "text": "Goodwill",
+        "amount": "EUR 1.-",
+        "invoice": "re-2024-0001",
+        "confirmed": "1",
+    }
+    assert staff.post(f"/office/homes/{ANN}/invoices/charge", data=credit).status_code == 303
+    later = read_issued(town.invoices)[-1]
+    assert (later.printed_number, later.corrects) == ("RE-2025-0001", ann.number)
+    assert find_numbers(town.invoices, f"RE 2025 0001, 1; {bob.printed_number} (2)") == [3, 1, 2]
+    with pytest.raises(UnknownNumber):
+        find_numbers(town.invoices, "RE-2025-0002")
+    assert "year_end" not in staff.get("/office/invoices").text
+    with pytest.raises(BillingError, match="only in January"):
+        write(town, at_year_end=True)
+
+    with with_ledger(portal) as running:
+        years = [
+            export_month(town, running.ledger(), date(each, 1, 1), whole_year=True) for each in (2024, 2025)
+        ]
+    assert [[row.number for row in each.invoices] for each in years] == [[1, 2], [3]]
+    assert [(each.month, each.problems) for each in years] == [("2024", []), ("2025", [])]
+    with zipfile.ZipFile(
+        io.BytesIO(staff.get("/office/bookkeeping/statements.zip?year=2024").data)
+    ) as archive:
+        assert archive.namelist() == ["2024 101 Ann.pdf", "2024 102 Bob.pdf"]
+        text = read_pdf(archive.read("2024 101 Ann.pdf"))
+    assert not lacking(text, "31 Dec 2024 Document RE-2024-0001 14.00 14.00", "Balance 14.00 EUR")
+    assert "RE-2025" not in text
+    member = sign_in(ANN)
+    assert "/money/account/2024.pdf" in member.get("/money/account").text
+    assert read_pdf(member.get("/money/account/2024.pdf").data) == text
+
+
+def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, portal, staff):
+    def downloads():
+        with portal.records.change_log() as log:
+            return [each for each in log.entries() if each.subject is ChangeSubject.BACKUP]
+
+    write(town, DAYS)
+    assert staff.post("/office/backup", data={"password": "a wrong one"}).status_code >= 400
+    assert not downloads()
+    with staff.post("/office/backup", data={"password": PASSWORD}) as answer:
+        assert "EEG-Sonnenhang-2025-01-05.tar.gz" in answer.headers["Content-Disposition"]
+        with tarfile.open(fileobj=io.BytesIO(answer.data)) as archive:
+            assert any(each.endswith("invoices/issued/1.json") for each in archive.getnames())
+    assert len(downloads()) == 1
+
+    portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "colleague", PASSWORD, now_s=0)
+    assert staff.post("/office/backup", data={"password": PASSWORD}).status_code == 404
