@@ -40,6 +40,7 @@ from market.town.records import Records
 from market.town.settings import SettingsError
 from market.units import NANO
 from network.engine_binary import find_engine
+from wattloom.terminal import warn
 
 DAYS: Final = (14, 7, 4, 2)
 """Run lengths to try, days; the longest that the data allow is used."""
@@ -121,6 +122,10 @@ def open_two_examples(
     if speed > (fastest := fitting_speed(SLOT_S, homes)):
         raise SettingsError(f"--speed {speed}: four validators on one machine keep up with {fastest} at most")
     find_engine()
+    if homes < 2 * MIN_AGENTS:
+        warn(
+            f"--homes {homes}: a utility with fewer than {MIN_AGENTS} homes sends no plan to the joint session"
+        )
     opening = partial(open_utilities, path, most_homes=homes, speed=speed, is_lopsided=True)
     made = _longest(opening, data or _generated(path / "all", homes, past_days), past_days)
     return [_furnished(each, HOST) for each in made]

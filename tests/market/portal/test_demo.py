@@ -36,6 +36,10 @@ SIZES = [
     pytest.param(["--homes", "4", "--past-days", "2"], 4, 2, id="short", marks=pytest.mark.long),
     pytest.param([], 10, 7, id="full", marks=pytest.mark.soak),
 ]
+JOINT_SIZES = [  # a utility with fewer than three homes sends no plan to a joint session
+    pytest.param(["--homes", "6", "--past-days", "2"], 6, 2, id="short", marks=pytest.mark.long),
+    SIZES[1],
+]
 
 
 class RunningDemo(NamedTuple):
@@ -136,7 +140,7 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
 
 @pytest.mark.timeout(2_400)
 @pytest.mark.usefixtures("engine_program")
-@pytest.mark.parametrize(("options", "homes", "past_days"), SIZES)
+@pytest.mark.parametrize(("options", "homes", "past_days"), JOINT_SIZES)
 def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
     tmp_path_factory, options, homes, past_days
 ):
