@@ -15,14 +15,19 @@ from market.town.settings import SettingsError
 
 SLOT_S: Final = 1_800
 
+LARGE_ROOF: Final = 3
+"""Size of a large roof as a multiple of a usual one; it has a surplus even after the battery is full."""
+
 FIRST: Final = date(2026, 5, 4)
 
 
-def generated_homes(town: Path, *, homes: int, days: int, traded_from: date | None = None) -> Path:
+def generated_homes(
+    town: Path, *, homes: int, days: int, traded_from: date | None = None, is_lopsided: bool = False
+) -> Path:
     """Return a file of generated homes beside a town's folder, long enough to trade for `days` days.
 
-    `traded_from` is the first of those days, if it matters. Raises `SettingsError` if the file exists
-    already, with fewer homes or with other days.
+    `traded_from` is the first of those days, if it matters. `is_lopsided` is that of `write_generated`.
+    Raises `SettingsError` if the file exists already, with fewer homes or with other days.
     """
     first = FIRST if traded_from is None else traded_from - timedelta(days=LOAD_DAYS + 1)
     file = town.with_name(f"{town.name}-homes.csv")
@@ -38,24 +43,30 @@ def generated_homes(town: Path, *, homes: int, days: int, traded_from: date | No
     else:
         file.parent.mkdir(parents=True, exist_ok=True)
         _write_weather(weather_beside(file), first=first, days=LOAD_DAYS + 1 + days)
-        write_generated(file, homes=homes, first=first, days=LOAD_DAYS + 1 + days)
+        write_generated(file, homes=homes, first=first, days=LOAD_DAYS + 1 + days, is_lopsided=is_lopsided)
     return file
 
 
-def write_generated(file: Path, *, homes: int, first: date, days: int, slot_s: int = SLOT_S) -> None:
+def write_generated(
+    file: Path, *, homes: int, first: date, days: int, slot_s: int = SLOT_S, is_lopsided: bool = False
+) -> None:
     """Write a CSV file of synthetic homes' load and PV from the day `first` on, at a fixed UTC+2.
 
     Use and sun are those of `market.communities.synthetic`: late spring, a home uses about 18 kWh a day.
+    If `is_lopsided`, the first half of the homes have larger roofs, and the others have no panels.
     """
     community = synthetic_community(homes=homes, slots=days * 86_400 // slot_s, slot_s=slot_s)
     midnight = datetime.combine(first, time())
     with file.open("w", encoding="utf-8", newline="") as out:
         rows = csv.writer(out, lineterminator="\n")
         rows.writerow(("slot_start", "home_id", "load_kwh", "pv_kwh"))
-        for home in community.homes:
+        for number, home in enumerate(community.homes):
+            roof = (LARGE_ROOF if number < homes // 2 else 0) if is_lopsided else 1
             for slot, (load, sun) in enumerate(_energy(home)):
                 start = midnight + timedelta(seconds=slot * slot_s)
-                rows.writerow((f"{start:%Y-%m-%dT%H:%M}+02:00", home.home_id, f"{load:.4f}", f"{sun:.4f}"))
+                rows.writerow(
+                    (f"{start:%Y-%m-%dT%H:%M}+02:00", home.home_id, f"{load:.4f}", f"{roof * sun:.4f}")
+                )
 
 
 def _write_weather(file: Path, *, first: date, days: int) -> None:

@@ -123,18 +123,18 @@ def open_two_examples(
         raise SettingsError(f"--speed {speed}: four validators on one machine keep up with {fastest} at most")
     find_engine()
     if homes < 2 * MIN_AGENTS:
-        warn(
-            f"--homes {homes}: a utility with fewer than {MIN_AGENTS} homes sends no plan to the joint session"
-        )
+        warn(f"--homes {homes}: a utility with fewer than {MIN_AGENTS} homes sends no joint plan")
     opening = partial(open_utilities, path, most_homes=homes, speed=speed, is_lopsided=True)
-    made = _longest(opening, data or _generated(path / "all", homes, past_days), past_days)
+    made = _longest(opening, data or _generated(path / "all", homes, past_days, is_lopsided=True), past_days)
     return [_furnished(each, HOST) for each in made]
 
 
-def _generated(path: Path, homes: int, past_days: int) -> Path:
+def _generated(path: Path, homes: int, past_days: int, *, is_lopsided: bool = False) -> Path:
     """Return a file of generated homes. With more than one past day, the past ends at `PRESENT`."""
     first = PRESENT - timedelta(days=past_days) if past_days > 1 else None
-    return generated_homes(path, homes=homes, days=past_days + WATCHED_DAYS, traded_from=first)
+    return generated_homes(
+        path, homes=homes, days=past_days + WATCHED_DAYS, traded_from=first, is_lopsided=is_lopsided
+    )
 
 
 def _longest(opening: Callable[..., T], data: Path, past_days: int) -> T:
