@@ -1,4 +1,4 @@
-"""The form of the family's buttons, and the warnings before a button breaks a promise or a trade."""
+"""The form of the family's buttons, and the warnings before one costs more than the energy's price."""
 
 from flask import request
 
@@ -29,7 +29,7 @@ def read_override(source: PageBackend, figures: AgentDay) -> Override | None:
 
 
 def warnings_of(source: PageBackend, figures: AgentDay, override: Override) -> list[str]:
-    """Return a sentence for each promise and trade that the button may break."""
+    """Return a sentence for each promise and trade that the button may break, and for a charge on peaks."""
     found = [
         gettext(
             "Your home has promised the grid operator %(power)s on %(time)s. "
@@ -42,6 +42,14 @@ def warnings_of(source: PageBackend, figures: AgentDay, override: Override) -> l
     ]
     if not found and override.button is Button.PAUSE and any(each.hold_wh for each in figures.why.pledges):
         found.append(gettext("Your battery may use up the energy that it holds back for the grid operator."))
+    days = {source.calendar.day(each).toordinal() for each in (override.from_s, override.until_s - 1)}
+    if any(each.per_kw_month and each.covers(day) for each in source.tariff().peak for day in days):
+        found.append(
+            gettext(
+                "Your tariff charges for the highest power of the month. "
+                "This may raise it, and so the whole month's bill."
+            )
+        )
     try:
         starts_s = [
             max(each, override.from_s)

@@ -1,6 +1,8 @@
 """The form of the family's buttons, and its warnings."""
 
+import dataclasses
 from datetime import date, timedelta
+from decimal import Decimal
 from unittest.mock import Mock
 
 import pytest
@@ -8,8 +10,13 @@ from msgspec.structs import replace
 
 from market.agents.control.override import Button, Override
 from market.agents.grid.promises import AgentPromise
+from market.agents.private.desk import TradeDesk
+from market.agents.private.letters import letter_of, take_letter
+from market.negotiation.terms import Side
+from market.portal.trading.desk_figures import DeskSite
+from market.tariffs.charges import Peak
 from tests.market.agents.grid_promises import RESPONSE, grid_of
-from tests.market.at_home.page.family import DAY, HOUSEHOLD, Family, at
+from tests.market.at_home.page.family import CALENDAR, DAY, HOUSEHOLD, TARIFF, Family, at
 from wattloom.errors import WattloomError
 
 PATH, PROGRAM = "/today/override", {"Authorization": "Bearer x"}
@@ -81,3 +88,59 @@ def test_the_rest_of_a_planned_period_is_still_listed_after_a_short_pause():
     browser.post(PATH, data={"button": "pause", "until": "13:00"})
     [action] = browser.get("/today.json").json["why"]["actions"]
     assert (action["from_s"], action["until_s"], action["energy_wh"]) == (at(13), at(14), 3_000)
+
+
+def with_private_sale(family, folder, delivery):
+    """Let the family accept a neighbour's offer to buy its energy."""
+    ours, theirs = TradeDesk(folder / "ours"), TradeDesk(folder / "theirs")
+    terms = {"energy_wh": 1_000, "price_nano_per_wh": 150_000, "delivery": delivery, "at_s": family.at_s}
+    offer = theirs.offer(ours.new_code(), Side.BUYER, **terms)
+    letter, key = letter_of(offer, theirs.key(offer.key), None), ours.code_key()
+    got = take_letter(ours, key, ours.key(key), letter, family.at_s)
+    ours.accept(got.trade_id, answers=got.answers, at_s=family.at_s)
+    site = DeskSite(
+        desk=ours,
+        household=HOUSEHOLD,
+        store=family.store,
+        calendar=CALENDAR,
+        tariff=lambda: TARIFF,
+        now_s=family.at_s,
+        amounts_nano=[],
+        balance_nano=lambda: None,
+        has_meter=False,
+        may_trade=True,
+        may_change=True,
+        portal_url="",
+    )
+    family.source = dataclasses.replace(family.source, private=lambda: site)
+    return family
+
+
+@pytest.mark.parametrize(("until", "code"), [("15:00", 303), ("15:15", 409)])
+def test_a_button_that_reaches_into_a_private_sale_needs_a_confirmation(tmp_path, until, code):
+    family = with_private_sale(Family().lived(), tmp_path, range(at(15), at(16)))
+    answer = family.browser().post(PATH, data={"button": "charge", "until": until})
+    assert (answer.status_code, "traded energy from 15:00 on" in answer.text) == (code, code == 409)
+
+
+@pytest.mark.parametrize(("until", "code"), [("23:00", 303), ("02:00", 409)])
+def test_a_button_needs_a_confirmation_on_days_with_a_charge_on_the_monthly_peak(until, code):
+    family = Family().lived()
+    peak = Peak(name="Capacity", per_kw_month=Decimal(4), valid_from=DAY + timedelta(days=1))
+    family.tariff = replace(TARIFF, peak=(peak,))
+    answer = family.browser().post(PATH, data={"button": "charge", "until": until})
+    assert (answer.status_code, "highest power of the month" in answer.text) == (code, code == 409)
+
+
+def test_the_card_says_why_the_battery_may_not_charge_although_its_button_is_pressed():
+    browser = (family := Family().lived()).browser()
+
+    def card():
+        return browser.get("/today").text.partition('id="buttons"')[2].partition("</section>")[0]
+
+    browser.post(PATH, data={"button": "charge", "until": "16:00"})
+    assert "another battery" not in card()
+    family.report(telemetry=replace(family.status.telemetry, other_batteries_w=-600))
+    assert "while another battery supplies your home" in card()
+    family.report(unsteered=("battery",), faults=["the inverter does not answer"])
+    assert "does not steer it now" in card()
