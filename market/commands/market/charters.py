@@ -24,7 +24,7 @@ LINE_WIDTH = 100
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 CharterId = Annotated[
-    str, typer.Argument(metavar="ID", help="ID of the charter, as `wattloom market charters` lists it.")
+    str, typer.Argument(metavar="ID", help="ID of the charter, as printed by `wattloom market charters`.")
 ]
 
 
@@ -81,13 +81,16 @@ def propose_charter(
         typer.Option("--with", metavar="MEMBER", help="Another utility, such as east. Repeat it for each."),
     ],
     first_day: Annotated[
-        str, typer.Option(metavar="YYYY-MM-DD", help="First day. All members must sign before it begins.")
+        str,
+        typer.Option(
+            metavar="YYYY-MM-DD", help="First day, such as 2027-03-01. All must sign before it begins."
+        ),
     ],
     energy_price: Annotated[
         str,
         typer.Option(
             metavar="CENTS",
-            help="What the producers' utility owes the consumers' utility for a shared kWh, such as 6.5. "
+            help="Cents that the producers' utility owes the consumers' for a shared kWh, such as 6.5. "
             "Default: the price that the ledger's members have voted for.",
         ),
     ] = "",
@@ -95,7 +98,7 @@ def propose_charter(
         list[str] | None,
         typer.Option(
             metavar="[MEMBER=]KW",
-            help="Largest surplus or need that counts, for all members (200) or for one (east=200). "
+            help="Largest surplus or need that counts, in kW, such as 200 for all or east=200 for one. "
             f"Default: {DEFAULT_MOST_KW}.",
         ),
     ] = None,
