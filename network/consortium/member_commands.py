@@ -78,7 +78,10 @@ def admit_command(
         Path, typer.Argument(help="File written by `wattloom network apply`, such as hill.application.json.")
     ],
     fingerprint: Annotated[
-        str, typer.Option(help="Fingerprint that the newcomer has told you in person or by telephone.")
+        str,
+        typer.Option(
+            help="Fingerprint that the newcomer has told you by telephone, as printed by its `apply`."
+        ),
     ],
     organisation: As,
     validator: Annotated[
@@ -115,7 +118,10 @@ def admit_command(
 def join_command(
     folder: Annotated[Path, typer.Argument(help="Folder made by `wattloom network apply`, such as hill.")],
     genesis_hash: Annotated[
-        str, typer.Option(help="Genesis hash that the members have told you in person or by telephone.")
+        str,
+        typer.Option(
+            help="Genesis hash that the members have told you by telephone, as printed by `invite`."
+        ),
     ],
     from_genesis: Annotated[
         bool,
@@ -148,7 +154,7 @@ def use_snapshot_command(network: Network, node: NodeName) -> None:
 def set_host_command(
     network: Network,
     node: NodeName,
-    host: Annotated[str, typer.Argument(help="Its new DNS name or IPv4 address, such as node.example.org.")],
+    host: Annotated[str, typer.Argument(help="New DNS name or IPv4 address, such as node.example.org.")],
 ) -> None:
     """Record the new host of a node, your own or another member's.
 

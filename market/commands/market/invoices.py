@@ -54,7 +54,7 @@ def invoices(
     year_end: Annotated[
         bool,
         typer.Option(
-            "--year-end", help="In January, date the documents 31 December, with that year's numbers."
+            "--year-end", help="Date the documents 31 December, with that year's numbers. Only in January."
         ),
     ] = False,
 ) -> None:

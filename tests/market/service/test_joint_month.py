@@ -89,7 +89,8 @@ class InThisProcess:
 
     async def run_until(self, until_s):
         def is_done(event):
-            return event.duty is not Duty.SLOT
+            is_needless = event.duty is Duty.SESSION and event.subject_s > start_s(LAST)
+            return event.duty is not Duty.SLOT and not is_needless
 
         running = [each for _, each in self._running.values()]
         await asyncio.gather(*(each.run_until(until_s, lambda *_: None, only=is_done) for each in running))
@@ -184,7 +185,7 @@ async def plans_of(client, day):
 @pytest.mark.parametrize(
     ("kind", "first", "down", "opens_days_before"),
     [
-        pytest.param(InThisProcess, date(2026, 5, 27), date(2026, 5, 27), 1, id="five-days"),
+        pytest.param(InThisProcess, date(2026, 5, 25), date(2026, 5, 26), 1, id="week"),
         pytest.param(
             InOwnProcesses, date(2026, 5, 1), date(2026, 5, 12), 3, id="month", marks=pytest.mark.soak
         ),
@@ -197,7 +198,7 @@ async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calcula
     opens = datetime.fromtimestamp(at_s(first - timedelta(days=opens_days_before), 9), ZONE)
     network = make_network(tmp_path / "network", start=opens, speed=1, members=[*NAMES, "south", "west"])
     north, east = towns = [make_town(network.path, name) for name in NAMES]
-    books = joint_homes.Books()
+    books, plans = joint_homes.Books(), {}
     async with AsyncExitStack() as stack:
         stack.enter_context(running_network(network.path, lambda _: None))
         admin = await stack.enter_async_context(endpoint_of(north).client(administrator(network, "north")))
@@ -208,7 +209,8 @@ async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calcula
         await services.begin()
         meters, offered = await live(services, network.path, towns, days, down=down)
         for day in days:
-            books.add_day(meters[day], offered[day], await plans_of(admin, day))
+            plans[day] = await plans_of(admin, day)
+            books.add_day(meters[day], offered[day], plans[day])
         statements = [
             json.loads(await asyncio.to_thread(wattloom, "market", "utilities", town.path, "--json"))
             for town in towns
@@ -223,6 +225,8 @@ async def test_invoices_and_the_statement_of_a_joint_community_equal_the_calcula
             given_wh = sum(day.to_other_utilities_wh or 0 for day in each.days)
             expected = books.taken_wh[name, home], books.given_wh[name, home]
             assert (taken_wh, given_wh) == pytest.approx(expected, abs=2 * len(days))
+    if kind is InThisProcess:  # the other clock is too fast to rely on a session
+        assert plans[down + timedelta(days=1)]["north"] == plans[down + timedelta(days=1)]["east"]
     owed_nano = by_hand.net_debt(books.debts, "east", "north")
     assert owed_nano > 10**9
     assert [each["statements"][0]["closing_nano"] for each in statements] == [owed_nano, -owed_nano]
