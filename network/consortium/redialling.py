@@ -62,7 +62,7 @@ class Redialling:
         progress, progress_s = self._progress(), time.monotonic()
         while True:
             await asyncio.sleep(LOOK_S)
-            stuck = await asyncio.to_thread(self._repair)
+            stuck = await asyncio.to_thread(self._try_repair)
             if self._progress() != progress:
                 progress, progress_s = self._progress(), time.monotonic()
             elif stuck and time.monotonic() - progress_s > CUT_OFF_S:
@@ -75,6 +75,15 @@ class Redialling:
     def _progress(self) -> object:
         """Return a value that changes while the node makes blocks or rests, and not while it is stalled."""
         return self._engine.latest(), self._engine.time_s()
+
+    def _try_repair(self) -> list[str]:
+        """Like `_repair`, but only log a failure. All validators may meet the same one at the same block."""
+        try:
+            return self._repair()
+        except Exception as error:  # noqa: BLE001 - a failed check must not stop a node that works
+            self.survey, self._engine.validator_health = Survey(), ()
+            log.error("the peers could not be checked", why=f"{type(error).__name__}: {error}")
+            return []
 
     def _repair(self) -> list[str]:
         """Dial the missing peers, and return those that only a restart of the engine could bring back."""

@@ -1,13 +1,17 @@
 """An engine that has given up on its peers."""
 
+import asyncio
 import subprocess
 import sys
 import tomllib
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
-from network.consortium import processes
+from chaincode.api.records import MalformedRecord
+from network.cometbft.survey import Survey
+from network.consortium import processes, redialling
 from network.consortium.new_node import config_toml, write_config
 from tests.network.consortium.conftest import until
 from tests.network.waiting import wait_for
@@ -48,6 +52,25 @@ def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(
             hurried.terminate()
             processes.stop([other])
     assert (hurried.returncode, processes.why_stopped(forgetful)) == (0, None)
+
+
+def test_a_check_of_the_peers_that_fails_does_not_stop_the_node(made, monkeypatch):
+    surveyor, start = Mock(), Mock()
+    surveyor.survey.side_effect = [MalformedRecord("Commit", "signed_header: is missing"), Survey()]
+    monkeypatch.setattr(redialling, "LOOK_S", 0.01)
+    monkeypatch.setattr(redialling, "Surveyor", lambda _: surveyor)
+    monkeypatch.setattr(redialling, "read_seats", lambda _: [])
+    monkeypatch.setattr(redialling, "limit_silence", Mock())
+    links = redialling.Redialling(start, made.node("a-1"), Mock(time_s=lambda: 0), Mock())
+
+    async def watch_two_checks():
+        watching = asyncio.create_task(links.watch())
+        while surveyor.survey.call_count < 2 and not watching.done():
+            await asyncio.sleep(0.01)
+        return watching.cancel()
+
+    assert asyncio.run(watch_two_checks()), "the watch has ended, which stops the node"
+    start.return_value.stop.assert_not_called()
 
 
 def test_only_an_rpc_on_loopback_lets_its_callers_dial(made):
