@@ -77,6 +77,9 @@ def approve_ca_command(
     with answered(), administrator_client(NetworkFolder.open(network), organisation) as client:
         if (rules := client.describe().rules_version) < CAS_REPLACEABLE:
             fail(f"the ledger runs rules {rules}; vote for rules {CAS_REPLACEABLE} first", exit_code=1)
+        if new_authority.find_replacement(client, request.organisation, request.ca_certificate):
+            typer.echo(f"the CA of {request.organisation} is replaced already; no further approval is needed")
+            return
         votes = client.submit("governance:approve_authority", request, AuthorityVotes).result
     if votes.yes >= votes.needed:
         typer.echo(f"the CA of {votes.organisation} is replaced, and its old certificates are refused")

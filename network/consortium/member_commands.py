@@ -202,7 +202,14 @@ def renew_command(
     renewal.renew_gateways(folder, everything=everything, tell=typer.echo)
     for name in names:
         if everything or renewal.is_administrator_due(folder, name):
-            issuer = Authority.load(authority or folder.organisation_path(name), password=password)
+            path = authority or folder.organisation_path(name)
+            if not (path / "ca.key").exists():
+                fail(
+                    f"the administrator of {name} is not renewed, because {path} holds no ca.key: if you "
+                    "keep that key offline, name its folder with --authority; if it is lost, run "
+                    "`wattloom network replace-ca`"
+                )
+            issuer = Authority.load(path, password=password)
             with answered(unanswered=f"run this again later to renew the administrator of {name}"):
                 renewal.renew_administrator(folder, issuer)
             typer.echo(f"renewed the certificate of the administrator of {name}")

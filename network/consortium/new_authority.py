@@ -139,16 +139,22 @@ def _has_present_key(network: NetworkFolder, new: PublicAuthority) -> bool:
     return parse(PublicAuthority.load(present).certificate).spki == parse(new.certificate).spki
 
 
-def _approved(client: Client, new: Authority) -> Replacement:
-    """Return the replacement that installed a CA. It is not enough that a thief has rotated to that CA."""
+def find_replacement(client: Client, organisation: str, ca_certificate: bytes) -> Replacement | None:
+    """Return an organisation's last replacement by vote, if it has installed this CA."""
     try:
-        asked = OrganisationId(organisation=new.organisation)
+        asked = OrganisationId(organisation=organisation)
         found = client.evaluate("registry:read_replacement", asked, Replacement)
-        if found.certificate_id == client_id(new.certificate):
-            return found
     except Refused as refusal:
         if refusal.code not in (CertificateRefused.code, NotFound.code):
             raise
+        return None
+    return found if found.certificate_id == client_id(ca_certificate) else None
+
+
+def _approved(client: Client, new: Authority) -> Replacement:
+    """Return the replacement that installed a CA. It is not enough that a thief has rotated to that CA."""
+    if found := find_replacement(client, new.organisation, new.certificate):
+        return found
     raise FolderError(
         f"the members have not approved the new CA of {new.organisation} yet: each of them runs "
         "`wattloom network approve-ca`"

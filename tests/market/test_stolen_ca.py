@@ -150,6 +150,7 @@ def test_a_market_bills_its_next_day_after_its_stolen_ca_is_replaced(network, tm
     approve = f"network approve-ca {valley} {request} --as south --fingerprint"
     assert "do not approve" in attempt(approve, "0" * 32).stderr
     assert "is replaced" in run(approve, fingerprint.upper())
+    assert "is replaced already" in run(approve, fingerprint)
     for ended in (thief, stolen_bank):
         with (
             gateway_client(network, network.nodes(), identity=ended, patience_s=60) as client,

@@ -45,6 +45,14 @@ def test_a_renewal_without_a_running_node_renews_the_gateway_and_keeps_the_admin
     assert load_pem(network.admin_path("a") / "client.pem") == before
 
 
+def test_a_renewal_says_how_to_name_a_ca_key_that_is_kept_offline(tmp_path):
+    network = founded(tmp_path, days_ago=340)
+    (network.organisation_path("a") / "ca.key").unlink()
+    shown = run("renew", network.path)
+    assert (shown.exit_code, shown.stdout) == (2, "renewed the TLS certificate of a-1\n")
+    assert "name its folder with --authority" in shown.stderr
+
+
 def test_after_ten_years_the_tls_root_is_renewed_and_the_ca_must_be_replaced(tmp_path):
     network = founded(tmp_path, days_ago=3_640)
     assert any(
