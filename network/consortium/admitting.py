@@ -15,6 +15,7 @@ from chaincode.governance.messages import (
     Proposal,
     ProposalNumber,
     Propose,
+    RemoveOrganisation,
     SetObservers,
     Status,
     Validators,
@@ -76,12 +77,14 @@ def admit(network: NetworkFolder, application: Application, voter: str, *, tell:
     """Vote to admit the newcomer and its node, and return whether it is a member now; safe to repeat.
 
     Only a member's gateway and TLS root are recorded in the folder, because clients will trust them.
+    Raises `JoiningRefused` if the members have voted the organisation out.
     """
     founder = application.signed.founder
     actions: list[Action] = [
         AddOrganisation(organisation=founder.organisation, ca_certificate=founder.ca_certificate)
     ]
     with administrator_client(network, voter) as client:
+        _require_not_removed(client, founder.organisation)
         observers = client.evaluate("governance:read_parameters", None, Parameters).observers
         if observers.admission is Admission.LISTED:
             actions.append(SetObservers(admission=Admission.LISTED, add=[application.address.node_id]))
@@ -113,6 +116,22 @@ def offer_seat(network: NetworkFolder, application: Application, voter: str, *, 
         if address.node == node.name:
             set_peer(network, address, add=True)
     return is_offered
+
+
+def _require_not_removed(client: Client, organisation: str) -> None:
+    """Refuse an organisation that was voted out, because its earlier admission would still seem to count."""
+    removal = None
+    for each in list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal):
+        action = each.action
+        if each.status is not Status.EXECUTED or not isinstance(action, AddOrganisation | RemoveOrganisation):
+            continue
+        if action.organisation == organisation:
+            removal = each.number if isinstance(action, RemoveOrganisation) else None
+    if removal is not None:
+        raise JoiningRefused(
+            f"{organisation} was removed by proposal {removal}: to readmit it, propose `add_organisation` "
+            "with the CA that it had, or let it apply under another name"
+        )
 
 
 def _support(client: Client, action: Action, application: Application, tell: Progress) -> bool:

@@ -113,6 +113,21 @@ def test_a_new_host_reaches_the_peers_the_gateways_and_the_next_invitation(valle
 
 
 @pytest.mark.long
+def test_the_old_application_of_a_removed_member_does_not_count_as_admitted(engine_program, valley):
+    north, east = map(valley.folder, FOUNDERS)
+    processes.start([*north.nodes(), *east.nodes()], ready_s=PATIENCE_S)
+    assert "hill is a member" in [valley.admit(name).stdout for name in FOUNDERS][-1]
+    removal = json.dumps({"type": "remove_organisation", "organisation": "hill"})
+    number = done("propose", east.path, "-", "--as", "east", stdin=removal).split()[1]
+    done("vote", east.path, number, "--as", "east")
+    wait_for(lambda: "remove_organisation" in done("proposals", north.path), "north has the proposal")
+    assert "is executed" in done("vote", north.path, number, "--as", "north")
+
+    assert_mistake(valley.admit("north"), f"hill was removed by proposal {number}")
+    assert len(load_pem(north.gateway_roots_path)) == 2
+
+
+@pytest.mark.long
 def test_a_newcomer_starts_from_a_snapshot_renews_its_certificates_and_becomes_a_validator(
     engine_program, valley, monkeypatch
 ):
