@@ -41,7 +41,7 @@ from market.tariffs.files import read_tariff
 from market.tariffs.sealed import digest_of, seal
 from market.units import NANO
 from network.client import AsyncClient
-from network.ledger_options import LedgerOptions
+from network.ledger_options import SETTINGS_FILE, LedgerOptions
 from wattloom.formats import read_stated
 from wattloom.terminal import AsJson, fail, require_folder, show_table, warn
 
@@ -318,13 +318,34 @@ def _kind_of_proof(file: Path) -> type[BillProof | SplitProof] | None:
 
 
 def audit_period(
-    folder: Statements,
+    folder: Annotated[
+        Path,
+        typer.Argument(
+            help="Folder with the statements of all homes for one period, such as statements; "
+            "or with --period the folder of a market, such as town."
+        ),
+    ],
     ledger: LedgerOptions,
+    period: Annotated[
+        str | None,
+        typer.Option(
+            help="Month or day of a market's daily bills, such as 2026-03 or 2026-03-01. The market's "
+            "folder then takes the place of --town, and its auditor signs unless you give --as. Default: "
+            "the period of the statements in the folder."
+        ),
+    ] = None,
 ) -> None:
     """Recompute a period's sums and all its bills (auditor).
 
     The exit code is 1 if anything is wrong.
     """
+    if period is not None:
+        from market.commands.bill.market_audit import audit_market  # loads the market's databases
+
+        audit_market(folder, period, ledger)
+        return
+    if (folder / SETTINGS_FILE).is_file() and (folder / "tariffs").is_dir():
+        fail(f"{folder}: is a market, so name a month or a day, such as --period 2026-03")
     statements = _read_statements(folder)
     _show(ledger.run(lambda client: audit(client, statements)))
 

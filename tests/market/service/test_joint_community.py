@@ -19,6 +19,7 @@ from market.households.household import Household
 from market.portal.people.accounts import Role
 from market.service.views import keeping_views
 from market.town.proofs import prove_bills
+from network.ledger_options import LedgerOptions
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service import joint_homes
 from tests.market.service.town import FIRST, morning_after, start_s
@@ -208,6 +209,26 @@ def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover
     *others, last = statements_of(east)
     more = Int64Array(wh + 1_000 * (hour == 13) for hour, wh in enumerate(last.metered_wh))
     assert "is wrong by 1000 Wh" in audited(east, [*others, replace(last, metered_wh=more)])[0].wrong[-1]
+
+
+def test_an_auditor_checks_a_markets_own_records_and_finds_a_rest_that_they_do_not_show(valley):
+    def audited(*options):
+        with patch.object(LedgerOptions, "_simulation", lambda _: east.settings.ledger.gateways):
+            return CliRunner().invoke(app, ["bill", "audit", str(east.town.path), *options])
+
+    share_first_day(valley)
+    morning(valley, SECOND)
+    east = valley.east
+    right = audited("--period", "2024-06")
+    assert (right.exit_code, right.stdout) == (0, f"{FIRST}: 4 of 4 bills are right\n")
+    assert "not audited" in right.stderr
+    last = statements_of(east)[-1]
+    more = Int64Array(wh + 1_000 * (hour == 13) for hour, wh in enumerate(last.metered_wh))
+    east.records.put_statements([replace(last, metered_wh=more)])
+    wrong = audited("--period", str(FIRST))
+    assert (wrong.exit_code, "is wrong by 1000 Wh" in wrong.stdout) == (1, True)
+    assert "such as --period" in audited().stderr
+    assert "has no daily bills in 2024-05" in audited("--period", "2024-05").stderr
 
 
 def test_a_silent_meter_delays_the_offer_until_it_is_estimated_and_the_journal_says_so(valley):
