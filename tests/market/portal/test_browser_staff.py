@@ -125,7 +125,7 @@ def test_an_administrator_signs_in_through_keycloak_and_makes_a_token(stack, chr
     page.locator("#password").fill("pw")  # it asks again, although it knows this browser
     press(page, "Sign In")
     page.get_by_label("Name").fill("crm")
-    page.get_by_label("Billing").check()
+    page.get_by_role("checkbox", name="Billing").check()
     press(page, "Make the token")
     assert page.inner_text("#secret").startswith("wattloom_")
 
