@@ -30,7 +30,7 @@ NOT_RUN = {
 FOLLOW_NEWEST_RULES = {"chaincode.api:Block", "chaincode.testing:MemoryLedger"}
 """Their default is the newest rules, as that of a new ledger."""
 
-NEW_NAMES = set()
+NEW_NAMES = {"identity.digests:replacement_statement"}
 """Python names that were made public on purpose since the last release."""
 
 
