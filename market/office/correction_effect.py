@@ -13,9 +13,11 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.home_month import HomeMonth
+from market.billing.invoicing.meter_shares import MeterShares
+from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import Month, bill_home, days_of
 from market.billing.invoicing.self_billing import self_billed, vat_status
-from market.billing.invoicing.shared_fees import FeeShares
+from market.billing.invoicing.shared_fees import FeeShares, member_days
 from market.endpoint import Endpoint
 from market.office.customers import customers_of
 from market.office.invoice_runs.months import MorePrices, Office, read_month
@@ -54,17 +56,23 @@ def correction_effect(
 ) -> CorrectionEffect:
     """Compute the corrected months before and after. May raise `BillingError` or `ClientError`."""
     customers, first, last = customers_of(town, records), min(plan.tariffs), days_of(max(plan.tariffs))[-1]
+    weights = read_weights(town.invoices)
+    split = {month: set(weights_in(weights, month)) for month in plan.tariffs}
     homes = sorted(
         each.home
         for each in records.households()
-        if (each.since or first) <= last and (each.until or last) >= first
+        if (each.since or first) <= last
+        and (each.until or last) >= first
+        and not all(each.home in meters for meters in split.values())
     )
     most = MOST_DAILY_MONTHS if town.mode.has_daily_bills else MOST_SPLIT_MONTHS
     sample = set(homes[:: -(-len(homes) * len(plan.tariffs) // most) or 1])
     before, after = Counter[str](), Counter[str]()
     for first, tariff in plan.tariffs.items():
         if town.mode.has_daily_bills:
-            billed = asyncio.run(_read_billed(town, records, ledger(), first, sample, now_s=now_s))
+            billed = asyncio.run(
+                _read_billed(town, records, ledger(), first, sample | split[first], now_s=now_s)
+            )
             earlier = read_corrections(town.path)
             months = [with_corrections(billed, each) for each in (earlier, [*earlier, plan.correction])]
         else:
@@ -116,14 +124,21 @@ def _priced(
 
 
 def _totals(month: Month, customers: Customers, homes: Collection[str]) -> Mapping[str, int]:
-    """Return the total of each home whose month is complete."""
+    """Return the total of each home whose month is complete, with its shares of other meters."""
     periods, totals = defaultdict[str, list[BilledPeriod]](list), {}
     for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
         periods[each.statement.home].append(each)
-    shares = FeeShares.of(month, customers.homes, {})
-    for home in customers.homes.keys() & homes:
+    shares, meters = FeeShares.of(month, customers.homes, {}), MeterShares()
+    days = member_days(month, customers.homes, {}) if month.other_meters else {}
+    for meter in sorted(month.other_meters):
+        meters.split(
+            month, meter, bill_home(month, meter, customers.homes.get(meter), periods[meter], None), days
+        )
+    for home in (customers.homes.keys() & homes) - month.other_meters.keys():
         customer = vat_status(customers.homes[home], month.first, None)
         found = bill_home(month, home, customer, periods[home], None)
+        if isinstance(found, HomeMonth):
+            found = meters.added_to(home, found)
         if isinstance(found, HomeMonth):
             found = self_billed(shares.added_to(home, found), customer, customers.utility, month.first)
         if isinstance(found, HomeMonth):

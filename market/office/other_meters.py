@@ -1,6 +1,6 @@
 """Enter who pays for a common meter, such as that of the stairs, or for a member's further meter."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import date
 from decimal import Decimal
 from typing import Final
@@ -13,6 +13,7 @@ from market.billing.invoicing.meter_weights import (
     add_weights,
     read_weights,
     weights_in,
+    with_next_tenants,
 )
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import writing
@@ -66,7 +67,9 @@ def save_weights(
         if problems:
             raise BadCells(problems)
         new = MeterWeights(meter=meter.home, since=since, weights=weights, entered_on=today)
-        _require_no_chain(new, read_weights(town.invoices))
+        entries = read_weights(town.invoices)
+        _require_no_chain(new, entries)
+        _require_no_ignored_zero(new, entries, records.households(), cells)
         _store(town, records, new, by)
 
 
@@ -139,6 +142,21 @@ def _require_no_chain(new: MeterWeights, entries: list[MeterWeights]) -> None:
             raise BadCells(
                 [CellProblem("this meter's member pays for another meter; remove that weight first", "since")]
             )
+
+
+def _require_no_ignored_zero(
+    new: MeterWeights, entries: list[MeterWeights], homes: Sequence[Household], cells: Cells
+) -> None:
+    """Refuse to set a tenant's weight to zero, or to clear it, if the previous tenant's would replace it."""
+    so_far = with_next_tenants(weights_in(entries, date.max).get(new.meter, {}), homes)
+    for home in sorted(with_next_tenants(new.weights, homes).keys() - new.weights.keys()):
+        text = cells.get(weight_cell(home))
+        if text is not None and (text.strip() or home in so_far):
+            problem = CellProblem(
+                "this member would take over the previous tenant's weight; remove that weight too",
+                weight_cell(home),
+            )
+            raise BadCells([problem])
 
 
 def _store(town: Town, records: Records, new: MeterWeights, by: ChangeAuthor) -> None:

@@ -49,6 +49,20 @@ def save() -> ResponseReturnValue:
     return redirect(url_for(".show", saved=1), 303)
 
 
+@bp.app_template_global()
+def other_meters_of(home: str) -> list[str]:
+    """Return the IDs of the common and further meters for which a home has a weight."""
+    portal = the_portal()
+    if not portal.town.mode.has_other_meters:
+        return []
+    homes, split = portal.records.households(), weights_in(read_weights(portal.town.invoices), date.max)
+    return sorted(
+        each.meter
+        for each in homes
+        if each.home in split and each.until is None and home in with_next_tenants(split[each.home], homes)
+    )
+
+
 def _page() -> OtherMetersPage:
     if not the_portal().town.mode.has_other_meters:
         abort(404)

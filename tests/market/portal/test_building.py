@@ -21,12 +21,15 @@ from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.ranges import UnknownNumber, find_numbers
 from market.office.bookkeeping import export_month
+from market.office.correction_effect import correction_effect
 from market.office.home_table import read_home_table
 from market.office.importing import import_homes
 from market.office.invoice_runs.months import Office
 from market.office.invoice_runs.run import write_run
+from market.office.price_corrections import plan_correction
 from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
+from market.tariffs.price_lines import INSIDE
 from market.town.readings.inbox import take_inbox
 from market.town.records.change_log import ChangeSubject
 from tests.market.billing.papers import lacking, read_pdf
@@ -140,14 +143,32 @@ def test_members_pay_for_their_further_meters_and_for_a_common_meter_by_weights(
     assert (asked(run), balances) == ({ANN: 75 - 172, BOB: 225 - 128}, [0, 0])
 
 
+def test_the_preview_of_a_corrected_price_has_the_members_shares_of_other_meters(town, portal, staff):
+    weigh(staff, **{ANN: "1", BOB: "3"})
+    write(town, DAYS)
+    cells = {"price": f"{INSIDE.cell}:", "value": "10", "first": str(DAYS[0]), "last": ""}
+    plan = plan_correction(town, portal.records, cells, TODAY)
+    with with_ledger(portal) as running:
+        effect = correction_effect(town, portal.records, plan, running.ledger, start_s(TODAY))
+    # Ann, her garage and the stairs use 12, 6 and 6 kWh of Bob's 24, and each kWh costs 10 cents less.
+    assert {each.home: each.after_cents - each.before_cents for each in effect.changed} == {
+        ANN: -120 - 60 - 15,
+        BOB: 240 - 45,
+    }
+    assert (effect.computed, effect.homes) == (2, 2)
+
+
 def test_the_next_tenant_takes_a_weight_over_and_needs_no_ledger_name(town, staff, monkeypatch):
     monkeypatch.setitem(vars(town), "settings", replace(town.settings, language="de"))
     weigh(staff, **{ANN: "1", BOB: "1"})
     page = staff.get(f"/office/homes/{BOB}/move")
     assert "pseudonym" not in page.text
+    assert "earnings of these meters: G, S." in staff.get(f"/office/homes/{ANN}/move").text
     move = {"last_day": str(DAYS[0]), "moves_in": "1", "save": "1"}
     assert staff.post(f"/office/homes/{BOB}/move", data=move).status_code == 200
     assert '<option value="de" selected>' in staff.get("/office/homes/home0005").text
+    for nothing in ("", "0"):
+        assert faults(weigh(staff, **{ANN: "1", BOB: "1", "home0005": nothing})) == ["weight-home0005"]
     file = town.path / "customers.yaml"
     file.write_text(f"{file.read_text()}homes:\n  home0005: {{name: Carl}}\n")
     write(town, DAYS)
