@@ -29,6 +29,7 @@ NOT_MET = {
     "SERVICES_FULL": "needs a thousand homes, or many programmes or events, tests/chaincode/services",
     "SESSION_DROPPED": "needs a session that is five weeks old, tests/chaincode/transactive",
     "KEPT_OUT": "needs three sessions with missed deadlines, tests/chaincode/transactive",
+    "CANNOT_ENTER": "needs a period under a charter, tests/chaincode/transactive",
     "BUSY": "the client waits and sends again, tests/network/gateway",
     "LEDGER_BEHIND": "needs a network that has stood still, tests/network/consortium/test_standstill.py",
     "MEMBER_BUSY": "the client waits and sends again, tests/network/gateway",
@@ -78,6 +79,8 @@ NOT_CALLED = {
     "metering:match_rests": "as the one above",
     "metering:drop_offer": "runs four months after a day, tests/chaincode/metering",
     "services:expire": "runs two weeks after an event, tests/chaincode/services",
+    "transactive:enter_joint": "needs a day under a charter, tests/market/service/test_joint_month.py",
+    "transactive:read_joint": "as the one above",
     "transactive:drop_session": "runs five weeks after delivery, tests/chaincode/transactive",
     "transactive:forget": "runs a day after a void session, tests/chaincode/transactive",
 }

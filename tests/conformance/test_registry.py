@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Page
 from chaincode.governance.messages import AddManufacturer, AddOrganisation, Propose
+from chaincode.registry.change_logs import LogHead, PageOfLogHeads, RecordedLogHead
 from chaincode.registry.records import (
     Announced,
     Binding,
@@ -240,3 +241,11 @@ def test_a_markets_registrar_manages_a_party_of_the_root_once_that_is_delegated(
         assert desk.refusal("registry:replace_client", binding).code == "FORBIDDEN"
         office.submit("registry:delegate_parties", delegated)
         desk.submit("registry:replace_client", binding)
+
+
+def test_an_auditor_reads_the_head_of_a_change_log_that_a_registrar_has_recorded(town):
+    registrar, head = town.member("office", "registrar"), LogHead(number=7, digest="a" * 64, entry_s=1)
+    recorded = registrar.submit("registry:record_log_head", head, RecordedLogHead).result
+    asked = PageOfLogHeads(organisation=registrar.party_id.partition(".")[0])
+    found = town.member("audit", "auditor").query("registry:list_log_heads", asked, Page[RecordedLogHead])
+    assert (found.items, recorded.head) == ([recorded], head)

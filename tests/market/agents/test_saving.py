@@ -12,7 +12,7 @@ from market.households.readings import Reading, Source
 
 ANN = Household(home="ann", meter="AT1", battery=HomeBattery(capacity_kwh=5, power_kw=5, efficiency=1))
 CENT = 10**7
-STORED = Reading(net_wh=[0, -1_000], load_wh=[0, 1_000], sun_wh=[2_000, 0])
+STORED = Reading(net_wh=[0, -1_000], load_wh=[0, 1_000], sun_wh=[2_000, 0], stored_wh=[0, 0])
 IDLE = replace(STORED, net_wh=[-2_000, 1_000])
 
 
@@ -25,7 +25,9 @@ def steering_cents(*, lived, alone):
 
 
 def with_car(*taken_wh):
-    return Reading(net_wh=[*taken_wh], load_wh=[*taken_wh], sun_wh=[0, 0], steered_wh=[*taken_wh])
+    return Reading(
+        net_wh=[*taken_wh], load_wh=[*taken_wh], sun_wh=[0, 0], steered_wh=[*taken_wh], stored_wh=[0, 0]
+    )
 
 
 def test_a_battery_that_stores_for_neighbours_costs_its_home_the_wear():
@@ -39,7 +41,12 @@ def test_energy_is_priced_at_the_tariff_in_both_cases():
 
 @pytest.mark.parametrize(
     ("lived", "alone"),
-    [(IDLE, None), (None, STORED), (replace(IDLE, quality=[Quality.MISSING, Quality.ESTIMATED]), STORED)],
+    [
+        (IDLE, None),
+        (None, STORED),
+        (replace(IDLE, stored_wh=[]), STORED),
+        (replace(IDLE, quality=[Quality.MISSING, Quality.ESTIMATED]), STORED),
+    ],
 )
 def test_nothing_is_estimated_without_both_whole_days(lived, alone):
     assert steering_cents(lived=lived, alone=alone) == 0

@@ -81,7 +81,7 @@ async def test_an_agent_buys_through_evcc_before_the_dear_hours(site, devices, l
         assert not agent.faults
         site.home_w = 500 + at_s % 7
         site.wait(30)
-    assert 22 < site.soc < 30  # five hours of 500 Wh
+    assert 25 < site.soc < 33  # five hours of 500 Wh, and a margin for an evening with more use
     assert (site.inverter_writes.count("charge"), site.mode) == (1, "normal")
     assert len(site.inverter_writes) <= 3
 

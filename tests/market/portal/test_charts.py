@@ -141,6 +141,7 @@ def test_a_family_sees_the_sums_of_a_day_only_if_they_hide_each_home(
     lines = browser.get(f"/money/day/{day}.json").json["lines"]
     own_wh = [0, *(line["energy_wh"] for line in lines if line["way"] == "shared")]
     sums |= {"given_wh": -min(own_wh), "received_wh": max(own_wh)}
+    sums |= {"to_other_utilities_wh": 0, "from_other_utilities_wh": 0}
     assert (found["days"], found["withheld"]) == (([sums], []) if is_shown else ([], [day]))
     assert ("Shared among 3 homes" in page, 'id="withheld"' in page) == (is_shown, not is_shown)
 

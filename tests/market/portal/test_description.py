@@ -28,6 +28,8 @@ def test_figures_are_as_described(sign_in, portal):
             continue
         if "{number}" in path:  # this market has no invoice
             continue
+        if path == "/office/other-meters.json":  # only a building's community has this page
+            continue
         asked = staff if path.startswith(("/homes", "/console", "/office")) else home
         answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}", name="home0001"))
         assert answer.status_code == 200, path
