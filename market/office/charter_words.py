@@ -27,11 +27,11 @@ RECENT_DAYS: Final = 7
 class Gettext(Protocol):
     """Translates a sentence, and fills in its values."""
 
-    def __call__(self, sentence: str, /, **values: object) -> str:
+    def __call__(self, sentence: str, **values: object) -> str:
         """Return the sentence in the reader's language."""
 
 
-def in_english(sentence: str, /, **values: object) -> str:
+def in_english(sentence: str, **values: object) -> str:
     """Fill in a sentence's values without translating it."""
     return sentence % values
 

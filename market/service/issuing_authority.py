@@ -55,6 +55,8 @@ from wattloom import DAY_S
 OLD_FILES: Final = ("*.der", f"{PENDING}*.pem", PAIRING)
 """Files in a member's folder that belong to its old keys: browsers' certificates, and unfinished work."""
 
+LOOKS, NEXT_BLOCK_S = 10, 0.5
+
 
 class NewKeys(StrEnum):
     """The result of giving one member new keys."""
@@ -129,7 +131,11 @@ async def _open_root(town: Town, endpoint: Endpoint, root: Authority) -> KeyRene
     try:
         if (rules := (await renewal.registrar.describe()).rules_version) < MARKET_CAS_LIMITED:
             raise RenewalRefused(f"the network runs rules {rules}; vote for rules {MARKET_CAS_LIMITED} first")
-        if not await renewal.follow_authority():
+        for _ in range(LOOKS):
+            if await renewal.follow_authority():
+                break
+            await asyncio.sleep(NEXT_BLOCK_S)  # a new CA can be proven only once another block has followed
+        else:
             raise RenewalRefused("--authority: the organisation has handed over to another CA; name that one")
     except BaseException:
         await renewal.aclose()

@@ -19,6 +19,8 @@ TEXTS: Final = {
     "manufacturer": "acme",
     "node": "north-1",
     "debtor": "south",
+    "currency": "EUR",
+    "time_zone": "Europe/Vienna",
     "address": "127.0.0.1:7490",
 }
 """Example values for the string fields with these names."""
@@ -65,6 +67,8 @@ def value_of(name: str, kind: inspect.Type, *, at_s: int) -> Any:  # noqa: ANN40
         case inspect.ListType(item_type=item, min_length=low):
             first = value_of(name, item, at_s=at_s)
             other = "north.bob" if first == "north.ann" else first
+            if isinstance(first, dict) and "organisation" in first:
+                other = first | {"organisation": "south"}
             return [first, *[other] * ((low or 1) - 1)]
         case inspect.DictType(key_type=key, value_type=value):
             return {value_of(name, key, at_s=at_s): value_of(name, value, at_s=at_s)}

@@ -60,6 +60,8 @@ def breaks(old: Facts, new: Facts) -> Iterator[str]:
 
 
 def _changes(old: set[str], new: set[str]) -> Iterator[str]:
+    if "takes str" in new:  # on a command line, a number is a text too
+        old = old - {"takes int"}
     yield from (f"lost `{fact}`" for fact in sorted(old - new) if not _is_demand(fact))
     was_any = not any(fact.startswith("gives ") for fact in old)  # no type was stated, or only null was seen
     for fact in sorted(new - old):

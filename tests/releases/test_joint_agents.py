@@ -8,8 +8,8 @@ import pytest
 
 from market.service.duties import masked_session
 from tests.market.service.duties.joint_markets import joint_markets, noon
+from tests.market.service.duties.own_agents import move_home
 from tests.market.service.duties.support import NAMES, NOON_S
-from tests.market.service.duties.test_masked_session import move_home
 from tests.market.service.town import FIRST, start_s
 from tests.releases.installations import Installation, SharedClock
 

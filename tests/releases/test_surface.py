@@ -142,6 +142,8 @@ def test_lists_are_read_as_they_were_written(tmp_path):
     [
         ({"default 1"}, {"default 1", "repeats"}, None),
         ({"default 1"}, {"default 2"}, "lost `default 1`"),
+        ({"takes int"}, {"takes str"}, None),
+        ({"takes str"}, {"takes int"}, "lost `takes str`"),
         ({"needs a"}, set(), None),
         (set(), {"needs a"}, "now `needs a`"),
         ({"gives integer"}, {"gives integer", "gives null"}, "now `gives null`"),

@@ -21,8 +21,8 @@ from market.service.run import run
 from market.service.views import keeping_views
 from market.transactive.participant import Participant, Standing
 from tests.market.service.duties.joint_markets import CHARTER, joint_markets, noon, session_of
+from tests.market.service.duties.own_agents import move_home, plan_at_home
 from tests.market.service.duties.support import NAMES, NOON_S
-from tests.market.service.duties.test_masked_session import move_home, plan_at_home
 from tests.market.service.town import FIRST, start_s
 from tests.market.service.two_markets import signed_in
 

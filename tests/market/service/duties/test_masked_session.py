@@ -10,20 +10,15 @@ from datetime import timedelta
 import numpy as np
 import pytest
 
-from benchmarks.masked_session import Kept
-from chaincode.registry.records import AgentKey, ClientId
-from identity.credentials import AgentIdentity, SigningKey
+from chaincode.registry.records import ClientId
 from identity.tls import TlsIdentity
-from market.agents.home_problem import build_home_problem
 from market.homes.checks import SolveFailed
-from market.homes.community_solver import CommunitySolver
 from market.homes.flows import FlowSolver
-from market.households.devices import DeviceState, Outlook
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.portal.console import market_day
 from market.service.duties import masked_session, sessions
-from market.service.duties.opening import prepare, usual_mandate
+from market.service.duties.opening import prepare
 from market.service.health.checks import town_checks
 from market.service.health.files import check_home_keys
 from market.service.hosting import SilentHouses
@@ -32,12 +27,13 @@ from market.service.run import run
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from market.transactive import masking
-from market.transactive.participant import Participant, Standing
-from market.transactive.waiting import await_session, read_masked
+from market.transactive.participant import Standing
+from market.transactive.waiting import read_masked
 from network.client import Client
 from tests.market.replay.days import settled_by
+from tests.market.service.duties.own_agents import move_home, plan_at_home
 from tests.market.service.duties.support import NAMES, NOON_S, changed, energy_wh
-from tests.market.service.town import FIRST, OPENS, ZONE, make_town, start_s
+from tests.market.service.town import FIRST, OPENS, make_town, start_s
 from tests.market.transactive.wiretap import relay
 from wattloom import DAY_S
 
@@ -72,31 +68,6 @@ async def overheard(tmp_path, monkeypatch, settlement="metered", *, in_circles=T
         finally:
             await market.close()
             records.close()
-
-
-async def move_home(market, name):
-    """Give a home an agent with a key of its own; return a client under that key."""
-    key = SigningKey.generate()
-    mandate = usual_mandate(market.records.household(name), market.tariff, now_s=NOON_S)
-    own = AgentKey(public_key=key.public_key.spki, mandate=mandate, until_s=NOON_S + 9 * DAY_S)
-    await market.member(name).submit("registry:authorise_agent", own)
-    identity = AgentIdentity(key, market.town.party(name))
-    market.records.change_household(name, own_agent=identity.client_id)
-    return market.utility.acting_as(identity)
-
-
-async def plan_at_home(market, name, client, day=FIRST):
-    slots, party_id, (load_wh, sun_wh) = market.slots_of(day), market.town.party(name), energy_wh(name)
-    session_id = await await_session(client, party_id, slots.start)
-    home = build_home_problem(
-        Household(home=name, meter=name),
-        market.tariffs(slots)[0],
-        Outlook(slots, ZONE, None),
-        load_kwh=load_wh / 1_000,
-        sun_kwh=sun_wh / 1_000,
-        state=DeviceState(),
-    )
-    return await Participant(client, party_id, Kept()).run(session_id, CommunitySolver.of([home]))
 
 
 async def noon(market, clients, day=FIRST):
