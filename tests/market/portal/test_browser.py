@@ -13,7 +13,10 @@ def test_on_a_phone_today_follows_the_market_and_a_finger_reads_its_curves(chrom
     page = open_page(chromium, address, **PHONE)
     assert page.evaluate("document.documentElement.scrollWidth") == 390
     page.locator(".chart").first.tap()
-    assert "Home" in page.locator(".reading").first.text_content()
+    assert "Price" in page.locator(".reading").first.text_content()
+    sun_and_use = page.locator("section", has=page.get_by_role("heading", name="Sun and use"))
+    sun_and_use.locator(".chart").tap()
+    assert "Home" in sun_and_use.locator(".reading").text_content()
     with page.expect_response("**/today") as renewed:
         news.set()
     assert renewed.value.request.header_value("Cache-Control") == "no-cache"
