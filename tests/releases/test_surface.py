@@ -27,6 +27,9 @@ NOT_RUN = {
 }
 """Commands that print JSON and are in no scenario."""
 
+EMPTY_LISTS = {"wattloom market replay --json $.losers[]: is gone"}
+"""Lists that are still printed, but whose items the scenario does not produce: here no home loses."""
+
 FOLLOW_NEWEST_RULES = {"chaincode.api:Block", "chaincode.testing:MemoryLedger"}
 """Their default is the newest rules, as that of a new ledger."""
 
@@ -74,7 +77,7 @@ def exceptions(release):
 
 def require_promise(release, name):
     known = {line for group in exceptions(release) for line in group.get(name, ())}
-    found = found_breaks(release, name)
+    found = found_breaks(release, name) - EMPTY_LISTS
     assert not found - known, "\n".join([f"programs of {release.name} would fail:", *sorted(found - known)])
     assert not known - found, "\n".join(["take these out of exceptions.yaml:", *sorted(known - found)])
 

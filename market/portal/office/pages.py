@@ -136,5 +136,7 @@ def _explain(error: ConsoleError) -> ResponseReturnValue:
 
 
 @bp.errorhandler(RequestEntityTooLarge)
-def _too_large(_error: RequestEntityTooLarge) -> ResponseReturnValue:
+def _too_large(error: RequestEntityTooLarge) -> ResponseReturnValue:
+    if g.get("account") is None:  # the console's page, with its menu, is only for those who have signed in
+        return error
     return _explain(too_large())

@@ -341,11 +341,12 @@ def test_an_auditor_checks_and_exports_and_no_route_lets_it_change_anything(cons
                 allowed.add(path)
             else:
                 answer = auditor.open(path, method=method, data=form)
-                is_for_agents = path.startswith("/agent/") and answer.status_code in (
+                # Agents sign their requests and programs send a token, so a session counts for nothing there.
+                is_for_programs = path.startswith(("/agent/", "/api/v1/")) and answer.status_code in (
                     400,
                     401,
-                )  # by signature alone
-                assert answer.status_code == 403 or is_for_agents, path
+                )
+                assert answer.status_code == 403 or is_for_programs, path
     assert allowed == OWN_ACCOUNT
     assert stored(console.portal) == before
 
