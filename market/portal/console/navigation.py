@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from flask import request
+from flask import g, request
 
 from market.portal.context import the_portal
 from market.portal.language import gettext
@@ -82,7 +82,8 @@ def _sections() -> dict[str, list[Entry]]:
 
 
 def _is_allowed(endpoint: str) -> bool:
-    return not endpoint.startswith("office.") or may_open(endpoint)
+    # No account is known on the page that tells of an outage of the accounts' database.
+    return not endpoint.startswith("office.") or (g.get("account") is not None and may_open(endpoint))
 
 
 def console_navigation() -> Navigation:
