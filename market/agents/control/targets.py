@@ -31,6 +31,13 @@ from market.units import WH_PER_KWH
 ERRORS: Final = np.array([-0.5, 0.0, 0.5])
 """Relative errors of the net load in three scenarios. Levels at neighbours' prices are for their mean."""
 
+LIMIT_ERROR: Final = 0.15
+"""The largest relative error of the net load for which a battery buys energy to stay in its envelope.
+
+An envelope is shared out for the forecast. On a much darker day only a full battery could keep it, and to
+prepare for such a day every night would cost the family more than its battery saves.
+"""
+
 BELOW_EXPORT_LIMIT_W: Final = 200.0
 """Distance that a battery keeps from the export limit. At the limit, no sensor shows what is curtailed."""
 
@@ -200,8 +207,10 @@ def targets_of(
         free = Habit(np.full(len(starts), np.inf), *np.zeros((2, len(starts))))
         below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
 
-        def horizon(scenarios_kwh: FloatArray) -> Horizon:
-            least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], scenarios_kwh)
+        def horizon(errors_kwh: FloatArray, *, limit_error: float) -> Horizon:
+            scenarios_kwh, largest_kwh = need_kwh[rows] + errors_kwh, limit_error * np.abs(net_kwh[rows])
+            limited_kwh = need_kwh[rows] + np.clip(errors_kwh, -largest_kwh, largest_kwh)
+            least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], limited_kwh)
             return Horizon(
                 need_kwh=scenarios_kwh,
                 least_kwh=least_kwh,
@@ -216,11 +225,12 @@ def targets_of(
             )
 
         own_sun_kwh = np.maximum(-net_kwh, 0.0) if sun_kwh is None else sun_kwh
+        days_kwh = possible_days_kwh(net_kwh[rows], own_sun_kwh[rows])
         found = levels_of(
             list(batteries.values()),
             [prices[row] for row in rows],
-            horizon(need_kwh[rows] + ERRORS[:, None, None] * np.abs(net_kwh[rows])),
-            horizon((need_kwh - net_kwh)[rows] + possible_days_kwh(net_kwh[rows], own_sun_kwh[rows])),
+            horizon(ERRORS[:, None, None] * np.abs(net_kwh[rows]), limit_error=ERRORS.max()),
+            horizon(days_kwh - net_kwh[rows], limit_error=LIMIT_ERROR),
             slot_h=slot_h,
         )
         levels = dict(zip(rows, found, strict=True))

@@ -295,6 +295,8 @@ def check_money(town):
 def check_limit(meters):
     flows_wh = [sum(meters[home][day][hour] for home in HOMES) for day in range(1, 7) for hour in range(24)]
     assert max(flows_wh) <= LIMIT_W + 10  # the homes use 6.5 kW each evening
+    # The sun fills the battery every day, so the limit is no reason to buy at night.
+    assert max(meters[HOSTED][2][:7]) <= 0
 
 
 @pytest.mark.long
