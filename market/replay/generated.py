@@ -53,7 +53,8 @@ def write_generated(
     """Write a CSV file of synthetic homes' load and PV from the day `first` on, at a fixed UTC+2.
 
     Use and sun are those of `market.communities.synthetic`: late spring, a home uses about 18 kWh a day.
-    If `is_lopsided`, the first half of the homes have larger roofs, and the others have no panels.
+    If `is_lopsided`, the first half of the homes have larger roofs, and the others have no panels. Nor has
+    the second home, so that somebody in the first half owes money.
     """
     community = synthetic_community(homes=homes, slots=days * 86_400 // slot_s, slot_s=slot_s)
     midnight = datetime.combine(first, time())
@@ -61,7 +62,8 @@ def write_generated(
         rows = csv.writer(out, lineterminator="\n")
         rows.writerow(("slot_start", "home_id", "load_kwh", "pv_kwh"))
         for number, home in enumerate(community.homes):
-            roof = (LARGE_ROOF if number < homes // 2 else 0) if is_lopsided else 1
+            has_panels = number < homes // 2 and number != 1
+            roof = LARGE_ROOF * has_panels if is_lopsided else 1
             for slot, (load, sun) in enumerate(_energy(home)):
                 start = midnight + timedelta(seconds=slot * slot_s)
                 rows.writerow(

@@ -74,7 +74,8 @@ def open_utilities(
         if not is_lopsided:
             return homes[number :: len(tariffs)]
         by_sun, half = sorted(homes, key=lambda each: -each.pv_kwh.sum()), len(homes) // 2
-        return by_sun[half:] if number else by_sun[:half]
+        # A town's second customer pays by transfer, so it should be the one who has an invoice to pay.
+        return by_sun[half:] if number else [by_sun[0], *reversed(by_sun[1:half])]
 
     return [
         open_town(
