@@ -52,6 +52,7 @@ class Devices:
             battery_w=0.0,
             stored_wh=1_000.0,
             car_w=0.0,
+            car_is_plugged_in=True,
             heat_pump_w=0.0,
             indoor_c=21.0,
             outdoor_c=5.0,

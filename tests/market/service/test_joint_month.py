@@ -153,7 +153,15 @@ async def live(services, network, towns, days, *, down):
         meters[corrected]["north"] = [[max(wh, 0) for wh in sunny], *others]
         joint_homes.deliver(north, corrected, meters[corrected]["north"])
 
+    async def deliver_nothing(day):
+        for town in towns:
+            rows = meters[LAST][town.settings.organisation]
+            joint_homes.deliver(town, day, [[0] * len(row) for row in rows])
+
+    # Days without readings would be estimated and shared, and so add to the debt while the invoices wait.
+    waited = [LAST + timedelta(days=more) for more in range(1, (INVOICED - LAST).days)]
     steps = [(at_s(day, 24), partial(deliver, day)) for day in days]
+    steps += [(at_s(day, 24), partial(deliver_nothing, day)) for day in waited]
     steps += [
         (at_s(down, 24), partial(services.stop, east)),
         (at_s(down, 24 + 86), partial(services.start, east)),
