@@ -6,16 +6,19 @@ knowledge that no agent has. All are compared with the same days alone.
 
 import json
 import tempfile
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
+from unittest import mock
 
 import numpy as np
 import typer
 
 from benchmarks.savings import TownInMemory, figures
 from market.agents.agent import CachedForecast
+from market.agents.control import risk
 from market.agents.forecast.forecasts import ForecastProfile
 from market.agents.forecast.history import expected_of
 from market.agents.forecast.outlook import forecast_homes
@@ -74,6 +77,15 @@ class WiserTown(TownInMemory):
         measured = {each.home_id: (each.load_kwh, each.pv_kwh) for each in replayed.measured.homes}
         use, sun = np.array([measured[each.meter] for each in self.homes]).swapaxes(0, 1)
         self._true_kwh, self._again_s = (use if knows[0] else None, sun if knows[1] else None), again_s
+
+    def months(self, alone_as: TownInMemory | None = None) -> Iterator[tuple[date, TownResult]]:
+        """Replay the months. Agents allow for no error in what they know."""
+        use, sun = (
+            shares if true is None else np.ones_like(shares)
+            for shares, true in zip((risk.LOAD_SHARES, risk.SUN_SHARES), self._true_kwh, strict=True)
+        )
+        with mock.patch.multiple(risk, LOAD_SHARES=use, SUN_SHARES=sun):
+            yield from super().months(alone_as)
 
     def before_slot(self, day: date, start_s: int) -> None:
         """Hand the agents their knowledge, or a new joint plan."""

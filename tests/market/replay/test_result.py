@@ -97,14 +97,12 @@ def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, resale, 
 
 
 @pytest.mark.long
-def test_each_way_of_the_benchmark_keeps_a_different_share_of_the_saving(tmp_path, capsys):
+def test_agents_that_know_the_days_keep_more_of_the_saving(tmp_path, capsys):
     data, ways = write_days(tmp_path / "data", days=11), ["free", "planned-again", "known-both"]
     lost_saving.main(data, days=2, tariff=str(data / "tariff.yaml"), way=ways)
     lines = [json.loads(each) for each in capsys.readouterr().out.splitlines() if each.startswith("{")]
     free, again, known = (each["kept_percent"] for each in lines)
-    # On such regular days a perfect forecast need not gain, because batteries still allow for its errors.
-    assert again != free != known
-    assert all(90 < each <= 100 for each in (free, again, known))
+    assert again != free < known <= 100
 
 
 @pytest.mark.long
