@@ -45,6 +45,8 @@ def _require_token() -> None:
     portal, token = the_portal(), token_of(request.headers.get("Authorization", ""))
     if token is None or (account := portal.accounts.account(token.account)) is None:
         raise ApiError(HTTPStatus.UNAUTHORIZED, "Send a valid token, as in `Authorization: Bearer TOKEN`.")
+    if not account.is_local and portal.town.settings.sign_on is None:  # its sessions have ended too
+        raise ApiError(HTTPStatus.UNAUTHORIZED, "Single sign-on is off. Use the token of a local account.")
     if not portal.api_requests.allows(token.token_id):
         raise ApiError(
             HTTPStatus.TOO_MANY_REQUESTS, f"Send at most {API_REQUESTS_PER_MINUTE} requests a minute."

@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 import pytest
 import requests
+from msgspec.structs import replace
 
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
@@ -166,3 +167,11 @@ def test_generated_requests_get_only_the_answers_that_the_description_promises(o
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "Tested: 9" in done.stdout
+
+
+def test_a_token_of_a_single_sign_on_account_ends_when_single_sign_on_is_turned_off(office):
+    api, accounts = caller(office, make_token(office.boss, "customers")), office.portal.accounts
+    assert (office.town.settings.sign_on, api("/customers").status_code) == (None, 200)
+    of_provider = replace(accounts.account("boss"), is_local=False)
+    with patch.object(type(accounts), "account", return_value=of_provider):
+        assert api("/customers").status_code == 401
