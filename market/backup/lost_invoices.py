@@ -13,7 +13,9 @@ from msgspec.structs import replace
 from identity import files
 from market.backup.archive import BackupError
 from market.billing.bank import sepa
+from market.billing.bank.account import balance_of
 from market.billing.bank.account_terms import ACCOUNTS
+from market.billing.bank.items import Receivables
 from market.billing.bank.waiting import WAITING, doubt_waiting, read_waiting
 from market.billing.invoicing import numbering
 from market.billing.invoicing.documents import read_issued
@@ -37,7 +39,8 @@ class Resumed(NamedTuple):
     The `unbanked` invoices exist, but no bank file is written for them. The payments of the `held` invoices
     wait until they are released. `earnings_cents` are earnings that were left in the homes' accounts, and
     that lost invoices may already have paid out. `unknown_homes` have invoices in the copy, but are missing
-    from the records.
+    from the records. `credits_cents` are the credits in the customers' accounts, by the accounts' homes,
+    which lost invoices may already have set off.
     """
 
     next_number: int
@@ -48,6 +51,7 @@ class Resumed(NamedTuple):
     held: range = range(0)
     earnings_cents: Mapping[str, int] = MappingProxyType({})
     unknown_homes: tuple[str, ...] = ()
+    credits_cents: Mapping[str, int] = MappingProxyType({})
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
@@ -111,6 +115,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     # Even if no invoice run was due, a clerk's charge or credit can go into a bank file on any morning.
     held = range(numbering.last_banked(folder) + 1, 0 if unbanked else known + 1)
     doubt_waiting(folder, also=set(held))
+    credits_cents = _credits_cents(folder) if lost else {}
     resumed = Gap(
         last_number=last_invoice if lost or unbanked else gap.last_number,
         lost_months=tuple(sorted({*gap.lost_months, *months})),
@@ -120,8 +125,27 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     doubt_unsent(folder, town.settings.mail.invoices_from if town.settings.mail else None)
     numbering.write_gap(folder, resumed)
     return Resumed(
-        last_invoice + 1, len(found), lost, months, unbanked, held, earnings_cents, tuple(sorted(unknown))
+        next_number=last_invoice + 1,
+        copied=len(found),
+        lost=lost,
+        lost_months=months,
+        unbanked=unbanked,
+        held=held,
+        earnings_cents=earnings_cents,
+        unknown_homes=tuple(sorted(unknown)),
+        credits_cents=credits_cents,
     )
+
+
+def _credits_cents(folder: Path) -> dict[str, int]:
+    """Return the credits that no bank file pays out, by the homes of each account."""
+    books = Receivables(folder)
+    credits_cents: dict[str, int] = {}
+    for balance in (balance_of(books, account) for account in sorted(books.cases)):
+        if balance.refund_cents:
+            homes = " and ".join(balance.homes)
+            credits_cents[homes] = credits_cents.get(homes, 0) + balance.refund_cents
+    return credits_cents
 
 
 def _earnings_cents(folder: Path, copied: list[IssuedInvoice]) -> dict[str, int]:

@@ -446,6 +446,11 @@ def _resumed(resumed: "Resumed") -> Iterator[str]:
             "no later invoice pays these earnings, because a lost one may have; if it has not, write a "
             f"credit without VAT: {_all(earnings)}"
         )
+    if in_credit := [f"{homes} {money(cents)}" for homes, cents in resumed.credits_cents.items()]:
+        yield (
+            "these accounts still show a credit, although a lost invoice may have set it off; if one has, "
+            f"write a charge without VAT before the next invoice run: {_all(in_credit)}"
+        )
     if unbanked := resumed.unbanked:
         yield (
             f"the invoices {unbanked[0]} to {unbanked[-1]} get no bank file, because the old machine may "

@@ -26,10 +26,11 @@ from wattloom import DAY_S
 pytestmark = pytest.mark.long
 
 JUNE, JUNE_S = date(2025, 6, 1), INSTALLED_S + 42 * DAY_S
+WITHOUT_IBAN = MEMBERS.replace("DE02120300000000202051", "")
 
 
-def january(path, members=MEMBERS, days=31):
-    town = make_community(path, changes=MONTHLY)
+def january(path, members=MEMBERS, days=31, changes=()):
+    town = make_community(path, changes=[*MONTHLY, *changes])
     import_members(town, members)
     import_values(town, community(date(2025, 1, 1), days, **FACTORS))
     return town
@@ -58,7 +59,7 @@ def test_a_copy_of_the_first_invoices_is_taken_and_its_new_homes_are_named(tmp_p
 
 
 def test_earnings_that_a_lost_invoice_may_have_paid_out_are_named_and_not_paid_again(tmp_path):
-    old = january(tmp_path / "old", MEMBERS.replace("DE02120300000000202051", ""))
+    old = january(tmp_path / "old", WITHOUT_IBAN, changes=[("set_off = true", "set_off = false")])
     sent = run(old).invoices
     [kept] = (each for each in read_issued(old.invoices) if each.customer.name == "Emil Bauer")
     import_members(old)  # with Emil's IBAN
@@ -69,6 +70,17 @@ def test_earnings_that_a_lost_invoice_may_have_paid_out_are_named_and_not_paid_a
     [april] = (each for each in run(new, now_s=JUNE_S).invoices if each.home == kept.home)
     assert april.due_cents == april.asked_cents < 0
     assert outcome.invoices.earnings_cents == {kept.home: kept.payment.credit_cents}
+
+
+def test_a_credit_that_a_lost_invoice_may_have_set_off_is_named(tmp_path):
+    old = january(tmp_path / "old", WITHOUT_IBAN)
+    sent = run(old).invoices
+    [credit] = (each for each in read_issued(old.invoices) if each.customer.name == "Emil Bauer")
+    file = back_up(old, tmp_path).file
+    _, outcome = restored(file, tmp_path / "new", on=date(2025, 4, 21), last_invoice=len(sent) + 5)
+    assert outcome.invoices.credits_cents == {credit.home: -credit.payment.due_cents}
+    [told] = (each for each in _resumed(outcome.invoices) if "may have set it off" in each)
+    assert f"{credit.home} {-credit.payment.due_cents / 100:.2f}" in told
 
 
 def test_a_metering_point_that_the_copy_bills_to_a_new_member_is_not_billed_to_the_old_one(tmp_path):
