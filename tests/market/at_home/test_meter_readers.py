@@ -81,9 +81,9 @@ def test_a_day_of_a_readers_own_messages_is_signed_to_the_watt_hour(tmp_path, mo
         # Tasmota also publishes single values on the same topic.
         eventually(lambda: send('{"Time":"2026-01-01T00:00:00","SML":{"Power_curr":5}}') or process._mistakes)
         assert "only Time, SML.Power_curr" in process._mistakes.pop()
-        arrivals = iter(times_s)
+        # Repetitions of that message may still arrive, so only accepted messages advance the clock.
         if settings.reader.time_field is None:
-            clock.time = lambda: next(arrivals)
+            clock.time = lambda: times_s[process._waiting.qsize()]
         send(*map(message, times_s, drawn, fed))
         eventually(lambda: process._waiting.qsize() == len(times_s))
         process.count()
