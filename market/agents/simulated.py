@@ -16,8 +16,9 @@ from typing import Final
 
 from market.agents.control.slot_energy import whole_wh
 from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.agents.simulated_house import Conditions, OneMassHouse, SimulatedHouse
 from market.homes.checks import FloatArray
-from market.households.devices import HEAT_PER_KWH, HOUSE_K_PER_KW, HOUSE_KWH_PER_K, DeviceState, Outlook
+from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
 from market.local_time import Ints
 from market.units import WH_PER_KWH
@@ -30,13 +31,17 @@ CAR_SPARE_WH: Final = 30_000
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Surroundings:
-    """The given conditions in T slots: a home's load and sun in Wh, and the weather if known; (T,)."""
+    """The given conditions in T slots: a home's load and sun in Wh, and the weather if known; (T,).
+
+    `sunshine` is the sun on the windows, from 0 to 1. Without it, the sun does not warm the house.
+    """
 
     starts: range
     zone: tzinfo
     load_wh: Sequence[int] | Ints
     sun_wh: Sequence[int] | Ints
     outdoor_c: Sequence[float] | FloatArray | None = None
+    sunshine: Sequence[float] | FloatArray | None = None
 
 
 class SimulatedDevices:
@@ -49,6 +54,7 @@ class SimulatedDevices:
     ----------
     floor_share : the level at which the inverter stops discharging in normal mode; None: the family's reserve
     heat_loss : the heat that the house loses, as a multiple of what plans assume
+    house : the rooms, with their own temperature; None: the house that plans assume, apart from `heat_loss`
 
     Attributes
     ----------
@@ -64,17 +70,19 @@ class SimulatedDevices:
         at_s: int,
         floor_share: float | None = None,
         heat_loss: float = 1.0,
+        house: SimulatedHouse | None = None,
     ) -> None:
         state = state or DeviceState()
         self.counted_s = self.counted_wh = 0
         self._home, self._around, self._at_s = household, around, at_s
         self._pump = None if around.outdoor_c is None else household.heat_pump
         self._points, self._meter_wh, self._car_spare_wh = NORMAL_MODE, 0.0, 0
-        self._floor_share, self._k_per_kw = floor_share, HOUSE_K_PER_KW / heat_loss
+        self._floor_share = floor_share
         capacity_wh = 0.0 if household.battery is None else household.battery.capacity_kwh * WH_PER_KWH
         self._stored_wh, self._car_wh = min(state.stored_wh, capacity_wh), float(state.car_wh)
         usual_c = 0.0 if self._pump is None else self._pump.low_c
-        self._indoor_c = usual_c if state.indoor_c is None else state.indoor_c
+        indoor_c = usual_c if state.indoor_c is None else state.indoor_c
+        self._house = house or OneMassHouse(indoor_c, heat_loss=heat_loss)
         self._begin_slot()
 
     def read(self, at_s: int) -> Telemetry:
@@ -97,7 +105,7 @@ class SimulatedDevices:
             car_w=car_w if has_car else None,
             car_is_plugged_in=self._is_plugged_in if has_car else None,
             heat_pump_w=None if self._pump is None else pump_w,
-            indoor_c=None if self._pump is None else self._indoor_c,
+            indoor_c=None if self._pump is None else self._house.measured_c(),
             outdoor_c=None if self._pump is None else self._reported_c,
         )
 
@@ -135,7 +143,9 @@ class SimulatedDevices:
         self._load_w = float(around.load_wh[place]) * 3600 / slot_s
         self._sun_w = float(around.sun_wh[place]) * 3600 / slot_s
         if around.outdoor_c is not None:  # a slot's mean is reported once it is over: nobody sees the future
-            self._outdoor_c, self._reported_c = (float(around.outdoor_c[at]) for at in (place, before))
+            self._reported_c = float(around.outdoor_c[before])
+            sunshine = 0.0 if around.sunshine is None else float(around.sunshine[place])
+            self._conditions = Conditions(float(around.outdoor_c[place]), sunshine, self._load_w)
         self._is_plugged_in = self._car_is_home(self._ends_s - slot_s)
         if not self._is_plugged_in:
             self._car_wh = 0.0
@@ -194,12 +204,9 @@ class SimulatedDevices:
         """Return the steady power that brings the rooms to a temperature by the end of the slot."""
         if self._pump is None:
             return 0.0
-        kept = self._kept_heat(self._ends_s - self._at_s)
-        tends_to_c = ((self._pump.low_c if target_c is None else target_c) - kept * self._indoor_c) / (
-            1 - kept
-        )
-        needed_kw = (tends_to_c - self._outdoor_c) / (self._k_per_kw * HEAT_PER_KWH)
-        return min(max(needed_kw, 0.0), self._pump.power_kw) * WH_PER_KWH
+        target_c = self._pump.low_c if target_c is None else target_c
+        needed_w = self._house.needed_w(target_c, self._ends_s - self._at_s, self._conditions)
+        return min(max(needed_w, 0.0), self._pump.power_kw * WH_PER_KWH)
 
     def _advance(
         self, for_s: int, load_w: float, sun_w: float, battery_w: float, car_w: float, pump_w: float
@@ -212,17 +219,12 @@ class SimulatedDevices:
             gain = battery.efficiency if battery_w > 0 else 1 / battery.efficiency
             self._stored_wh = max(self._stored_wh + battery_w * gain * hours, 0.0)
         if self._pump is not None:
-            tends_to_c = self._outdoor_c + self._k_per_kw * HEAT_PER_KWH * pump_w / WH_PER_KWH
-            self._indoor_c = tends_to_c + self._kept_heat(for_s) * (self._indoor_c - tends_to_c)
+            self._house.advance(for_s, pump_w, self._conditions)
         self._at_s += for_s
         if self._at_s == self._ends_s:
             self.counted_s = self._ends_s - self._around.starts.step
             self.counted_wh, self._meter_wh = whole_wh(self._meter_wh), 0.0
             self._stored_wh, self._car_wh = whole_wh(self._stored_wh), whole_wh(self._car_wh)
             if self._pump is not None:
-                self._indoor_c = round(self._indoor_c, 3)
+                self._house.indoor_c = round(self._house.indoor_c, 3)
             self._begin_slot()
-
-    def _kept_heat(self, for_s: int) -> float:
-        """Return the share of the difference between indoors and outdoors that is left after some seconds."""
-        return math.exp(-for_s / 3600 / (HOUSE_KWH_PER_K * self._k_per_kw))
