@@ -112,6 +112,7 @@ _BASIS: Final = _rows(
     tables.bases.c.slot_start_s == bindparam("slot_start_s"),
     tables.bases.c.version.in_([0, bindparam("version")]),
 )
+_SUMS: Final = _rows(tables.bases, tables.bases.c.version > 0, start=tables.bases.c.slot_start_s)
 _MOVEMENTS: Final = _rows(tables.movements, _of_home(tables.movements), start=tables.movements.c.at_s)
 _BALANCE: Final = select(_total(tables.movements.c.amount_nano).label("nano")).where(
     tables.movements.c.generation == _SERVED, _of_home(tables.movements)
@@ -244,6 +245,11 @@ class Views:
         """Return the metering period that begins then."""
         found = self._ask(_BASIS, slot_start_s=slot_start_s, version=0)
         return read_result(zlib.decompress(found[0]["record"]), Period) if found else None
+
+    def latest_sums(self, from_s: int, until_s: int) -> list[Sums]:
+        """Return the community's sums, each in its latest version, for periods that begin in a time range."""
+        latest = {row["slot_start_s"]: row for row in self._ask(_SUMS, from_s=from_s, until_s=until_s)}
+        return [read_result(zlib.decompress(row["record"]), Sums) for row in latest.values()]
 
     def balance_nano(self, party_id: str) -> int:
         """Return a home's account balance, the sum of its movements; negative: owed to its utility."""
