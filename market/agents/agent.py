@@ -175,6 +175,8 @@ class Agent:
             points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
             if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
                 points = replace(points, car_w=car_w)
+            if self.plan is not None and self.plan.is_cooling != seen.is_cooling:
+                points = replace(points, heat_pump_c=None)  # it was planned for the other mode
             if self.override is not None and self.override.holds(at_s):
                 if (asked := overridden(points, self.override.button, self.household, targets, seen)) is None:
                     self._release()
@@ -221,16 +223,18 @@ class Agent:
             car_wh=before.car_wh if energy is None else energy.taken_wh(before.car_wh),
             car_is_plugged_in=seen.car_is_plugged_in,
             indoor_c=seen.indoor_c,
+            is_cooling=seen.is_cooling,
         )
 
     def circumstances(self, start_s: int) -> tuple[object, ...]:
         """Return the values whose change calls for a new plan.
 
         They are the slot, the household with its answering devices, whether telemetry and car are there,
-        and the fault of the model.
+        the thermostat's mode, and the fault of the model.
         """
         seen = self.telemetry
-        return start_s, self.answering(), seen is None, seen and seen.car_is_plugged_in, self.model_fault
+        states = seen and (seen.car_is_plugged_in, seen.is_cooling)
+        return start_s, self.answering(), states, self.model_fault
 
     def _ask_weather(self, at_s: int) -> None:
         """Fetch the solar and weather forecast from the device link, at most once a slot."""

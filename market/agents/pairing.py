@@ -106,11 +106,13 @@ class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
         return cls(**{name: getattr(household, name) for name in cls.__struct_fields__}).portable()
 
     def portable(self) -> "HomeEquipment":
-        """Return a copy without `modes_only` and `min_power_kw`, which earlier releases would refuse."""
+        """Return a copy without the settings that earlier releases would refuse, such as cooling."""
         return replace(
             self,
             battery=self.battery and replace(self.battery, modes_only=UNSET),
             car=self.car and replace(self.car, min_power_kw=UNSET),
+            heat_pump=self.heat_pump
+            and replace(self.heat_pump, cooling=UNSET, min_run_minutes=UNSET, min_pause_minutes=UNSET),
         )
 
 

@@ -25,6 +25,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     sun_w : generation, never negative
     battery_w : negative while the battery discharges
     stored_wh : energy in the battery
+    is_cooling : the heat pump's thermostat is in cooling mode, so its power and its set point are for cooling
     other_batteries_w : the sum of batteries that are only read, with the same sign; part of `load_w`
     by_hand : devices that a person has taken over: "battery", "car" or "heat_pump"
     notes : sentences for the family about readings that are missing
@@ -52,6 +53,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     left_out: tuple[str, ...] = ()
     budgeted: tuple[str, ...] = ()
     other_batteries_w: float | None = None
+    is_cooling: bool = False
 
     @property
     def load_w(self) -> float:
@@ -68,7 +70,7 @@ class SetPoints(msgspec.Struct, frozen=True, kw_only=True):
     until_s : Unix seconds; after this every device returns to its normal mode
     battery_w : negative to discharge, 0 to hold
     car_w : charging power
-    heat_pump_c : target temperature of the rooms
+    heat_pump_c : target temperature of the rooms, for the mode that the last telemetry has shown
     """
 
     until_s: int

@@ -48,6 +48,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     net_wh : import less export beyond its firm trades
     stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot; empty for what is not planned
     steered_wh, heat_pump_wh : what car and heat pump will take, and the heat pump's part of it
+    is_cooling : the heat pump cools in this plan
     actions : what its devices will do, and why
     order_wh : what its agent buys (positive) or sells for the plan's second slot
     course : the control targets of its first slot; None: devices stay in their normal mode
@@ -69,16 +70,18 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     faults: list[AgentFault] = []
     pledges: list[AgentPromise] = []
     basis: PlanBasis | None = None
+    is_cooling: bool = False
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
         """Return the devices' planned state at the end of a slot, `at_s`; defaults outside the plan."""
         place = (at_s - self.from_s) // slot_s - 1
         if not 0 <= place < len(self.stored_wh):
-            return DeviceState()
+            return DeviceState(is_cooling=self.is_cooling)
         return DeviceState(
             stored_wh=self.stored_wh[place],
             car_wh=self.car_wh[place] if self.car_wh else 0,
             indoor_c=self.indoor_c[place] if self.indoor_c else None,
+            is_cooling=self.is_cooling,
         )
 
 

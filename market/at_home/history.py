@@ -11,7 +11,7 @@ from market.tariffs.spot import QUARTER_S
 ENERGIES: Final = ("net_wh", "load_wh", "sun_wh", "steered_wh", "heat_pump_wh")
 """The rows of a `Reading` that add up over time."""
 
-STATES: Final = ("stored_wh", "car_wh", "indoor_c", "outdoor_c")
+STATES: Final = ("stored_wh", "car_wh", "indoor_c", "outdoor_c", "is_cooling")
 """The rows that hold a value at the end of each slot."""
 
 _Quarter = dict[str, Any]

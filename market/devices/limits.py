@@ -122,9 +122,11 @@ def _heat_pump_c(wanted: SetPoints, now: Telemetry, household: Household, *, fre
     pump, target_c = household.heat_pump, _number(wanted.heat_pump_c)
     if pump is None or target_c is None or now.indoor_c is None:
         return None
-    if 1_000 * pump.power_kw > free_w + (now.heat_pump_w or 0.0):  # heating ahead may take its full power
-        return pump.low_c
-    return max(min(target_c, pump.high_c), pump.low_c)
+    if (band := pump.band(is_cooling=now.is_cooling)) is None:
+        return None
+    if 1_000 * pump.power_kw > free_w + (now.heat_pump_w or 0.0):  # working ahead may take its full power
+        return band.high_c if now.is_cooling else band.low_c
+    return max(min(target_c, band.high_c), band.low_c)
 
 
 def _number(value: float | None) -> float | None:

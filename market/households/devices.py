@@ -13,6 +13,7 @@ from market.homes.checks import FloatArray
 from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
 from market.homes.devices.hvac import Hvac
+from market.households.cooling import Cooling
 from market.local_time import Ints, local_time
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
@@ -49,6 +50,7 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
     car_wh : what the car has taken since it came home
     car_is_plugged_in : None: unknown, so it is assumed to keep its usual times
     indoor_c : None: unknown, so the low end of the comfort band is assumed
+    is_cooling : the thermostat is in cooling mode
     """
 
     stored_wh: int = 0
@@ -56,6 +58,7 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
     car_wh: int = 0
     car_is_plugged_in: bool | None = None
     indoor_c: float | None = None
+    is_cooling: bool = False
 
 
 class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -177,11 +180,26 @@ def _wished(wish: CarWish, starts: range, leaves_s: Ints) -> Ints:
 
 
 class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A heat pump that keeps rooms at `low_c` at least, and may warm them up to `high_c` ahead of time."""
+    """A heat pump that keeps rooms at `low_c` at least, and may warm them up to `high_c` ahead of time.
+
+    Unset fields are left out of JSON, so that earlier releases can read the rest.
+
+    Fields
+    ------
+    cooling : applies while the family has put the thermostat in cooling mode; unset: it is left alone then
+    min_run_minutes, min_pause_minutes : how long a set point lets the compressor run and rest at least
+    """
 
     low_c: Annotated[float, Meta(ge=5, le=30)] = 20.0
     high_c: Annotated[float, Meta(ge=5, le=30)] = 22.0
     power_kw: Annotated[float, Meta(gt=0, le=100)] = 2.0
+    cooling: Cooling | UnsetType = UNSET
+    min_run_minutes: Annotated[int, Meta(ge=0, le=60)] | UnsetType = UNSET
+    min_pause_minutes: Annotated[int, Meta(ge=0, le=60)] | UnsetType = UNSET
+
+    def band(self, *, is_cooling: bool) -> "HeatPump | Cooling | None":
+        """Return the settings with the comfort band of a thermostat's mode; None if it is not steered."""
+        return (self.cooling or None) if is_cooling else self
 
     def over(self, outdoor_c: FloatArray, *, indoor_c: float | None, dearest_per_kwh: float) -> Hvac:
         """Return the heat pump's device model; leaving the comfort band costs more than any energy saves."""

@@ -34,6 +34,7 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
         either device
     heat_pump_wh : the heat pump's part of `steered_wh`
     stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot
+    is_cooling : whether the heat pump was in cooling mode; the list ends with the last slot in which it was
     outdoor_c : the weather, where a heat pump needs it
     quality : `Quality` of each slot; devices report it only for a day with missing slots
     """
@@ -48,6 +49,7 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     indoor_c: list[float] = []
     outdoor_c: list[float] = []
     quality: list[int] = []
+    is_cooling: list[bool] = []
 
     @property
     def unsteered_wh(self) -> list[int]:

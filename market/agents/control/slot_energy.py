@@ -132,6 +132,7 @@ def with_slot(day: Reading, place: int, energy: SlotEnergy, before: DeviceState,
         car_wh=with_value(day.car_wh, place, car_wh, before.car_wh),
         indoor_c=with_value(day.indoor_c, place, indoor_c, indoor_c or 0.0),
         outdoor_c=with_value(day.outdoor_c, place, last.outdoor_c, last.outdoor_c or 0.0),
+        is_cooling=with_value(day.is_cooling, place, last.is_cooling or None, gap=False),
         quality=[] if is_whole else _quality(day, place, is_known=is_known),
     )
 

@@ -84,6 +84,7 @@ def state_before(
                 own_sun_wh=0 if battery is None else _own_sun_wh(days, slot_start_s, slot_s, battery),
                 car_wh=next(reversed(taken_wh), 0),
                 indoor_c=next(iter(reading.indoor_c[place - 1 :]), None),
+                is_cooling=any(reading.is_cooling[len(stored_wh) - 1 : place]),
             )
     return DeviceState()
 

@@ -1,5 +1,6 @@
 """Planning for a heat pump."""
 
+import dataclasses
 from typing import Final
 
 import numpy as np
@@ -11,6 +12,8 @@ from market.agents.plan.reasons import ActionReason
 from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.devices.hvac import Hvac
 from market.homes.home import Schedule
+from market.households.cooling import Cooling
+from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.kinds import HEAT_PUMP
 from market.units import to_wh
@@ -30,7 +33,10 @@ class HeatPumpPlanner(KindPlanner):
         pump, outdoor_c = household.heat_pump, setting.outlook.outdoor_c
         if pump is None or outdoor_c is None:
             return None
-        return pump.over(outdoor_c, indoor_c=setting.state.indoor_c, dearest_per_kwh=setting.dearest_per_kwh)
+        model = pump.over(outdoor_c, indoor_c=setting.state.indoor_c, dearest_per_kwh=setting.dearest_per_kwh)
+        if setting.state.is_cooling:
+            return _for_cooling(model, pump.cooling, setting) if pump.cooling else None
+        return model
 
     def fill_plan(self, planned: SolvedPlan, schedule: Schedule, household: Household) -> None:
         """Copy the temperatures and the heat pump's energy, and note the temperature that was assumed."""
@@ -39,16 +45,42 @@ class HeatPumpPlanner(KindPlanner):
             planned.indoor_c = schedule.devices[name]["indoor_c"].round(3).tolist()
             planned.heat_pump_wh = to_wh(schedule.net_demand_kwh[name]).tolist()
         if household.heat_pump is not None and planned.start.indoor_c is None:
-            planned.start = replace(planned.start, indoor_c=household.heat_pump.low_c)
+            cooling = _cooling(household, planned.start)
+            usual_c = cooling.preferred_c if cooling else household.heat_pump.low_c
+            planned.start = replace(planned.start, indoor_c=usual_c)
 
     def is_at_limit(self, day: SolvedDay) -> npt.NDArray[np.bool_]:
-        """Return the slots in which the rooms are at the low end of the comfort band."""
-        return day.schedule.devices[self.kind.name]["off_preferred_k"] < SAME_K
+        """Return the slots in which the rooms are no better than the family wants them."""
+        warmer_k = day.schedule.devices[self.kind.name]["off_preferred_k"]
+        return warmer_k > -SAME_K if day.state.is_cooling else warmer_k < SAME_K
 
     def fares_as_well(self, household: Household, planned: SolvedPlan, other: SolvedPlan) -> bool:
-        """Tell whether the rooms are within the comfort band, or else no colder than in the other plan."""
+        """Tell whether the rooms are within the comfort band, or no further out than in the other plan."""
         if household.heat_pump is None or not planned.indoor_c or not other.indoor_c:
             return True
+        if cooling := _cooling(household, planned.start):
+            return bool((planned.indoor_c - np.maximum(other.indoor_c, cooling.warmest_c) <= SAME_K).all())
         return bool(
             (np.minimum(other.indoor_c, household.heat_pump.low_c) - planned.indoor_c <= SAME_K).all()
         )
+
+
+def _cooling(household: Household, state: DeviceState) -> Cooling | None:
+    """Return the family's settings for cooling, if they apply in a state."""
+    return (household.heat_pump.cooling or None) if household.heat_pump and state.is_cooling else None
+
+
+def _for_cooling(heating: Hvac, cooling: Cooling, setting: ModelSetting) -> Hvac:
+    """Return the model of the same house and heat pump in cooling mode."""
+    prices = setting.tariff.energy_prices(len(setting.outlook.starts))
+    usual_per_kwh = max(float(np.abs(prices).mean()), 0.01)
+    return dataclasses.replace(
+        heating,
+        mode="cooling",
+        reference_c=cooling.preferred_c,
+        low_c=cooling.coolest_c,
+        high_c=cooling.warmest_c,
+        start_c=cooling.preferred_c if setting.state.indoor_c is None else setting.state.indoor_c,
+        cop_cooling=heating.cop_heating,
+        discomfort_per_k2_h=cooling.comfort.kwh_per_k2_h * usual_per_kwh,
+    )

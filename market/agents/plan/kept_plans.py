@@ -158,6 +158,8 @@ def _is_near(planned: DeviceState, state: DeviceState, home: Household, within: 
         return False
     if home.car is not None and planned.car_wh != state.car_wh:
         return False
+    if planned.is_cooling != state.is_cooling:
+        return False
     if planned.indoor_c is None:
         return True
     return state.indoor_c is not None and abs(planned.indoor_c - state.indoor_c) <= INDOOR_K

@@ -217,6 +217,7 @@ def _plan_of(
         indoor_c=planned.indoor_c,
         steered_wh=planned.steered_wh,
         heat_pump_wh=planned.heat_pump_wh,
+        is_cooling=planned.start.is_cooling,
         actions=planned.actions,
         order_wh=order_wh,
         basis=None if planned.failure else basis,

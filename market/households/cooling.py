@@ -1,0 +1,54 @@
+"""A family's settings for cooling its rooms."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from wattloom.form import WrongField
+
+SWING_K: Final = 0.5
+"""How far rooms swing around a thermostat's target. Plans stay so far inside the comfort band."""
+
+
+class Comfort(StrEnum):
+    """How much it is worth to a family that the rooms are near its preferred temperature."""
+
+    SAVING = "saving"
+    BALANCED = "balanced"
+    STEADY = "steady"
+
+    @property
+    def kwh_per_k2_h(self) -> float:
+        """What an hour at one degree from the preferred temperature is worth; two degrees count fourfold.
+
+        This is beta of Yang and Wang (2020), eq (5). It is stated in kWh, so that it suits any currency.
+        """
+        return {Comfort.SAVING: 0.005, Comfort.BALANCED: 0.03, Comfort.STEADY: 0.3}[self]
+
+
+class Cooling(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The comfort band while a thermostat is in cooling mode, and the preferred temperature within it."""
+
+    low_c: Annotated[float, Meta(ge=16, le=30)] = 22.0
+    preferred_c: Annotated[float, Meta(ge=16, le=30)] = 24.0
+    high_c: Annotated[float, Meta(ge=16, le=30)] = 26.0
+    comfort: Comfort = Comfort.BALANCED
+
+    def __post_init__(self) -> None:
+        if not self.low_c < self.high_c:
+            raise WrongField("high_c", f"must be above low_c; write more than {self.low_c:g}")
+        if not self.low_c <= self.preferred_c <= self.high_c:
+            remedy = f"write a number from {self.low_c:g} to {self.high_c:g}"
+            raise WrongField("preferred_c", f"is outside the comfort band; {remedy}")
+
+    @property
+    def coolest_c(self) -> float:
+        """The lowest temperature that a plan aims at."""
+        return min(self.low_c + SWING_K, self.preferred_c)
+
+    @property
+    def warmest_c(self) -> float:
+        """The highest temperature that a plan aims at."""
+        return max(self.high_c - SWING_K, self.preferred_c)

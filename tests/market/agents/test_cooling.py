@@ -1,0 +1,60 @@
+"""An agent cools a home whose family has turned that on, while its thermostat is in cooling mode."""
+
+import msgspec
+import numpy as np
+import pytest
+
+from market.agents.pairing import HomeEquipment
+from market.agents.plan.planning import plan_on
+from market.homes.home import SlotTariff
+from market.households.cooling import Comfort, Cooling
+from market.households.devices import DeviceState, HeatPump, Outlook
+from market.households.household import Household
+from tests.market.agents.plan.support import NOTHING, during
+from tests.market.agents.support import CALENDAR, HOUR_S, at
+
+DEAR_EVENING = 0.2 + during(16, 21, 0.3)
+COOLING = DeviceState(indoor_c=24, is_cooling=True)
+
+
+def planned_for(pump, *, state=COOLING, prices=DEAR_EVENING, trades_wh=NOTHING):
+    [planned] = plan_on(
+        [Household(home="ann", meter="AT1", heat_pump=pump)],
+        [SlotTariff(prices, 0.0, 0.05)],
+        Outlook(range(at(0), at(24), HOUR_S), CALENDAR.zone, np.full(24, 34.0)),
+        load_kwh=np.full((1, 24), 0.3),
+        sun_kwh=np.zeros((1, 24)),
+        trades_wh=trades_wh[None],
+        states=[state],
+    )
+    return planned
+
+
+def test_rooms_are_cooled_before_the_dear_hours_and_stay_within_the_band():
+    planned = planned_for(HeatPump(cooling=Cooling()))
+    assert (planned.heat_pump_wh[15] > 1_000, sum(planned.heat_pump_wh[16:21])) == (True, 0)
+    assert 22.49 <= min(planned.indoor_c) < max(planned.indoor_c) <= 25.51
+
+
+def test_rooms_are_cooled_ahead_with_the_surplus_of_neighbours():
+    planned = planned_for(HeatPump(cooling=Cooling()), prices=0.3, trades_wh=during(10, 12, 2_000))
+    assert planned.heat_pump_wh[10:12] == pytest.approx([1_700] * 2, abs=5)
+    assert [each.from_s for each in planned.actions if each.reason == "neighbours"] == [at(10)]
+
+
+def test_a_family_that_values_comfort_more_stays_nearer_to_its_temperature_and_pays_more():
+    plans = [planned_for(HeatPump(cooling=Cooling(comfort=each))) for each in Comfort]
+    off_k = [np.abs(np.subtract(each.indoor_c, 24)).mean() for each in plans]
+    costs = [DEAR_EVENING @ each.heat_pump_wh for each in plans]
+    assert off_k[0] > off_k[1] > off_k[2]
+    assert costs[0] < costs[1] < costs[2]
+
+
+def test_nothing_is_cooled_unless_both_the_family_and_the_thermostat_say_so():
+    assert planned_for(HeatPump()).heat_pump_wh == []
+    assert not any(planned_for(HeatPump(cooling=Cooling()), state=DeviceState(indoor_c=21)).heat_pump_wh)
+
+
+def test_earlier_releases_get_a_heat_pump_without_the_fields_that_they_would_refuse():
+    home = Household(home="ann", meter="AT1", heat_pump=HeatPump(cooling=Cooling(), min_run_minutes=5))
+    assert msgspec.to_builtins(HomeEquipment.of(home).heat_pump).keys() == {"low_c", "high_c", "power_kw"}
