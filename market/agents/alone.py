@@ -49,9 +49,9 @@ def _relive(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, 
         outdoor_c = real.outdoor_c if len(real.outdoor_c) == len(slots) else None
         around = Surroundings(slots, calendar.zone, real.unsteered_wh, real.sun_wh, outdoor_c)
         state = state_at_midnight(home, store, ledger, day, Source.ALONE)
-        agents.append(
-            Agent(home, ledger, memory, SimulatedDevices(home, around, state=state, at_s=slots.start))
-        )
+        is_cooling = 2 * sum(real.is_cooling) > len(slots)
+        devices = SimulatedDevices(home, around, state=state, at_s=slots.start, is_cooling=is_cooling)
+        agents.append(Agent(home, ledger, memory, devices))
     observe(agents, slots.start)
     for start_s in slots:
         plan_slot(agents, start_s, are_shown=False)

@@ -3,9 +3,10 @@
 They obey set points as far as physics allows, and know nothing of the family's settings: a battery that is
 told to discharge passes its reserve, and a car that is told to charge passes its need. In normal mode the
 battery follows an inverter's self-consumption rule, the car charges as soon as it is home, and the heat pump
-keeps the low end of its band. A battery with modes only charges at full power, and still stores spare sun
-while it holds. A load manager keeps the connection's limit: it cuts first battery, then car, then heat pump.
-Above an export limit the inverter curtails solar power, and reports only the rest.
+keeps the low end of its band, or cools to the preferred temperature. A battery with modes only charges at
+full power, and still stores spare sun while it holds. A load manager keeps the connection's limit: it cuts
+first battery, then car, then heat pump. Above an export limit the inverter curtails solar power, and reports
+only the rest.
 """
 
 import math
@@ -55,6 +56,7 @@ class SimulatedDevices:
     floor_share : the level at which the inverter stops discharging in normal mode; None: the family's reserve
     heat_loss : the heat that the house loses, as a multiple of what plans assume
     house : the rooms, with their own temperature; None: the house that plans assume, apart from `heat_loss`
+    is_cooling : the thermostat's mode; None: it cools if the family has turned cooling on
 
     Attributes
     ----------
@@ -71,6 +73,7 @@ class SimulatedDevices:
         floor_share: float | None = None,
         heat_loss: float = 1.0,
         house: SimulatedHouse | None = None,
+        is_cooling: bool | None = None,
     ) -> None:
         state = state or DeviceState()
         self.counted_s = self.counted_wh = 0
@@ -80,8 +83,9 @@ class SimulatedDevices:
         self._floor_share = floor_share
         capacity_wh = 0.0 if household.battery is None else household.battery.capacity_kwh * WH_PER_KWH
         self._stored_wh, self._car_wh = min(state.stored_wh, capacity_wh), float(state.car_wh)
-        usual_c = 0.0 if self._pump is None else self._pump.low_c
-        indoor_c = usual_c if state.indoor_c is None else state.indoor_c
+        self._is_cooling = bool(self._pump and self._pump.cooling) and is_cooling is not False
+        self._usual_c = 0.0 if self._pump is None else self._pump.usual_c(is_cooling=self._is_cooling)
+        indoor_c = self._usual_c if state.indoor_c is None else state.indoor_c
         self._house = house or OneMassHouse(indoor_c, heat_loss=heat_loss)
         self._begin_slot()
 
@@ -107,6 +111,7 @@ class SimulatedDevices:
             heat_pump_w=None if self._pump is None else pump_w,
             indoor_c=None if self._pump is None else self._house.measured_c(),
             outdoor_c=None if self._pump is None else self._reported_c,
+            is_cooling=self._is_cooling,
         )
 
     def apply(self, set_points: SetPoints) -> None:
@@ -204,9 +209,9 @@ class SimulatedDevices:
         """Return the steady power that brings the rooms to a temperature by the end of the slot."""
         if self._pump is None:
             return 0.0
-        target_c = self._pump.low_c if target_c is None else target_c
+        target_c = self._usual_c if target_c is None else target_c
         needed_w = self._house.needed_w(target_c, self._ends_s - self._at_s, self._conditions)
-        return min(max(needed_w, 0.0), self._pump.power_kw * WH_PER_KWH)
+        return min(max(-needed_w if self._is_cooling else needed_w, 0.0), self._pump.power_kw * WH_PER_KWH)
 
     def _advance(
         self, for_s: int, load_w: float, sun_w: float, battery_w: float, car_w: float, pump_w: float
@@ -219,7 +224,7 @@ class SimulatedDevices:
             gain = battery.efficiency if battery_w > 0 else 1 / battery.efficiency
             self._stored_wh = max(self._stored_wh + battery_w * gain * hours, 0.0)
         if self._pump is not None:
-            self._house.advance(for_s, pump_w, self._conditions)
+            self._house.advance(for_s, -pump_w if self._is_cooling else pump_w, self._conditions)
         self._at_s += for_s
         if self._at_s == self._ends_s:
             self.counted_s = self._ends_s - self._around.starts.step

@@ -201,6 +201,10 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         """Return the settings with the comfort band of a thermostat's mode; None if it is not steered."""
         return (self.cooling or None) if is_cooling else self
 
+    def usual_c(self, *, is_cooling: bool) -> float:
+        """Return the temperature that the thermostat is assumed to keep when nobody steers it."""
+        return self.cooling.preferred_c if self.cooling and is_cooling else self.low_c
+
     def over(self, outdoor_c: FloatArray, *, indoor_c: float | None, dearest_per_kwh: float) -> Hvac:
         """Return the heat pump's device model; leaving the comfort band costs more than any energy saves."""
         return Hvac(

@@ -45,14 +45,17 @@ class HeatPumpPlanner(KindPlanner):
             planned.indoor_c = schedule.devices[name]["indoor_c"].round(3).tolist()
             planned.heat_pump_wh = to_wh(schedule.net_demand_kwh[name]).tolist()
         if household.heat_pump is not None and planned.start.indoor_c is None:
-            cooling = _cooling(household, planned.start)
-            usual_c = cooling.preferred_c if cooling else household.heat_pump.low_c
+            usual_c = household.heat_pump.usual_c(is_cooling=planned.start.is_cooling)
             planned.start = replace(planned.start, indoor_c=usual_c)
 
     def is_at_limit(self, day: SolvedDay) -> npt.NDArray[np.bool_]:
-        """Return the slots in which the rooms are no better than the family wants them."""
+        """Return the slots in which the rooms are only kept from getting colder or warmer than wanted."""
         warmer_k = day.schedule.devices[self.kind.name]["off_preferred_k"]
-        return warmer_k > -SAME_K if day.state.is_cooling else warmer_k < SAME_K
+        if not (cooling := _cooling(day.household, day.state)):
+            return warmer_k < SAME_K
+        start_k = 0.0 if day.state.indoor_c is None else day.state.indoor_c - cooling.preferred_c
+        before_k = np.minimum(np.r_[start_k, warmer_k[:-1]], cooling.warmest_c - cooling.preferred_c)
+        return warmer_k > np.maximum(before_k, 0.0) - SAME_K
 
     def fares_as_well(self, household: Household, planned: SolvedPlan, other: SolvedPlan) -> bool:
         """Tell whether the rooms are within the comfort band, or no further out than in the other plan."""

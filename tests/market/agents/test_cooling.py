@@ -1,17 +1,23 @@
+# ruff: noqa: F811 - fixtures of other files
 """An agent cools a home whose family has turned that on, while its thermostat is in cooling mode."""
+
+import dataclasses
 
 import msgspec
 import numpy as np
 import pytest
 
+from market.agents.agent import Agent
+from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.pairing import HomeEquipment
 from market.agents.plan.planning import plan_on
+from market.agents.simulated import SimulatedDevices
 from market.homes.home import SlotTariff
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import DeviceState, HeatPump, Outlook
 from market.households.household import Household
 from tests.market.agents.plan.support import NOTHING, during
-from tests.market.agents.support import CALENDAR, HOUR_S, at
+from tests.market.agents.support import AROUND, CALENDAR, HOUR_S, at, day_of, ledger, store_of  # noqa: F401 - fixtures
 
 DEAR_EVENING = 0.2 + during(16, 21, 0.3)
 COOLING = DeviceState(indoor_c=24, is_cooling=True)
@@ -58,3 +64,34 @@ def test_nothing_is_cooled_unless_both_the_family_and_the_thermostat_say_so():
 def test_earlier_releases_get_a_heat_pump_without_the_fields_that_they_would_refuse():
     home = Household(home="ann", meter="AT1", heat_pump=HeatPump(cooling=Cooling(), min_run_minutes=5))
     assert msgspec.to_builtins(HomeEquipment.of(home).heat_pump).keys() == {"low_c", "high_c", "power_kw"}
+
+
+def cooled_agent(ledger):
+    home = Household(home="ann", meter="AT1", heat_pump=HeatPump(cooling=Cooling()))
+    devices = SimulatedDevices(home, dataclasses.replace(AROUND, outdoor_c=[34.0] * 72), at_s=at(0))
+    agent = Agent(home, ledger, store_of(home), devices)
+    observe([agent], at(0))
+    return agent
+
+
+def test_an_agent_cools_its_house_through_a_day_and_rests_in_the_dear_hours(ledger):
+    agent = cooled_agent(ledger)
+    for hour in range(24):
+        plan_slot([agent], at(hour))
+        live_through([agent], at(hour))
+        close_slots([agent], at(hour + 1))
+    day = day_of(agent.store)
+    assert (sum(day.heat_pump_wh[9:15]) > 4_000, sum(day.heat_pump_wh[16:21])) == (True, 0)
+    assert 22 < min(day.indoor_c) < max(day.indoor_c) < 26
+    assert day.is_cooling == [True] * 24
+
+
+def test_a_target_that_was_planned_for_cooling_is_not_used_for_heating(ledger):
+    agent = cooled_agent(ledger)
+    plan_slot([agent], at(0))
+    agent.steer(at(0))
+    assert agent.set_points.heat_pump_c > 22
+    agent.telemetry = msgspec.structs.replace(agent.telemetry, is_cooling=False)
+    agent.steer(at(0))
+    assert agent.set_points.heat_pump_c is None
+    assert agent.circumstances(at(0)) != agent.planned_for
