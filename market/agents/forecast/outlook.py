@@ -9,6 +9,7 @@ from market.agents.agent import Agent, CachedForecast
 from market.agents.forecast.forecasts import ForecastProfile, with_surprise
 from market.agents.forecast.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
 from market.agents.forecast.weather import outdoor_with, sun_with
+from market.agents.grid.promises import obligation_of
 from market.agents.home_problem import build_home_problem
 from market.agents.ports import DeviceError
 from market.homes.checks import FloatArray
@@ -75,6 +76,7 @@ def day_problems(
 ) -> list[Home]:
     """Return each home's optimisation problem for a day's session, starting from its last plan's state.
 
+    The problem keeps the promises to the grid operator that this plan knows.
     Returns nothing while no day is known of any home. Raises `TariffError`. With `left_out`, a home whose
     problem cannot be stated raises nothing, and is entered there with the reason.
     """
@@ -93,8 +95,19 @@ def day_problems(
         sun = _sun(agent, learned[row], sun_kwh[row], slots, seen_s=at_s)
         load, sun = home.boldness.counted_on(load_kwh[row], sun)
         outlook = _outlook(agent, known[row], slots)
+        obligation = None
+        if plan is not None and plan.pledges and home.is_flexible:
+            obligation = obligation_of(plan.pledges, slots, home.battery, WH_PER_KWH * (load - sun))
         return build_home_problem(
-            home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=ledger.resale
+            home,
+            tariffs[row],
+            outlook,
+            load_kwh=load,
+            sun_kwh=sun,
+            state=state,
+            resale=ledger.resale,
+            envelope=None if obligation is None else obligation.in_session(WH_PER_KWH * (load - sun)),
+            held_wh=None if obligation is None else obligation.held_wh,
         )
 
     found = []

@@ -1,7 +1,8 @@
 """Before each plan, agents read the events that invite their homes, and update their promises.
 
-An event is weighed (its best power is chosen) a day ahead, every few hours, and just before its gate
-closes. While the ledger is away, agents keep the promises that their last plan knows.
+An event is weighed (its best power is chosen) before its day's session, then every few hours in its last
+24 hours, and just before its gate closes. While the ledger is away, agents keep the promises that their last
+plan knows.
 """
 
 import asyncio
@@ -25,6 +26,9 @@ from wattloom.logs import log
 
 AGAIN_S: Final = 3 * 3600
 LAST_SLOTS: Final = 2
+
+BEFORE_SESSION_S: Final = 13 * 3600
+"""How long before its day an event is first weighed, s: at 11:00, an hour before the usual session."""
 
 WEIGHED_TOGETHER: Final = 64
 """Batch size for weighing: each home is solved for several powers, and other tasks run between batches."""
@@ -90,7 +94,9 @@ def _is_due(promise: AgentPromise, start_s: int) -> bool:
         return is_stale and promise.power_w > 0
     if event.gate_s - start_s <= LAST_SLOTS * event.slot_s:
         return True
-    return event.end_s <= start_s + DAY_S and (is_stale or start_s - promise.weighed_s >= AGAIN_S)
+    if event.end_s <= start_s + DAY_S:
+        return is_stale or start_s - promise.weighed_s >= AGAIN_S
+    return is_stale and start_s >= event.period_start_s - BEFORE_SESSION_S
 
 
 async def _weigh(

@@ -152,6 +152,15 @@ class Obligation(NamedTuple):
         upper_wh = np.where(is_called, firm_wh, envelope.upper_wh)
         return envelope._replace(upper_wh=upper_wh, groups=envelope.groups | is_called)
 
+    def in_session(self, net_wh: FloatArray) -> Envelopes:
+        """Return the bounds on the meter in a session, whose trades are not known yet.
+
+        They do what `within` and `aims_wh` do in a home's own plan. `net_wh` (H,) is load less sun.
+        """
+        is_waiting = self.is_ready & np.isinf(self.most_wh)
+        lower_wh = np.where(is_waiting, np.minimum(net_wh, 0.0), -np.inf)
+        return self.within(Envelopes(lower_wh, np.full_like(lower_wh, np.inf), is_waiting.astype(np.int64)))
+
 
 Metered = Callable[[int], int | None]
 """Returns a home's net import in the slot that began at a time, Wh; None if telemetry is missing."""
