@@ -23,7 +23,12 @@ def faketime_environment():
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
     if library is None:
         missing("libfaketime; install it with `make services`")
-    return {"LD_PRELOAD": str(library), "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
+    return {
+        "LD_PRELOAD": str(library),
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "FAKETIME_FORCE_MONOTONIC_FIX": "0",  # with that fix, threads spin while they wait for Python's GIL
+        "NO_FAKE_STAT": "1",
+    }
 
 
 class FixedDay:
