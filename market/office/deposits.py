@@ -16,6 +16,7 @@ from market.billing.bank.account import AccountStatement, statement_of_account
 from market.billing.bank.deposits import Deposit, deposits_of_account
 from market.billing.bank.items import Receivables
 from market.read_model.database import ViewDatabase
+from market.read_model.records import AccountMovement, MovementKind
 from market.read_model.views import Views
 from market.tariffs.invoice_lines import to_cents
 from market.town.folder import Town
@@ -31,10 +32,19 @@ BY_HAND: Final = re.compile(r"by-hand-\d+")
 INCOMPLETE: Final = "deposits may be missing, because the read model is not up to date; start the service"
 
 
+def is_deposit(moved: AccountMovement) -> bool:
+    """Tell whether a movement pays a family's deposit in or back."""
+    return (
+        moved.kind in (MovementKind.PAID_IN, MovementKind.PAID_OUT)
+        and moved.subject.startswith((PAID_IN, PAID_BACK))
+        and not BY_HAND.fullmatch(moved.subject.partition("-")[2])
+    )
+
+
 def read_deposits(town: Town, views: Views, homes: Iterable[str] | None = None) -> list[Deposit]:
     """Return the deposits of some homes or of all, the oldest first."""
     parties = None if homes is None else [town.party(home) for home in homes]
-    found = (
+    return [
         Deposit(
             day=town.settings.calendar.day(moved.at_s),
             home=split_party(party_id)[1],
@@ -42,8 +52,8 @@ def read_deposits(town: Town, views: Views, homes: Iterable[str] | None = None) 
             amount_cents=to_cents(moved.amount_nano),
         )
         for party_id, moved in views.payments((PAID_IN, PAID_BACK), parties)
-    )
-    return [each for each in found if not BY_HAND.fullmatch(each.reference)]
+        if is_deposit(moved)
+    ]
 
 
 def stored_deposits(town: Town) -> tuple[list[Deposit], list[str]]:

@@ -5,7 +5,6 @@ Months go by UTC and by the time of the block, so both sides read the same figur
 
 import re
 from datetime import UTC, date, datetime, timedelta
-from decimal import Decimal
 from typing import Final
 
 import msgspec
@@ -92,13 +91,23 @@ class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
         """The lines of private energy, which the ledger has rounded up."""
         return list(filter(_is_provision, self.lines))
 
-    def exact(self, nano: int) -> Decimal:
-        """Return an amount with as many decimals as the statement needs to add up."""
-        amounts = (self.opening_nano, self.later_nano, *(each.amount_nano for each in self.lines))
-        places = next(
-            places for places in range(2, 10) if not any(each % 10 ** (9 - places) for each in amounts)
+    @property
+    def rounding_cents(self) -> int:
+        """What the opening balance and the lines lack of the closing balance, once all are in cents."""
+        lines_cents = sum(line_cents(each.amount_nano) for each in self.lines)
+        return balance_cents(self.closing_nano) - balance_cents(self.opening_nano) - lines_cents
+
+    @property
+    def before_provisions_cents(self) -> int:
+        """The closing balance without the provisions."""
+        return balance_cents(self.closing_nano) - sum(
+            line_cents(each.amount_nano) for each in self.provisions
         )
-        return Decimal(nano // 10 ** (9 - places)).scaleb(-places)
+
+    @property
+    def later_cents(self) -> int:
+        """What was added since the month's end."""
+        return balance_cents(self.ledger_nano) - balance_cents(self.closing_nano)
 
 
 class UtilitiesMonth(msgspec.Struct, frozen=True, kw_only=True):
@@ -188,9 +197,14 @@ def _check_payment(found: UtilitiesMonth, partner: str, cents: int) -> None:
         )
 
 
-def _statement(client: Client, organisation: str, partner: str, first: date) -> PartnerStatement:
+def statement_days(organisation: str, partner: str, first: date) -> DebtDays:
+    """Return the query for what a partner owes by the statement of the month that begins on `first`."""
     from_day, until_day = ((each - EPOCH).days for each in (first, month_after(first)))
-    asked = DebtDays(debtor=partner, creditor=organisation, from_day=from_day, until_day=until_day)
+    return DebtDays(debtor=partner, creditor=organisation, from_day=from_day, until_day=until_day)
+
+
+def _statement(client: Client, organisation: str, partner: str, first: date) -> PartnerStatement:
+    asked = statement_days(organisation, partner, first)
     found: DebtStatement = client.evaluate("accounts:read_debt_statement", asked, whole(DebtStatement))
     booking = found.booking
     return PartnerStatement(
@@ -200,8 +214,8 @@ def _statement(client: Client, organisation: str, partner: str, first: date) -> 
         closing_nano=found.closing_nano,
         later_nano=found.now_nano - found.closing_nano,
         ledger_nano=found.now_nano,
-        due_cents=_whole_cents(found.due_nano),
-        booked_cents=_whole_cents(booking.amount_nano * (1 if booking.debtor == partner else -1))
+        due_cents=balance_cents(found.due_nano),
+        booked_cents=balance_cents(booking.amount_nano * (1 if booking.debtor == partner else -1))
         if booking
         else 0,
         booked_month=f"{EPOCH + timedelta(days=booking.until_day - 1):%Y-%m}" if booking else None,
@@ -214,9 +228,14 @@ def _is_provision(line: DebtLine) -> bool:
     return (line.contract, line.kind) == ("escrow", "energy")
 
 
-def _whole_cents(nano: int) -> int:
-    """Round towards zero, so that both sides get the same amount."""
+def balance_cents(nano: int) -> int:
+    """Round a debt towards zero, so that both sides get the same amount and nobody pays more than is owed."""
     return abs(nano) // CENT_NANO * (1 if nano > 0 else -1)
+
+
+def line_cents(nano: int) -> int:
+    """Round a line to the nearest cent, alike for both sides."""
+    return (abs(nano) + CENT_NANO // 2) // CENT_NANO * (1 if nano > 0 else -1)
 
 
 def name_line(line: DebtLine) -> str:

@@ -70,19 +70,24 @@ def adding_up(parts_nano: Sequence[int], total_nano: int) -> list[int]:
     """
     if abs(sum(parts_nano) - total_nano) >= NANO_PER_CENT:
         total_nano = sum(parts_nano)
-    total_cents = round(100 * round(total_nano / NANO, 2))
-    return [cents * NANO_PER_CENT for cents in cents_adding_up(parts_nano, total_cents)]
+    return [cents * NANO_PER_CENT for cents in cents_adding_up(parts_nano, _cents(total_nano))]
 
 
 def rounded_parts(share: InvoiceShare | None, net_nano: int, services_nano: int) -> list[int]:
     """Round energy, services, fixed charges and VAT so that they add up to the displayed total.
 
-    Without `share`, only energy and services are returned.
+    Without `share`, only energy and services are returned. Services are rounded as `money` rounds them,
+    because other pages show them alone.
     """
     parts_nano = [net_nano, services_nano]
     if share is not None:
         parts_nano = [share.energy_nano, share.services_nano, share.fixed_nano, share.vat_nano]
-    return adding_up(parts_nano, sum(parts_nano))
+    total_cents, services_cents = _cents(sum(parts_nano)), _cents(parts_nano.pop(1))
+    rest_cents, fraction_nano = divmod(sum(parts_nano), NANO_PER_CENT)
+    if fraction_nano:
+        rest_cents = total_cents - services_cents
+    energy_cents, *others = cents_adding_up(parts_nano, rest_cents)
+    return [each * NANO_PER_CENT for each in (energy_cents, total_cents - rest_cents, *others)]
 
 
 def exact_money(nano: int) -> str:
@@ -225,6 +230,10 @@ WORDS: Final = (
     weekday,
 )
 """The functions available to templates."""
+
+
+def _cents(nano: int) -> int:
+    return round(100 * round(nano / NANO, 2))
 
 
 @lru_cache(CACHED)

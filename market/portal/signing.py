@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from flask import current_app, render_template, request
 
+from chaincode.accounts.records import Account, Party
 from chaincode.api import Record
 from chaincode.api.records import encode
 from identity import digests
@@ -87,6 +88,17 @@ def client_of(signer: Signer | None = None) -> Client:
         patience_s=PATIENCE_S,
         clock=endpoint.clock,
     )
+
+
+def available_nano(home: str) -> int | None:
+    """Return a home's free money less its credit, which may be negative; None if the ledger is away."""
+    town = the_portal().town
+    try:
+        with client_of(town.member("bank")) as client:
+            account = client.evaluate("accounts:statement", Party(party_id=town.party(home)), Account)
+    except ClientError:
+        return None
+    return account.free_nano - account.credit_limit_nano
 
 
 def submit(call: ContractCall, signer: Signer) -> None:

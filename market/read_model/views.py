@@ -251,9 +251,10 @@ class Views:
         latest = {row["slot_start_s"]: row for row in self._ask(_SUMS, from_s=from_s, until_s=until_s)}
         return [read_result(zlib.decompress(row["record"]), Sums) for row in latest.values()]
 
-    def balance_nano(self, party_id: str) -> int:
-        """Return a home's account balance, the sum of its movements; negative: owed to its utility."""
-        [balance] = self._ask(_BALANCE, party_id=party_id)
+    def balance_nano(self, party_id: str, kinds: Sequence[MovementKind] = ()) -> int:
+        """Return the sum of a home's movements, or of those of some kinds; negative: owed to its utility."""
+        asked = _BALANCE.where(tables.movements.c.kind.in_(kinds)) if kinds else _BALANCE
+        [balance] = self._ask(asked, party_id=party_id)
         return int(balance["nano"])
 
     def movements(self, party_id: str, from_s: int, until_s: int) -> list[AccountMovement]:

@@ -4,14 +4,16 @@ import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import AsyncExitStack
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Final
 
+from chaincode.accounts.debts import DebtStatement
 from chaincode.accounts.records import Debt, PageOfOrganisations
 from market.commands.market import example
 from market.endpoint import Endpoint
+from market.office.utilities import balance_cents, statement_days
 from market.portal.tour import NEIGHBOUR_NAME, DemoState, Phase
 from market.replay.clerk import book_first_payment
 from market.replay.families import AHEAD_S, OrderingFamilies, sell_in_private, trade_by_orders
@@ -22,7 +24,7 @@ from market.service.market import Market
 from market.service.private_trading import desk_of, offers_private_trades
 from market.town.agenda import Duty, Event
 from market.town.meter_enrolment import has_identity_service
-from market.units import NANO
+from market.units import NANO, money
 from network.client import list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -161,16 +163,23 @@ def _to_try(state: DemoState, markets: Sequence[Market]) -> Notes:
 
 
 async def _debts(market: Market) -> Notes:
-    """Say what the utilities owe each other for their homes' trades."""
-    notes = Notes()
+    """Name the statement between the utilities that is due, as its page shows it."""
+    notes, own = Notes(), market.settings.organisation
+    today = datetime.fromtimestamp((await market.utility.describe()).block_time_s, UTC).date()
+    month = (today.replace(day=1) - timedelta(days=1)).replace(day=1)
     async for debt in list_all_async(market.utility, "accounts:list_debts", PageOfOrganisations(), Debt):
-        debtor, creditor = (debt.debtor, debt.creditor)[:: 1 if debt.amount_nano >= 0 else -1]
-        owes = f"{debtor} owes {creditor} {abs(debt.amount_nano) / NANO:.2f} {market.tariff.currency}"
+        partner = debt.creditor if debt.debtor == own else debt.debtor
+        asked = statement_days(own, partner, month)
+        found = await market.utility.evaluate("accounts:read_debt_statement", asked, DebtStatement)
+        cents = balance_cents(found.due_nano)
+        debtor, creditor = (partner, own) if cents > 0 else (own, partner)
+        owes = f"{debtor} owes {creditor} {money(abs(cents))} {market.tariff.currency} for {month:%Y-%m}"
         notes.append(
             (
-                f"the two utilities' homes have shared and traded energy, so {owes} for all months so far; "
+                "the two utilities' homes have shared and traded energy, "
+                f"{f'so {owes}' if cents else 'but no statement is due yet'}; "
                 f"{example.STAFF} sees each month's statement",
-                "/console/utilities",
+                f"/console/utilities?month={month:%Y-%m}" if cents else "/console/utilities",
             )
         )
     return notes

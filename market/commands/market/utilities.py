@@ -10,7 +10,9 @@ from market.office.change_log import command_user, log_statement
 from market.office.utilities import (
     PartnerStatement,
     UtilitiesMonth,
+    balance_cents,
     book_payment,
+    line_cents,
     name_line,
     parse_cents,
     parse_month,
@@ -89,19 +91,21 @@ def _show(found: UtilitiesMonth) -> None:
     for each in found.statements:
         typer.echo(f"{found.month} (UTC) with {each.partner}; positive amounts are owed to {found.own}")
         rows = [
-            ("From before rules 3" if each.is_carried_over else "Brought forward", 0, each.opening_nano),
-            *((name_line(line), line.energy_wh, line.amount_nano) for line in each.exact_lines),
+            (
+                "From before rules 3" if each.is_carried_over else "Brought forward",
+                0,
+                balance_cents(each.opening_nano),
+            ),
+            *((name_line(line), line.energy_wh, line_cents(line.amount_nano)) for line in each.exact_lines),
+            *([("Rounding to cents", 0, each.rounding_cents)] if each.rounding_cents else []),
             *_provision_rows(each),
-            ("Balance of the month", 0, each.closing_nano),
-            ("Since then", 0, each.later_nano),
-            ("On the ledger now", 0, each.ledger_nano),
+            ("Balance of the month", 0, balance_cents(each.closing_nano)),
+            ("Since then", 0, each.later_cents),
+            ("On the ledger now", 0, balance_cents(each.ledger_nano)),
         ]
         show_table(
             ("for", "kWh", "amount"),
-            [
-                (name, f"{abs(wh) / WH_PER_KWH:.3f}" if wh else "", f"{each.exact(nano):f}")
-                for name, wh, nano in rows
-            ],
+            [(name, f"{abs(wh) / WH_PER_KWH:.3f}" if wh else "", money(cents)) for name, wh, cents in rows],
         )
         if each.provisions:
             typer.echo("a provision is rounded up to steps of 10 kWh for privacy, and is owed in full")
@@ -109,8 +113,11 @@ def _show(found: UtilitiesMonth) -> None:
 
 
 def _provision_rows(each: PartnerStatement) -> list[tuple[str, int, int]]:
-    rows = [(f"{name_line(line)}, rounded up", line.energy_wh, line.amount_nano) for line in each.provisions]
-    return [("Balance before provisions", 0, each.closing_nano - each.provision_nano), *rows] if rows else []
+    rows = [
+        (f"{name_line(line)}, rounded up", line.energy_wh, line_cents(line.amount_nano))
+        for line in each.provisions
+    ]
+    return [("Balance before provisions", 0, each.before_provisions_cents), *rows] if rows else []
 
 
 def _next_step(found: UtilitiesMonth, each: PartnerStatement) -> str:

@@ -367,7 +367,8 @@ def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: b
     from_day = first_closed_day(office.town)
     if is_by_hand and (closed := [day for day in days if day >= from_day]):
         yield f"{', '.join(name_days(closed))}: left out: an earlier release had them billed by hand"
-    if standings and (early := [day for day in days if day < from_day]):
+    # A simulation has readings from before its start only for its forecasts.
+    if standings and not office.town.is_simulated and (early := [day for day in days if day < from_day]):
         yield (
             f"{', '.join(name_days(early))}: not invoiced, because invoices begin on {from_day}; "
             f"see bill_closed_days_from in {SETTINGS}"

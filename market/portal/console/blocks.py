@@ -42,6 +42,7 @@ class BlockPage(msgspec.Struct, frozen=True, kw_only=True):
     is_verified : whether its transactions are those of its header, and validators that follow from
         `genesis_hash` have signed that; None if it could not be checked. `problem` says why not
     timers : the events of the timers that ran at its start
+    is_solo : whether the ledger has no validators, and signs its blocks with its own key
     """
 
     height: int
@@ -56,6 +57,7 @@ class BlockPage(msgspec.Struct, frozen=True, kw_only=True):
     problem: str
     timers: list[DecodedEvent]
     transactions: list[IndexEntry]
+    is_solo: bool = False
 
 
 class TransactionPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -100,6 +102,7 @@ def block_page(reader: Reader, height: int) -> BlockPage:
         problem=problem,
         timers=_decoded(found.timers),
         transactions=[entry_of(found, call, parties) for call in found.calls],
+        is_solo=ledger.engine == "solo",
     )
 
 

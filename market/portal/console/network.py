@@ -221,8 +221,13 @@ def _last_blocks(client: Client, height: int) -> Iterator[LedgerBlock]:
 
 def _certificates(ends_s: dict[str, int]) -> list[Certificate]:
     portal = the_portal()
-    now_s = min(time.time(), portal.now_s()) if portal.town.is_simulated else time.time()
-    left_days = {name: (end_s - now_s) / DAY_S for name, end_s in ends_s.items() if end_s}
+    real_s = time.time()
+    ledger_s = min(real_s, portal.now_s()) if portal.town.is_simulated else real_s
+    left_days = {  # TLS goes by the real clock, even in a simulation
+        name: (end_s - (real_s if name.startswith("the TLS ") else ledger_s)) / DAY_S
+        for name, end_s in ends_s.items()
+        if end_s
+    }
     return [
         Certificate(name=name, ends_s=ends_s[name], days_left=floor(days), state=state_by_days_left(days))
         for name, days in sorted(left_days.items(), key=lambda each: each[1])

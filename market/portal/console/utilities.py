@@ -62,4 +62,4 @@ def _read(month: str) -> UtilitiesMonth:
 def _words(found: UtilitiesMonth) -> dict[str, object]:
     first = office.parse_month(found.month)
     before, after = first - timedelta(days=1), office.month_after(first)
-    return {"before": f"{before:%Y-%m}", "after": f"{after:%Y-%m}", "name_line": office.name_line}
+    return {"before": f"{before:%Y-%m}", "after": f"{after:%Y-%m}", "office": office}

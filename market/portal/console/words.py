@@ -188,6 +188,6 @@ def _currency() -> str:
 
 WORDS: Final = (
     *(field_text, field_label, is_binary, plain, is_party),
-    *(cents, all_decimals, per_kwh, count, rounded, size, moment, since),
+    *(cents, per_kwh, count, rounded, size, moment, since),
 )
 """The functions available to templates."""

@@ -23,7 +23,7 @@ from market.households.household import Household
 from market.local_time import Ints
 from market.office.customers import customer_of
 from market.portal.context import Portal
-from market.read_model.records import BillRecord, Fact, MovementKind
+from market.read_model.records import AccountMovement, BillRecord, Fact, MovementKind
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
 from market.tariffs.private_energy import PrivateSlot, PrivateTotals
 from market.tariffs.tariff import NoPrice, SlotPrices
@@ -208,15 +208,17 @@ def private_slots_in(portal: Portal, home: str, delivery: range) -> list[Private
     return [each for each in found if delivery.start - slot_s < each.start_s < delivery.stop]
 
 
+def event_start_s(paid: AccountMovement) -> int:
+    """Return when the grid's event began for which a service was paid."""
+    return int(paid.subject.rpartition("/")[2])
+
+
 def earned_by_day(portal: Portal, household: Household, first_s: int, end_s: int) -> Counter[date]:
     """Return a home's earnings less penalties from the events that begin in a time range, by day."""
     earned_nano = Counter[date]()
     paid_by_s = end_s + DAY_S + PROOF_S
     for each in portal.views.movements(portal.town.party(household.home), first_s, paid_by_s):
-        if (
-            each.kind is MovementKind.SERVICES
-            and first_s <= (at_s := int(each.subject.rpartition("/")[2])) < end_s
-        ):
+        if each.kind is MovementKind.SERVICES and first_s <= (at_s := event_start_s(each)) < end_s:
             earned_nano[portal.local(at_s).date()] += each.amount_nano
     return earned_nano
 

@@ -3,6 +3,7 @@
 import csv
 import io
 import re
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import date, timedelta
 from itertools import groupby
@@ -23,8 +24,9 @@ from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.slot_table import price_cell
-from market.office.deposits import home_statement
+from market.office.deposits import home_statement, is_deposit, read_deposits
 from market.office.yearly_statements import yearly_statements
+from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.formats import exact_price, is_nothing, price
@@ -38,6 +40,7 @@ from market.portal.money.home_bills import (
     MonthWithRebate,
     TradeKind,
     day_bill,
+    event_start_s,
     month_bills,
     month_end,
     with_rebate,
@@ -60,6 +63,9 @@ SHOWN_DAYS: Final = 400
 
 BY_INVOICE: Final = re.compile(r"invoice-\d+|(?:paid-\d+-|(back)-\d+-)?invoices-\d+-\d+")
 """Matches the ledger references of invoice payments and of their reversals."""
+
+NEVER_INVOICED: Final = (MovementKind.PURSES, MovementKind.TRANSFER, MovementKind.AGREEMENT)
+"""Movements of the family's own money, besides deposits."""
 
 COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount")
 """Columns of the CSV downloads; positive energy is bought, a positive amount paid."""
@@ -102,6 +108,9 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     months : what billed days came to, the latest month first
     payments : what came into the account, or left it, beside bills and trades; the latest first
     tariff_days : days that invoices bill by the tariff, without sharing; `months` lacks them
+    deposit_nano : what the family has deposited, less what was paid back
+    unsettled_nano : bills, trades and services that no invoice has settled yet; negative: earnings
+    services : what services to the grid have cost, by the day of their events; the latest first
     """
 
     balance_nano: int
@@ -113,11 +122,9 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     payments: list[AccountMovement]
     saved_nano: int | None = None
     tariff_days: list[DayTotal] = []
-
-    @property
-    def left_nano(self) -> int:
-        """The balance that remains once all bills are paid from the account."""
-        return self.balance_nano - self.due_nano
+    deposit_nano: int = 0
+    unsettled_nano: int = 0
+    services: list[DayTotal] = []
 
 
 @bp.get("/money", endpoint="show")
@@ -140,9 +147,14 @@ def money() -> PageResponse[Money]:
             replace(months[0], on_invoice_nano=latest.on_invoice_nano),
             *(_with_total(each, sent) for each in months[1:]),
         ]
+    balance_nano = portal.views.balance_nano(party)
+    due_nano = sum(each.amount_nano - each.paid_nano for each in bills)
+    deposits = read_deposits(portal.town, portal.views, [household.home])
+    deposit_nano = sum(each.amount_cents for each in deposits) * NANO_PER_CENT
+    own_nano = deposit_nano + portal.views.balance_nano(party, NEVER_INVOICED)
     figures = Money(
-        balance_nano=portal.views.balance_nano(party),
-        due_nano=sum(each.amount_nano - each.paid_nano for each in bills),
+        balance_nano=balance_nano,
+        due_nano=due_nano,
         credit_nano=0 if home is None else home.credit_limit_nano,
         latest=latest,
         saved_nano=None if saved is None else saved.saved_nano,
@@ -154,6 +166,9 @@ def money() -> PageResponse[Money]:
             if each.kind not in {MovementKind.SESSION, MovementKind.ORDERS, MovementKind.BILL}
         ][::-1],
         tariff_days=[each for each in _tariff_days(household.home) if each.day >= first],
+        deposit_nano=deposit_nano,
+        unsettled_nano=due_nano - (balance_nano - own_nano),
+        services=_services_by_day(moved),
     )
     return show("money.html", figures, saved=saved)
 
@@ -164,13 +179,12 @@ def account() -> PageResponse[AccountStatement]:
     """Show the customer's statement of account: invoices, credit notes, payments and the balance."""
     portal, home = the_portal(), own_household().home
     found = home_statement(portal.town, portal.views, home)
-    own_nano = max(portal.views.balance_nano(portal.town.party(home)), 0)
     first_year = min((int(each.month[:4]) for each in found.items), default=portal.today().year)
     years = range(first_year, portal.today().year) if sees_customer() else ()
     return show(
         "money_account.html",
         found if sees_customer() else replace(found, name=""),
-        own_nano=own_nano,
+        available_nano=signing.available_nano(home) if found.deposits else None,
         years=years,
     )
 
@@ -351,6 +365,8 @@ def payment_name(payment: AccountMovement) -> str:
     An invoice clears its part of the account, and adds VAT and charges. So the bank moves another amount, at
     another time, and may even collect where the account had earnings.
     """
+    if is_deposit(payment):
+        return gettext("Deposit paid in") if payment.amount_nano > 0 else gettext("Deposit paid back")
     if payment.kind in {MovementKind.PAID_IN, MovementKind.PAID_OUT} and (
         named := BY_INVOICE.fullmatch(payment.subject)
     ):
@@ -420,6 +436,15 @@ def _with_total(month: MonthBill, sent: Sequence[IssuedInvoice]) -> MonthBill:
     if standing := standing_of(sent, month.month):
         return replace(month, on_invoice_nano=standing.total_cents * NANO_PER_CENT, is_invoiced=True)
     return replace(month, on_invoice_nano=with_rebate(the_portal(), own_household(), month).on_invoice_nano)
+
+
+def _services_by_day(moved: Iterable[AccountMovement]) -> list[DayTotal]:
+    """Add up payments for services by the day of their events, as bills do; the ledger pays them later."""
+    cost_nano = Counter[date]()
+    for each in moved:
+        if each.kind is MovementKind.SERVICES:
+            cost_nano[the_portal().local(event_start_s(each)).date()] -= each.amount_nano
+    return [DayTotal(day=day, total_nano=nano) for day, nano in sorted(cost_nano.items(), reverse=True)]
 
 
 def _saved_in(month: date) -> Saved | None:

@@ -14,7 +14,6 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.blueprints import BlueprintSetupState
 from flask.typing import ResponseReturnValue
 
-from chaincode.accounts.records import Account, Party
 from chaincode.api import AlreadyExists, Page
 from chaincode.escrow.offers import Offered, PageOfOffers
 from chaincode.escrow.statements import purpose_of
@@ -142,7 +141,7 @@ def _site() -> DeskSite:
         tariff=lambda: portal.tariff,
         now_s=int(portal.now_s()),
         amounts_nano=facts.amounts_nano,
-        balance_nano=lambda: _balance_nano(portal, household.home),
+        balance_nano=lambda: signing.available_nano(household.home),
         has_meter=certified_meter(portal.records, household) is not None,
         may_trade=bool(facts.servers) and household.is_hosted,
         may_change=the_account().role is Role.HOME,
@@ -161,15 +160,6 @@ def _asked_order(portal: Portal, household: Household) -> AskedOrder | None:
         return None
     asked = desk.asked_order(custody.agent_client_id(portal, household), int(portal.now_s()))
     return asked if asked is not None and custody.has_mandate(portal, household) else None
-
-
-def _balance_nano(portal: Portal, home: str) -> int | None:
-    try:
-        with client_of(portal.town.member("bank")) as client:
-            account = client.evaluate("accounts:statement", Party(party_id=portal.town.party(home)), Account)
-    except ClientError:
-        return None
-    return account.free_nano - account.credit_limit_nano
 
 
 def _figures(site: DeskSite) -> PrivateTrades:

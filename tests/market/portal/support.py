@@ -1,8 +1,10 @@
 """Helpers that several test files share."""
 
+import asyncio
 import io
 import subprocess
 import zipfile
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import timedelta
 
@@ -11,7 +13,9 @@ from msgspec import structs
 from werkzeug.datastructures import FileStorage
 from werkzeug.test import encode_multipart
 
+from market.read_model.keeper import Keeper
 from tests.market.portal.conftest import PASSWORD, copy_of
+from wattloom.supervision import running
 
 
 def put_days(portal, first, days, **sums):
@@ -72,3 +76,16 @@ def own_portal(portal, app, tmp_path):
     changed.attach(app)
     yield changed
     records.close()
+
+
+def follow_ledger(portal):
+    """Bring the portal's read model up to its running ledger."""
+
+    async def follow():
+        async with portal.ledger().client(portal.town.member("utility")) as client:
+            keeper = Keeper(client, portal.views.database, organisation="town")
+            async with running(keeper.run()):
+                await keeper.caught_up()
+
+    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        thread.submit(asyncio.run, follow()).result()

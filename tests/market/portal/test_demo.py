@@ -148,7 +148,9 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
     with running_demo(scratch, options, last_words="network start", stop=signal.SIGINT) as demo:
         north, east = demo.url, re.search(r"east has its portal at (\S+),", demo.said)[1]
         assert [each.name() for each in demo.process.children(recursive=True)].count("cometbft") == 4
-        assert re.search(r"and traded energy, so (north owes east|east owes north) \d+\.\d\d EUR", demo.said)
+        due = re.search(
+            r"and traded energy, (?:so (\w+) owes \w+ (\S+) EUR for (\S+);|but no statement)", demo.said
+        )
         stage = sell_in_private(signed_in(north, "anna", PASSWORD), demo.said)
         check_past(north, "anna", homes=homes // 2, past_days=past_days)
         check_past(east, "ben", homes=homes // 2, past_days=past_days)
@@ -156,6 +158,9 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
         wait_for(lambda: stage() in ("held", "delivered", "paid"), "east's neighbour has put the money aside")
 
         console = signed_in(north, "staff", PASSWORD)
+        if due[1]:
+            [statement] = console(f"/console/utilities.json?month={due[3]}")["statements"]
+            assert statement["due_cents"] == round(100 * float(due[2])) * (1 if due[1] == "east" else -1)
         [charter] = console("/console/charters.json")["charters"]
         assert charter["charter"]["state"] == "in-force"
         shared = re.search(r"with the other utility's homes: \S+(/money/day/\S+)", demo.said)[1]

@@ -1,9 +1,7 @@
 """The pages of sessions, blocks, contracts, the escrow and a meter's certificates."""
 
-import asyncio
 import re
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partialmethod
@@ -31,7 +29,6 @@ from market.portal.context import Portal
 from market.portal.home.meter_certificates import state_of_request
 from market.portal.people.accounts import Accounts, Role
 from market.read_model import blocks
-from market.read_model.keeper import Keeper
 from market.read_model.views import Views
 from market.replay.simulated_meters import certify_homes
 from market.service.views import open_views
@@ -39,8 +36,7 @@ from market.town.meter_enrolment import revoke_meter
 from network.client import Client, Refused
 from tests.market.portal.conftest import copy_of, with_ledger
 from tests.market.portal.consortium import client_of
-from tests.market.portal.support import signed_in
-from wattloom.supervision import running
+from tests.market.portal.support import follow_ledger, signed_in
 
 KWH = 10**9
 GERMAN = {"Accept-Language": "de"}
@@ -82,13 +78,6 @@ def run_two_iterations(portal):
     return heights
 
 
-async def follow_ledger(portal):
-    async with portal.ledger().client(portal.town.member("utility")) as client:
-        keeper = Keeper(client, portal.views.database, organisation="town")
-        async with running(keeper.run()):
-            await keeper.caught_up()
-
-
 @pytest.fixture(scope="module")
 def site(town, tmp_path_factory):
     """A billed town on its ledger, with a session that is running."""
@@ -101,8 +90,7 @@ def site(town, tmp_path_factory):
             with_ledger(Portal(town, records, Views(views), accounts, lambda: now_s, None))
         )
         heights = run_two_iterations(portal)
-        with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
-            thread.submit(asyncio.run, follow_ledger(portal)).result()
+        follow_ledger(portal)
         app = create_app(portal)
         yield SimpleNamespace(portal=portal, heights=heights, get=signed_in(app, portal, Role.AUDITOR).get)
 

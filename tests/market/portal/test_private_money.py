@@ -168,7 +168,7 @@ def test_a_trades_page_tells_what_was_delivered_once_the_bill_has_that_trade(sig
         assert "by the meters" not in text_of(ann, paid_trade(town, "ann", Side.SELLER, delivery, energy_wh))
 
 
-def test_deposits_stand_apart_on_the_statement_with_what_can_buy_purses(sign_in, town):
+def test_deposits_stand_apart_on_the_statement(sign_in, town):
     browser = sign_in("cleo")
     found = browser.get("/money/account.json").json
     assert [(each["reference"], each["amount_cents"]) for each in found["deposits"]] == [
@@ -179,9 +179,14 @@ def test_deposits_stand_apart_on_the_statement_with_what_can_buy_purses(sign_in,
     assert 'href="/money/account"' in browser.get("/money").text
     text = text_of(browser, "/money/account")
     assert "never set off" in text
-    assert "What can buy purses now: €13.00" in text  # two days of 10 kWh at 35 ct, and 10 Wh
+    assert "Available for private trades The ledger does not answer" in text
+    account = text_of(browser, "/money").partition("Your account in the market")[2]
+    assert "fixed charges €7.00 Your deposit €20.00" in account  # two days of 10 kWh at 35 ct, and 10 Wh
+    assert re.search(r"Deposit paid back .* €5\.00 Deposit paid in .* €25\.00", account)
     assert "Deposit paid in" in text_of(sign_in("", Role.STAFF), "/office/accounts/cleo")
-    assert [sign_in(home).get("/money/account.json").json["deposits"] for home in ("ann", "bob")] == [[], []]
+    for other in map(sign_in, ("ann", "bob")):  # an adjustment by hand and an invoice's payment
+        assert other.get("/money/account.json").json["deposits"] == []
+        assert "Deposit paid" not in text_of(other, "/money")
 
 
 def test_commands_list_deposits_and_warn_without_the_read_model(town, sign_in, tmp_path):
