@@ -1,4 +1,4 @@
-"""Makes Linux close those connections of the engine on which the other side no longer acknowledges data.
+"""Closes those connections of the engine that are dead, or that the engine has forgotten.
 
 CometBFT v0.39 handles its ping timeout in the routine that also writes to the socket. If a peer vanishes
 while blocks are made, the socket's buffer fills, the write blocks, and the timeout is never handled. The dead
@@ -14,13 +14,17 @@ import errno
 import os
 import socket
 import sys
-from collections.abc import Container
+import time
+from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 UNACKNOWLEDGED_S: Final = 30
 """A connection is closed once data or a keep-alive probe has been unacknowledged for this many seconds."""
+
+UNLISTED_S: Final = 20
+"""A connection that the engine does not list is closed after this many seconds. Handshakes end sooner."""
 
 PIDFD_OPEN, PIDFD_GETFD = 434, 438
 """Numbers of the system calls. Python has no function for the second, and some builds lack the first."""
@@ -33,18 +37,59 @@ def limit_silence(pid: int, *, except_ports: Container[int]) -> None:
     ------
     OSError : the process has ended, or the system does not allow this, as in Docker's default profile
     """
+    for copy in _tcp_sockets(pid):
+        if copy.getsockname()[1] not in except_ports:
+            copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNACKNOWLEDGED_S * 1_000)
+
+
+class ForgottenLinks:
+    """Closes the connections that are still open, although the engine does not list them among its peers.
+
+    If two nodes dial each other at once, one can remove the surviving connection from its list in place of
+    the refused one, because both have the same ID. It then sends no announcements on that connection, and the
+    other node refuses all new ones as duplicates. Source: `p2p/peer_set.go`, `Remove`.
+    """
+
+    def __init__(self) -> None:
+        self._unlisted_since_s: dict[int, float] = {}  # by the socket's inode
+
+    def close(self, pid: int, *, peer_ports: Container[int], listed: Iterable[str]) -> list[str]:
+        """Close the links whose IP address has not been `listed` for `UNLISTED_S`; return these addresses.
+
+        A link is a connection that has one of the `peer_ports` at either end. Raises as `limit_silence` does.
+        """
+        known, now_s = set(map(_plain_address, listed)), time.monotonic()
+        before, closed = self._unlisted_since_s, []
+        self._unlisted_since_s = {}
+        for copy in _tcp_sockets(pid):
+            with suppress(OSError):  # it listens, or its connection has just ended
+                host, port = copy.getpeername()[:2]
+                is_link = port in peer_ports or copy.getsockname()[1] in peer_ports
+                if is_link and _plain_address(host) not in known:
+                    inode = os.fstat(copy.fileno()).st_ino
+                    self._unlisted_since_s[inode] = since_s = before.get(inode, now_s)
+                    if now_s - since_s > UNLISTED_S:
+                        copy.shutdown(socket.SHUT_RDWR)
+                        closed.append(_plain_address(host))
+        return closed
+
+
+def _plain_address(host: str) -> str:
+    """Return an IP address without its zone, and as IPv4 if it is one."""
+    return host.partition("%")[0].removeprefix("::ffff:")
+
+
+def _tcp_sockets(pid: int) -> Iterator[socket.socket]:
+    """Yield a copy of each TCP socket of a child process. A copy is closed when the next one is asked for."""
     if sys.platform != "linux":
         raise OSError(errno.ENOSYS, "this needs Linux")
     process = _system_call(PIDFD_OPEN, pid, 0)
     try:
         for number in _socket_numbers(pid):
-            try:
-                copy = _system_call(PIDFD_GETFD, process, number, 0)
-            except OSError as error:
-                if error.errno != errno.EBADF:  # it may have been closed meanwhile
-                    raise
-            else:
-                _set_timeout(copy, except_ports)
+            if (copy := _copy_of(process, number)) is not None:
+                with copy:
+                    if copy.family in (socket.AF_INET, socket.AF_INET6) and copy.type == socket.SOCK_STREAM:
+                        yield copy
     finally:
         os.close(process)
 
@@ -58,17 +103,19 @@ def _socket_numbers(pid: int) -> list[int]:
     return numbers
 
 
-def _set_timeout(descriptor: int, except_ports: Container[int]) -> None:
-    """Set the timeout if the descriptor is a TCP socket, and close this copy of it."""
+def _copy_of(process: int, number: int) -> socket.socket | None:
+    """Return a copy of a process's socket, or None if the process has closed it meanwhile."""
     try:
-        copy = socket.socket(fileno=descriptor)
+        descriptor = _system_call(PIDFD_GETFD, process, number, 0)
+    except OSError as error:
+        if error.errno != errno.EBADF:
+            raise
+        return None
+    try:
+        return socket.socket(fileno=descriptor)
     except OSError:  # the number has been reused for a file
         os.close(descriptor)
-        return
-    with copy:
-        is_tcp = copy.family in (socket.AF_INET, socket.AF_INET6) and copy.type == socket.SOCK_STREAM
-        if is_tcp and copy.getsockname()[1] not in except_ports:
-            copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNACKNOWLEDGED_S * 1_000)
+        return None
 
 
 def _system_call(number: int, *arguments: int) -> int:

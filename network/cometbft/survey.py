@@ -46,11 +46,13 @@ class Survey:
     ----------
     quiet_s : seconds since the last message of each connected peer, by node ID
     validators : empty while the node catches up, because its blocks then say nothing about the present
+    addresses : the IP addresses of the connected peers
     """
 
     is_catching_up: bool = False
     quiet_s: dict[str, int] = field(default_factory=dict)
     validators: tuple[ValidatorHealth, ...] = ()
+    addresses: frozenset[str] = frozenset()
 
     def hears(self, node_id: str) -> bool:
         """Tell whether a peer is connected and has sent something recently."""
@@ -74,12 +76,14 @@ class Surveyor:
     def survey(self, seats: Sequence[Seat], *, is_stalled: bool) -> Survey:
         """Return the node's present view of its peers and of these validators. May raise `RpcError`."""
         sync = self._rpc.call("status")["sync_info"]
+        peers = self._rpc.call("net_info")["peers"]
+        addresses = frozenset(peer["remote_ip"] for peer in peers)
         quiet_s = {
             peer["node_info"]["id"]: int(peer["connection_status"]["RecvMonitor"]["Idle"]) // NS_PER_S
-            for peer in self._rpc.call("net_info")["peers"]
+            for peer in peers
         }
         if sync["catching_up"]:
-            return Survey(is_catching_up=True, quiet_s=quiet_s)
+            return Survey(is_catching_up=True, quiet_s=quiet_s, addresses=addresses)
         newest = int(sync["latest_block_height"]) - 1  # only the next block holds all votes for a block
         self._search_signatures(seats, newest)
         voters = self._present_voters() if is_stalled else None
@@ -94,7 +98,7 @@ class Surveyor:
                 signs = address[:6].hex().upper() in voters
             heard_s = quiet_s.get(seat.node_id or "")
             validators.append(ValidatorHealth(seat.node, seat.organisation, signs, height, time_s, heard_s))
-        return Survey(quiet_s=quiet_s, validators=tuple(validators))
+        return Survey(quiet_s=quiet_s, validators=tuple(validators), addresses=addresses)
 
     def _search_signatures(self, seats: Sequence[Seat], newest: int) -> None:
         """Read the new blocks backwards, until each validator's last signature is found."""

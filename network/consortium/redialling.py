@@ -15,7 +15,7 @@ from chaincode.governance.records import Seat
 from network.cometbft.engine import CometEngine
 from network.cometbft.engine_process import EngineProcess
 from network.cometbft.rpc import RpcClient, RpcError
-from network.cometbft.socket_timeouts import limit_silence
+from network.cometbft.socket_timeouts import ForgottenLinks, limit_silence
 from network.cometbft.survey import STALLED_AFTER_S, Survey, Surveyor, read_seats
 from network.consortium.checks import resolves
 from network.consortium.errors import FolderError
@@ -47,7 +47,7 @@ class Redialling:
         self._settings = folder.settings()
         self._rpc = RpcClient(f"unix://{folder.rpc_socket}", timeout_s=LOOK_S)
         self._surveyor = Surveyor(self._rpc)
-        self._limits_silence = True
+        self._limits_silence, self._forgotten = True, ForgottenLinks()
         self.peers, self.survey = self._settings.peers, Survey()
         self.seats: list[Seat] = []
         self._process = start()
@@ -99,6 +99,7 @@ class Redialling:
             self.survey, self._engine.validator_health = Survey(), ()
             return []
         self.survey, self._engine.validator_health = survey, survey.validators
+        self._close_forgotten_links(survey)
         stuck = []
         for peer in self.peers:
             node_id = peer.partition("@")[0]
@@ -113,6 +114,14 @@ class Redialling:
             with suppress(RpcError):  # a slow name server, for example; the next check tries again
                 self._rpc.call("dial_peers", peers=[peer])
         return self._settings.is_rpc_local
+
+    def _close_forgotten_links(self, survey: Survey) -> None:
+        if not self._limits_silence:  # the system does not let us reach the engine's sockets
+            return
+        ports = {self._settings.ports.peer, *(int(peer.rpartition(":")[2]) for peer in self.peers)}
+        with suppress(ProcessLookupError, FileNotFoundError):
+            for host in self._forgotten.close(self._process.pid, peer_ports=ports, listed=survey.addresses):
+                log.warning("the engine has lost track of a connection, which is now made again", host=host)
 
     def _limit_silence(self) -> None:
         if not self._limits_silence:

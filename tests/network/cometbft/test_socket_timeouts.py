@@ -2,10 +2,12 @@ import socket
 import subprocess
 import sys
 from contextlib import ExitStack
+from types import SimpleNamespace
 
 import pytest
 
-from network.cometbft.socket_timeouts import UNACKNOWLEDGED_S, limit_silence
+from network.cometbft import socket_timeouts
+from network.cometbft.socket_timeouts import UNACKNOWLEDGED_S, UNLISTED_S, ForgottenLinks, limit_silence
 
 
 def test_a_child_s_tcp_sockets_get_the_timeout_except_on_the_named_ports():
@@ -21,3 +23,33 @@ def test_a_child_s_tcp_sockets_get_the_timeout_except_on_the_named_ports():
             pytest.skip("this system does not let a process reach its child's sockets")
         timeouts = [each.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) for each in (peer, rpc, own)]
     assert timeouts == [UNACKNOWLEDGED_S * 1_000, 0, 0]
+
+
+def test_only_a_link_that_stays_unlisted_is_closed(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(socket_timeouts, "time", clock)
+    with ExitStack() as stack:
+        peer, rpc = (stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2))
+        far, near = {}, []
+        for host, server in (("127.0.0.2", peer), ("127.0.0.3", peer), ("127.0.0.4", rpc)):
+            far[host] = stack.enter_context(socket.create_connection(server.getsockname(), 60, (host, 0)))
+            near.append(stack.enter_context(server.accept()[0]))
+        command = [sys.executable, "-S", "-c", "import sys; sys.stdin.read()"]
+        shared = [each.fileno() for each in (peer, *near)]
+        child = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=shared))
+        links = ForgottenLinks()
+
+        def closed_at(now_s, *listed):
+            clock.monotonic = lambda: now_s
+            return links.close(child.pid, peer_ports=[peer.getsockname()[1]], listed=listed)
+
+        try:
+            assert closed_at(0) == []
+        except PermissionError:
+            pytest.skip("this system does not let a process reach its child's sockets")
+        assert closed_at(5, "127.0.0.3") == []
+        assert closed_at(UNLISTED_S + 1) == ["127.0.0.2"]
+        assert far["127.0.0.2"].recv(1) == b""
+        for host, end in (("127.0.0.3", near[1]), ("127.0.0.4", near[2])):
+            end.sendall(b"x")
+            assert far[host].recv(1) == b"x"
