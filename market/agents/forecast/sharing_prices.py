@@ -63,6 +63,11 @@ class SharingEstimate(msgspec.Struct, frozen=True, kw_only=True):
         loss = self.loss_nano_per_wh(price_nano_per_wh, buys=buys)
         return price_nano_per_wh - loss if buys else price_nano_per_wh + loss
 
+    def nearest_prices(self, price_nano_per_wh: int) -> tuple[int, int]:
+        """Return a seller's and a buyer's price without loss, which are the same if one price suits both."""
+        buy = self.without_loss(self.without_loss(price_nano_per_wh, buys=False), buys=True)
+        return self.without_loss(buy, buys=False), buy
+
 
 class _Balance(NamedTuple):
     """The community's untraded energy in a slot, and its rebate from other utilities' homes."""

@@ -11,11 +11,13 @@ from chaincode.api import NotFound
 from chaincode.auction.errors import NoTariff
 from chaincode.auction.messages import ExposureRef, Interval, OrderRef, OrderView, SlotRef, Suggestion
 from chaincode.auction.records import Exposure, Order, Side, Slot
+from market.agents.forecast.sharing_prices import COMPARED_DAYS, STEP_NANO_PER_WH, SharingEstimate
 from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.signing import client_of
 from market.portal.trading.depth import BookState, cleared_books, slot_book
 from market.portal.trading.placed import Placed
+from market.portal.trading.sharing import sharing_estimates
 from market.read_model.records import BookRecord
 from market.town.order_books import find_misfit
 from network.client import Client, ClientError, Refused
@@ -32,25 +34,20 @@ SHOWN_ORDERS: Final = 20
 """Number of orders whose results are shown; each costs a ledger query."""
 
 
-COMPARED_DAYS: Final = 7
-"""The number of earlier days whose order books a suggested price is based on."""
-
-STEP_NANO_PER_WH: Final = 100
-"""Suggested prices are in hundredths of a cent per kWh, like the order book's, so that they can match."""
-
-
 class SuggestedPrice(msgspec.Struct, frozen=True, kw_only=True):
     """A suggested ask and bid price for a slot, within the prices of the home's tariff.
 
     It follows the clearing prices at the slot's time of day, or else those of the last 24 hours. Without
-    either, it follows the ledger's suggestion, which starts from the middle of the grid's prices.
+    either, it follows the ledger's suggestion, which starts from the middle of the grid's prices. It is never
+    worse than what sharing would probably pay or cost.
 
     Fields
     ------
     ledger_nano_per_wh, sold_wh : the answer of `auction:suggest_price`, and the energy that it follows
-    sell_nano_per_wh, buy_nano_per_wh : an ask and a bid that meet; the bid includes the grid fee
+    sell_nano_per_wh, buy_nano_per_wh : an ask and a bid; the bid includes the grid fee
     same_time_wh : the energy traded at this time of day on the seven days before
     last_day_wh : the energy traded in the last 24 hours; zero if the price follows `same_time_wh`
+    follows_sharing : whether the usual price would lose against sharing, and was moved
     """
 
     ledger_nano_per_wh: int
@@ -59,6 +56,7 @@ class SuggestedPrice(msgspec.Struct, frozen=True, kw_only=True):
     buy_nano_per_wh: int
     same_time_wh: int = 0
     last_day_wh: int = 0
+    follows_sharing: bool = False
 
 
 class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,6 +68,7 @@ class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
     utility_nano_per_wh, feed_in_nano_per_wh : prices of orders lie between them
     by_agent : the ids of those in `own` that nobody has placed in the portal
     suggested : None if the day has no prices yet, or no trade could gain
+    sharing : the probable prices without an order; None if the day is not open yet
     """
 
     slot_start_s: int
@@ -81,6 +80,7 @@ class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
     own: list[Order]
     by_agent: list[str]
     suggested: SuggestedPrice | None = None
+    sharing: SharingEstimate | None = None
 
 
 class OrderStatus(StrEnum):
@@ -145,10 +145,15 @@ class OpenBooks(msgspec.Struct, frozen=True, kw_only=True):
     misfit: str = ""
 
 
-def open_slots(portal: Portal, household: Household) -> list[int]:
+def ledger_now_s(portal: Portal, client: Client) -> int:
+    """Return the time by which books close. In a replay the portal's own time moves only once a slot."""
+    return max(int(portal.now_s()), client.describe().block_time_s if portal.town.is_simulated else 0)
+
+
+def open_slots(portal: Portal, household: Household, now_s: int) -> list[int]:
     """Return the start times of the next slots that take the home's orders; it must be billed for them."""
-    settings, now_s = portal.town.settings, portal.now_s()
-    today = portal.local(int(now_s)).date()
+    settings = portal.town.settings
+    today = portal.local(now_s).date()
     days = takewhile(household.takes_part, (today, today + timedelta(days=1)))
     both = [start_s for day in days for start_s in portal.slots_of(day)]
     wait_s = 60 * settings.trading.gate_closure_minutes + MARGIN_S
@@ -162,18 +167,22 @@ def open_books(portal: Portal, household: Household) -> OpenBooks:
     by_people = {each.order_id for each in placed}
     try:
         with client_of(portal.town.member("auditor")) as client:  # the home's key may be in a browser
-            starts = open_slots(portal, household)
+            starts = open_slots(portal, household, ledger_now_s(portal, client))
             misfit = find_misfit(client, portal.town.settings, starts[0]) if starts else ""
-            books = (
-                [] if misfit else [_open_book(portal, client, party_id, each, by_people) for each in starts]
-            )
+            sharing = sharing_estimates(portal, starts)
+            books = [
+                _open_book(portal, client, party_id, each, by_people, sharing.get(each))
+                for each in ([] if misfit else starts)
+            ]
             orders = [_followed_up(portal, client, each) for each in placed[:SHOWN_ORDERS]]
     except ClientError:
         return OpenBooks(is_reached=False, books=[], orders=[])
     return OpenBooks(is_reached=True, books=books, orders=orders, misfit=misfit)
 
 
-def suggest(portal: Portal, client: Client, start_s: int) -> SuggestedPrice | None:
+def suggest(
+    portal: Portal, client: Client, start_s: int, sharing: SharingEstimate | None
+) -> SuggestedPrice | None:
     """Return the suggested price of a slot. May raise `ClientError`."""
     settings, prices = portal.town.settings, portal.tariff.prices([start_s])
     asked = Interval(market_id=settings.market_id, start_s=start_s, duration_s=settings.slot_s)
@@ -185,7 +194,7 @@ def suggest(portal: Portal, client: Client, start_s: int) -> SuggestedPrice | No
         return None
     fee = int(prices.neighbours[0])
     lowest, highest = int(prices.feed_in[0]), int(prices.utility[0]) - fee
-    if lowest > highest:
+    if lowest > highest or sharing is None:
         return None
     earlier = _same_time_books(portal, start_s)
     same_time_wh = sum(each.volume_wh for each in earlier)
@@ -195,13 +204,15 @@ def suggest(portal: Portal, client: Client, start_s: int) -> SuggestedPrice | No
     paid_nano = sum(each.volume_wh * each.price_nano_per_wh for each in earlier)
     usual = paid_nano / traded_wh if traded_wh else found.price_nano_per_wh
     price = min(max(round(usual / STEP_NANO_PER_WH) * STEP_NANO_PER_WH, lowest), highest)
+    sell, buy = sharing.nearest_prices(price)
     return SuggestedPrice(
         ledger_nano_per_wh=found.price_nano_per_wh,
         sold_wh=found.energy_wh,
-        sell_nano_per_wh=price,
-        buy_nano_per_wh=price + fee,
+        sell_nano_per_wh=sell,
+        buy_nano_per_wh=buy + fee,
         same_time_wh=same_time_wh,
         last_day_wh=traded_wh - same_time_wh,
+        follows_sharing=sell != price or buy != price,
     )
 
 
@@ -215,7 +226,14 @@ def _same_time_books(portal: Portal, start_s: int) -> list[BookRecord]:
     return [book for each in earlier for book in cleared_books(portal, each, each + 1)]
 
 
-def _open_book(portal: Portal, client: Client, party_id: str, start_s: int, by_people: set[str]) -> OpenBook:
+def _open_book(
+    portal: Portal,
+    client: Client,
+    party_id: str,
+    start_s: int,
+    by_people: set[str],
+    sharing: SharingEstimate | None,
+) -> OpenBook:
     settings, prices = portal.town.settings, portal.tariff.prices([start_s])
     slot = client.evaluate(
         "auction:read_slot", SlotRef(market_id=settings.market_id, slot_start_s=start_s), Slot
@@ -232,7 +250,8 @@ def _open_book(portal: Portal, client: Client, party_id: str, start_s: int, by_p
         offered_wh=slot.supply_wh,
         own=[each.order for each in own if each.order is not None],
         by_agent=[order_id for order_id in ids if order_id not in by_people],
-        suggested=suggest(portal, client, start_s),
+        suggested=suggest(portal, client, start_s, sharing),
+        sharing=sharing,
     )
 
 

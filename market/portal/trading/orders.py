@@ -9,6 +9,7 @@ from flask.typing import ResponseReturnValue
 
 from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal import signing
 from market.portal.answers import PageResponse, show
@@ -25,11 +26,13 @@ from market.portal.trading.books import (
     SuggestedPrice,
     Untraded,
     UntradedReason,
+    ledger_now_s,
     open_books,
     open_slots,
     suggest,
 )
 from market.portal.trading.placed import Placed
+from market.portal.trading.sharing import sharing_estimates
 from market.town.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
@@ -49,6 +52,7 @@ class Draft(msgspec.Struct, frozen=True, kw_only=True):
     energy_wh: int
     price_nano_per_wh: int
     worst_nano: int
+    sharing: SharingEstimate | None
 
 
 @bp.get("/market/orders", endpoint="show")
@@ -190,15 +194,16 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
     """Parse and validate the form's order; raise `FormRefused` if the ledger would refuse it."""
     slot, side = request.form.get("slot", ""), request.form.get("side", "")
     energy, price = read_number("energy_kwh", KWH), read_price("price")
-    if side not in list(Side) or slot not in map(str, open_slots(portal, household)):
-        raise FormRefused(_reason("BOOK_CLOSED"))
     settings = portal.town.settings
-    if settings.market_id != settings.organisation or "suggested" in request.form:
-        with signing.client_of(portal.town.member("auditor")) as client:
-            if find_misfit(client, settings, int(slot)):
-                raise FormRefused(_reason("NO_TARIFF"))
-            if "suggested" in request.form:
-                price = _suggested_price(suggest(portal, client, int(slot)), Side(side))
+    with signing.client_of(portal.town.member("auditor")) as client:
+        starts = open_slots(portal, household, ledger_now_s(portal, client))
+        if side not in list(Side) or slot not in map(str, starts):
+            raise FormRefused(_reason("BOOK_CLOSED"))
+        if find_misfit(client, settings, int(slot)):
+            raise FormRefused(_reason("NO_TARIFF"))
+        sharing = sharing_estimates(portal, [int(slot)]).get(int(slot))
+        if "suggested" in request.form:
+            price = _suggested_price(suggest(portal, client, int(slot), sharing), Side(side))
     if energy is None or not 1 / WH_PER_KWH <= energy <= MOST_KWH:
         raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
     if price is None or abs(price) > MOST_PRICE:
@@ -221,6 +226,7 @@ def _read_draft(portal: Portal, household: Household) -> Draft:
         energy_wh=wh,
         price_nano_per_wh=nano_per_wh,
         worst_nano=-(-wh * worst // CENT_NANO) * CENT_NANO,
+        sharing=sharing,
     )
 
 

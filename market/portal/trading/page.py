@@ -8,9 +8,12 @@ from typing import Final
 import msgspec
 from flask import Blueprint
 
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
+from market.portal.money.home_bills import DayBill
+from market.portal.trading.sharing import forgone_rebate_nano, sharing_estimates
 from market.read_model.records import BookRecord, SessionRecord, Trades
 
 bp = Blueprint("trading", __name__)
@@ -64,6 +67,8 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     ------
     books : those of the last hours, the latest first
     cleared_wh : what the home has bought in each of them; negative: sold
+    sharing : the probable prices of the home's untraded energy in the present slot; None on a day that is
+        not open
     """
 
     at_s: int
@@ -71,6 +76,7 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     tomorrow: TradingDay
     books: list[BookRecord]
     cleared_wh: list[int]
+    sharing: SharingEstimate | None = None
 
 
 @bp.get("/market", endpoint="show")
@@ -85,10 +91,20 @@ def market() -> PageResponse[MarketDays]:
     party = portal.town.party(household.home)
     slots = (range(each.slot_start_s, each.slot_start_s + each.slot_s, each.slot_s) for each in books)
     cleared_wh = [portal.views.trades(party, slot).orders.energy_wh[0] for slot in slots]
+    start_s = portal.town.settings.calendar.start_of(at_s)
+    sharing = sharing_estimates(portal, [start_s]).get(start_s)
     return show(
         "market.html",
-        MarketDays(at_s=at_s, today=today, tomorrow=tomorrow, books=books, cleared_wh=cleared_wh),
+        MarketDays(
+            at_s=at_s, today=today, tomorrow=tomorrow, books=books, cleared_wh=cleared_wh, sharing=sharing
+        ),
     )
+
+
+@bp.app_template_global()
+def forgone_rebate(bill: DayBill) -> int:
+    """Return what sharing would have gained on a bill's traded energy, in nano."""
+    return forgone_rebate_nano(the_portal(), bill)
 
 
 def _day(portal: Portal, household: Household, day: date) -> TradingDay:

@@ -3,7 +3,9 @@
 
 import re
 
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.portal.people.accounts import Role
+from market.portal.trading import books
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.living_portal import go_on, living, portal  # noqa: F401 - fixtures
 
@@ -27,7 +29,7 @@ def reasons(browser):
     return re.findall(r"</b><br><small>(.*?) <a", page)[::-1]
 
 
-def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go_on):
+def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go_on, monkeypatch):
     seller, buyer, staff = sign_in("home0001"), sign_in("home0002"), sign_in("", Role.STAFF)
     for home in ("home0001", "home0002", "home0003"):
         portal.records.change_household(home, agent_orders=False)
@@ -72,6 +74,9 @@ def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go
     recent = figures["recent"]
     assert [each for each in recent["price_nano_per_wh"] if each is not None] == [97_500]
     assert recent["volume_wh"][(busy - recent["start_s"]) // HOUR_S] == 300
+    page = buyer.get(f"/market/book?slot={apart}").text
+    assert "no trade" in page
+    assert ">cleared<" not in page
     assert reasons(seller) == [
         "The book cleared at 9.75 ct/kWh, which is less than you asked.",
         "No bid matched your ask. The highest would have paid you 7 ct/kWh.",
@@ -87,6 +92,8 @@ def test_a_book_fills_clears_and_explains_what_did_not_trade(sign_in, portal, go
     order(seller, later, "sell", "0.3", "11.45")
     order(buyer, later, "buy", "0.3", "15.95")
     go_on(17)
+    wide = SharingEstimate(sell_nano_per_wh=70_000, buy_nano_per_wh=160_000, fee_nano_per_wh=45_000, days=1)
+    monkeypatch.setattr(books, "sharing_estimates", lambda _, starts: dict.fromkeys(starts, wide))
     suggested = {
         each["slot_start_s"]: each["suggested"] for each in buyer.get("/market/orders.json").json["books"]
     }

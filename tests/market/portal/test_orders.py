@@ -2,6 +2,7 @@
 
 import re
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import date
 from decimal import Decimal
 
@@ -131,21 +132,27 @@ def test_negative_prices_have_their_worst_case(sign_in, portal, form, utility, f
     )
 
 
-def test_an_empty_book_says_how_it_fills_and_the_form_takes_the_ledgers_suggestion(sign_in):
+def test_an_empty_book_says_how_it_fills_and_the_form_suggests_no_loss(sign_in):
     browser = sign_in("home0002")
     book = browser.get("/market/orders.json").json["books"][-1]
     middle = (book["utility_nano_per_wh"] + book["feed_in_nano_per_wh"]) // 2
-    assert book["suggested"]["ledger_nano_per_wh"] == book["suggested"]["sell_nano_per_wh"] == middle
+    shared = book["sharing"]["sell_nano_per_wh"]
+    assert book["suggested"]["ledger_nano_per_wh"] == middle < shared == book["suggested"]["sell_nano_per_wh"]
+    assert book["suggested"]["buy_nano_per_wh"] <= book["sharing"]["buy_nano_per_wh"]
     page = browser.get("/market/orders").text
     assert "The book fills when neighbours order" in page
-    assert "sell at 13 ct/kWh, buy at 13 ct/kWh." in page
+    assert f"you would probably get {shared / 10_000:g} ct/kWh" in page
 
     form = {"slot": book["slot_start_s"], "side": "sell", "energy_kwh": "1", "price": "", "suggested": "1"}
     asked = browser.post("/market/orders", data=form)
+    assert "sharing would probably pay you" in asked.text
+    assert "worse for you" not in asked.text
+    losing = {"slot": form["slot"], "side": "sell", "energy_kwh": "1", "price_ct": (shared - 20_000) / 10_000}
+    assert "This trade is 2 ct/kWh worse for you." in browser.post("/market/orders", data=losing).text
     page = browser.post("/market/orders", data=hidden_fields(asked), follow_redirects=True).text
     [order] = browser.get("/market/orders.json").json["books"][-1]["own"]
     browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
-    assert order["terms"]["price_nano_per_wh"] == middle
+    assert order["terms"]["price_nano_per_wh"] == shared
     assert "The book fills" not in page
 
 
@@ -158,3 +165,11 @@ def test_a_refused_order_comes_back_with_the_suggestion_for_its_own_time(sign_in
     assert shown(browser.get("/market/orders")) == [first]
     for slot, expected in ((last, last), ("never", first)):
         assert shown(browser.post("/market/orders", data={"slot": slot, "side": "buy"})) == [expected]
+
+
+def test_a_slot_that_the_ledger_has_closed_is_left_out_while_the_portals_time_lags(sign_in, portal, form):
+    browser = sign_in("home0002")
+    replace(portal, now_s=lambda: portal.now_s() - 3_600).attach(browser.application)
+    assert browser.get("/market/orders.json").json["books"][0]["slot_start_s"] == form["slot"]
+    closed = browser.post("/market/orders", data=form | {"slot": form["slot"] - 3_600})
+    assert (closed.status_code, "takes no more orders" in closed.text) == (422, True)

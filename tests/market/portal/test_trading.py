@@ -49,6 +49,13 @@ def test_a_home_sees_what_it_trades_today(sign_in, portal):
     assert not today["is_plan"]
     assert "you sell" in page
     assert "you get €" in page
+    sharing = browser.get("/market.json").json["sharing"]
+    assert today["feed_in_nano_per_wh"][12] < sharing["sell_nano_per_wh"] < today["utility_nano_per_wh"][12]
+    assert (
+        f'You get about<br><span class="big good">{sharing["sell_nano_per_wh"] / 10_000:g}</span> ct/kWh'
+        in page
+    )
+    assert "only for energy that was agreed the day before" in page
 
 
 def test_a_bill_names_firm_trades_and_leads_to_their_place_on_the_ledger(sign_in, portal):
@@ -58,6 +65,7 @@ def test_a_bill_names_firm_trades_and_leads_to_their_place_on_the_ledger(sign_in
     assert sum(line["amount_nano"] for line in bill.json["lines"]) == bill.json["total_nano"]
     gained = (bill.json["tariff_nano"] - bill.json["rebate_nano"] - bill.json["total_nano"]) / 1e9
     assert f"made this bill €{abs(gained):.2f} {'better' if gained > 0 else 'worse'} for you" in page.text
+    assert "for you than your tariff alone" in page.text
     assert 'href="#agreed"' in page.text
     assert f"Block {session.ended.height}" in page.text.partition('id="agreed"')[2]
 

@@ -16,6 +16,7 @@ from chaincode.accounts.records import Debt, PageOfOrganisations
 from chaincode.api import Page
 from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Request, Side
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.commands.market import utilities
 from market.portal.people.accounts import Role
 from market.read_model.views import Views
@@ -188,7 +189,11 @@ async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_jo
 def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_fee(valley):
     records = valley.east.records
     records.change_household("ann", until=None)
-    with signed_in(valley.east, Role.HOME) as browser:
+    wide = SharingEstimate(sell_nano_per_wh=60_000, buy_nano_per_wh=200_000, fee_nano_per_wh=45_000, days=1)
+    without_sharing = patch(
+        "market.portal.trading.books.sharing_estimates", lambda _, starts: dict.fromkeys(starts, wide)
+    )
+    with signed_in(valley.east, Role.HOME) as browser, without_sharing:
         book = browser.get("/market/orders.json").json["books"][0]
         start, sold = 10 * (NORTH.utility + NORTH.feed_in) / 2, len(METERS) * DEAL.kwh
         mean = (start + sold * DEAL.price) / (10 + sold)
@@ -200,6 +205,7 @@ def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_f
             "buy_nano_per_wh": (DEAL.price + EAST.utility - EAST.top) * 10**4,
             "same_time_wh": DEAL.kwh * 1_000,
             "last_day_wh": 0,
+            "follows_sharing": False,
         }
         with patch("market.portal.trading.books.cleared_books", return_value=[]):  # so the ledger's counts
             limited = browser.get("/market/orders.json").json["books"][0]["suggested"]
