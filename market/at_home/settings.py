@@ -10,7 +10,7 @@ from msgspec import Meta
 from market.agents.pairing import HomeEquipment
 from market.at_home.alone.tariff import OwnTariff
 from market.at_home.page.settings import PageSettings
-from market.devices.settings import EVCC, DevicesSettings, as_toml
+from market.devices.settings import EVCC, HOME_ASSISTANT, DevicesSettings, as_toml
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery
 from market.households.kinds import NAMES
@@ -40,6 +40,7 @@ REMARKS: Final = {
     "min_power_kw": "the charger's lowest power: 6 A are 1.38 kW on each phase",
     "need_kwh": "what it takes on a usual day",
     "low_c": "rooms stay between these two temperatures",
+    "cooling": 'in cooling mode; comfort is "saving", "balanced" or "steady"',
     "listen": "address of your page; 0.0.0.0:8380 opens it to your network, behind an access code",
     "names": "host names under which you open it, such as pi.local",
 }
@@ -78,6 +79,16 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
                 raise WrongField("gateways", f"{each!r} is no host:port, such as node.example.org:7460")
         if self.heat_pump is not None and self.heat_pump.high_c <= self.heat_pump.low_c:
             raise WrongField(("heat_pump", "high_c"), "must be above low_c")
+        named = self.devices and self.devices.link == HOME_ASSISTANT and self.devices.home_assistant
+        if (
+            self.heat_pump
+            and self.heat_pump.cooling
+            and named
+            and named.heat_pump
+            and not named.heat_pump.normal_cooling
+        ):
+            remedy = "add normal_cooling to [devices.home_assistant.heat_pump]"
+            raise WrongField(("heat_pump", "cooling"), f"needs the thermostat's usual target; {remedy}")
         if self.devices is not None and 2 * self.tick_s > self.devices.timeout_s:
             remedy = f"write {self.devices.timeout_s // 2} or less, or raise devices.timeout_s"
             raise WrongField("tick_s", f"lets set points expire between two looks; {remedy}")

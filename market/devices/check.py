@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from market.agents.ports import DeviceError, Telemetry
 from market.devices.check_report import REASONS as REASONS
 from market.devices.check_report import CheckAction, CheckReport, CheckStep
+from market.devices.compressor import shortest_s
 from market.devices.guard import Guard
 from market.devices.links import BATTERY, CAR, HEAT_PUMP, READ_BACK_S, SET_POINT_OF, ReadBack
 from market.devices.obedience import TAPERS_SHARE, allowed_w
@@ -26,7 +27,8 @@ from market.households.kinds import KINDS
 
 CONSENT: Final = (
     "The check charges, holds and discharges the battery, pauses and slows the car, and changes the heating"
-    " within your comfort band, each for seconds to minutes. Then every device returns to its normal mode."
+    " or cooling within your comfort band, each for seconds to minutes. Then every device returns to its"
+    " normal mode."
 )
 
 POLL_S: Final = 1.0
@@ -136,14 +138,16 @@ class _CheckRun:
         except DeviceError as error:
             yield CheckStep(device=device, action=first, verdict="failed", reason="error", detail=str(error))
             return
+        if device == HEAT_PUMP and self._before.is_cooling:
+            first = "cool"
         if reason := self._obstacle(device, self._before):
             yield CheckStep(device=device, action=first, verdict="skipped", reason=reason)
             return
-        self._in_normal_mode, pump = self._before, self._guard.household.heat_pump
+        self._in_normal_mode = self._before
         for action, value in self._plan(device, self._before):
             step = self._try(device, action, value)
-            if device == HEAT_PUMP and pump is not None and step.reason == "unconfirmed":
-                step = self._try_lower_target(step, pump.low_c)
+            if device == HEAT_PUMP and step.reason == "unconfirmed":
+                step = self._try_other_target(step, self._targets_c(self._in_normal_mode)[-1])
             yield step
             if step.verdict != "passed":
                 break
@@ -153,14 +157,20 @@ class _CheckRun:
         else:
             yield self._try(device, "release", None)
 
-    def _try_lower_target(self, step: CheckStep, target_c: float) -> CheckStep:
-        """Retry a thermostat with a lower target.
+    def _try_other_target(self, step: CheckStep, target_c: float) -> CheckStep:
+        """Retry a thermostat with the other end of the comfort band.
 
-        Its usual target may already be the top of the comfort band, in which case the first attempt changed
-        nothing.
+        Its usual target may already be the first end, in which case the first attempt changed nothing.
         """
-        lower = self._try(step.device, step.action, target_c)
-        return step if lower.reason == "unconfirmed" else lower
+        other = self._try(step.device, step.action, target_c)
+        return step if other.reason == "unconfirmed" else other
+
+    def _targets_c(self, now: Telemetry) -> tuple[float, ...]:
+        """Return the ends of the comfort band, first the one that makes the heat pump work; empty if none."""
+        pump = self._guard.household.heat_pump
+        if pump is None or (band := pump.band(is_cooling=now.is_cooling)) is None:
+            return ()
+        return (band.low_c, band.high_c) if now.is_cooling else (band.high_c, band.low_c)
 
     def _obstacle(self, device: str, now: Telemetry) -> str:
         if self._stop.is_set():
@@ -168,7 +178,7 @@ class _CheckRun:
         needed = {BATTERY: (now.battery_w, now.stored_wh), CAR: (now.car_w,), HEAT_PUMP: (now.indoor_c,)}
         if None in needed[device]:
             return "no_reading"
-        if device in now.by_hand:
+        if device in now.by_hand or (device == HEAT_PUMP and not self._targets_c(now)):
             return "by_hand"
         if device == BATTERY and (battery := self._guard.household.battery) is not None:
             share = (now.stored_wh or 0.0) / (1_000 * battery.capacity_kwh)
@@ -190,22 +200,22 @@ class _CheckRun:
             least_w = max(home.car.least_w, traits.min_w) or LEAST_CAR_W
             rated_w = 1_000 * home.car.power_kw
             return [("pause", 0.0), ("charge", min(max(rated_w / 2, least_w), rated_w))]
-        return [("heat", home.heat_pump.high_c if home.heat_pump else math.nan)]
+        return [("cool" if now.is_cooling else "heat", self._targets_c(now)[0])]
 
     def _try(self, device: str, action: CheckAction, value: float | None) -> CheckStep:
         """Apply a set point until several readings confirm that the device follows it, or time runs out."""
         self._show(doing=(device, action))
         traits, began_s = self._guard.traits[device], self._real_s()
         step, agreeing = CheckStep(device=device, action=action, verdict="failed", asked=value), 0
-        # A thermostat may show a target at first, and drop it when its integration next reads the device.
-        read_back_s = max(READ_BACK_S, traits.delay_s + traits.reading_s if traits.profile else 0)
-        least_s = read_back_s + 2 * POLL_S if device == HEAT_PUMP and value is not None else 0
+        least_s = self._thermostat_s() if device == HEAT_PUMP and value is not None else 0
         while True:
             try:
                 now, asked = self._guard.try_out(device, value, self._now_s())
                 read_back = self._guard.read_back(device, is_release=value is None)
             except DeviceError as error:
                 return replace(step, reason="error", detail=str(error))
+            if device == HEAT_PUMP and now.is_cooling != self._in_normal_mode.is_cooling:
+                return replace(step, verdict="skipped", reason="stopped")
             if value is not None and not _is_enough(device, asked, value):
                 return replace(
                     step, verdict="skipped", reason="by_hand" if device in now.by_hand else "limit"
@@ -221,6 +231,14 @@ class _CheckRun:
                 return replace(step, verdict="passed") if has_passed else step
             if self._stop.wait(POLL_S):
                 return replace(step, verdict="skipped", reason="stopped")
+
+    def _thermostat_s(self) -> float:
+        """Return how long a thermostat keeps a target: for the read-back, and for its minimum run time."""
+        traits, pump = self._guard.traits[HEAT_PUMP], self._guard.household.heat_pump
+        # A thermostat may show a target at first, and drop it when its integration next reads the device.
+        read_back_s = max(READ_BACK_S, traits.delay_s + traits.reading_s if traits.profile else 0)
+        run_s = 0 if pump is None else shortest_s(pump, is_cooling=self._in_normal_mode.is_cooling)[0]
+        return max(read_back_s + 2 * POLL_S, run_s / self._guard.pace)
 
     def _real_s(self) -> float:
         return self._now_s() / self._guard.pace

@@ -7,7 +7,7 @@ import msgspec
 
 from market.devices.links import HEAT_PUMP, DeviceTraits, device_label
 
-CheckAction = Literal["charge", "hold", "discharge", "pause", "heat", "release"]
+CheckAction = Literal["charge", "hold", "discharge", "pause", "heat", "cool", "release"]
 
 REASONS: Final = {
     "no_reading": "it sends no reading; check its sensors",

@@ -14,12 +14,14 @@ from msgspec.structs import replace
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
 from market.devices.back_off import PAUSE_S, BackOff
 from market.devices.budgets import Budgets
+from market.devices.compressor import Compressor
 from market.devices.level import UnseenDischarge, lowered
 from market.devices.limits import within_limits
 from market.devices.links import (
     BATTERY,
     CAR,
     CLOCKS_MAY_DIFFER_S,
+    COOLING,
     HEAT_PUMP,
     MANUAL_OVERRIDE_S,
     SET_POINT_OF,
@@ -54,6 +56,7 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
     ------
     measured_w : the power of each device that does something else than its set point, after its delay
     unchecked : devices that have not passed `wattloom home check`
+    is_cooling : the heat pump's set point is for cooling
     """
 
     set_points: SetPoints | None = None
@@ -61,6 +64,7 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
     dry_run: bool = False
     measured_w: dict[str, float] = {}
     unchecked: tuple[str, ...] = ()
+    is_cooling: bool = False
 
     def __str__(self) -> str:
         points, parts = self.set_points or SetPoints(until_s=0), list[str]()
@@ -73,7 +77,7 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
                 )
                 parts.append(describe_set_point(device, power_w) + does)
         if points.heat_pump_c is not None:
-            parts.append(f"heat to {points.heat_pump_c:.1f} °C")
+            parts.append(f"{'cool' if self.is_cooling else 'heat'} to {points.heat_pump_c:.1f} °C")
         done = ", ".join(parts) or "leave the devices in their normal mode"
         return f"Would {done}" if self.dry_run else done[0].upper() + done[1:]
 
@@ -113,6 +117,7 @@ class Guard:
         self._record, self._budgets = record, Budgets(record, pace)
         self._unseen = UnseenDischarge(None if dry_run else record, pace)
         self._others = OtherBatteries(pace)
+        self._compressor, self._is_cooling = Compressor(), False
         self._now: Telemetry | None = None
         self._in_force: SetPoints | None = None
         self._release_due_s: int | None = 0
@@ -143,6 +148,7 @@ class Guard:
             if due_s is not None and due_s <= at_s:
                 self._release()
             now = self.link.read(at_s)
+            self._is_cooling = now.is_cooling
             self._ask_traits()
             self._note_manual_overrides(now)
             self._others.observe(now, None if self._is_checking else battery_set_w)
@@ -153,6 +159,8 @@ class Guard:
                 self._unseen.count(now, battery, battery_set_w, gap_s=gap_s)
             self._leave_out(self._faults_in(now))
             self._count_car(before, now)
+            if (pump := self.household.heat_pump) is not None:
+                self._compressor.observe(pump, now, self._in_force.heat_pump_c if self._in_force else None)
             left_out = tuple(each for each in self.devices() if self._is_checking or self._is_left_out(each))
             budgeted = tuple(each for each in self.devices() if self.traits[each].writes_per_day is not None)
             now = replace(now, budgeted=budgeted)
@@ -247,7 +255,7 @@ class Guard:
         """Store the result of a device's check."""
         with self._failing_safe():
             if self._record is not None:
-                self._record.note_check(device, self.traits[device], has_passed=has_passed)
+                self._record.note_check(self._checked_as(device), self.traits[device], has_passed=has_passed)
 
     def _ask_traits(self) -> None:
         self.traits = dict.fromkeys(SET_POINT_OF, DeviceTraits()) | dict(getattr(self.link, "traits", dict)())
@@ -270,6 +278,10 @@ class Guard:
                 wanted = replace(wanted, **{field: None})
             elif new and old is not None and abs(new - old) < DEAD_BAND[device]:
                 wanted = replace(wanted, **{field: old})
+        if (pump := self.household.heat_pump) is not None and wanted.heat_pump_c is not None:
+            old_c = self._in_force.heat_pump_c if self._in_force else None
+            if self._compressor.must_wait(pump, now, wanted.heat_pump_c, old_c):
+                wanted = replace(wanted, heat_pump_c=old_c)
         allowed = self._limited(wanted, now)
         counted = lowered(now, self._unseen.counted_wh)
         afforded = self._budgets.afford(allowed, self._in_force, counted, self.household, self.traits)
@@ -356,11 +368,17 @@ class Guard:
         return is_paused or not self.traits[device].is_steered or self._awaits_check(device)
 
     def _is_unchecked(self, device: str) -> bool:
-        traits, record = self.traits[device], self._record
-        return record is not None and traits.is_steered and not record.has_passed(device, traits)
+        traits, record, name = self.traits[device], self._record, self._checked_as(device)
+        return record is not None and traits.is_steered and not record.has_passed(name, traits)
+
+    def _checked_as(self, device: str) -> str:
+        """Return the name under which a device's check is stored: heating and cooling each have their own."""
+        pump = self.household.heat_pump
+        return COOLING if device == HEAT_PUMP and self._is_cooling and pump and pump.cooling else device
 
     def _awaits_check(self, device: str) -> bool:
-        return bool(self.traits[device].profile) and not self._dry_run and self._is_unchecked(device)
+        needs_check = bool(self.traits[device].profile) or self._checked_as(device) == COOLING
+        return needs_check and not self._dry_run and self._is_unchecked(device)
 
     def _note_manual_overrides(self, now: Telemetry) -> None:
         for device in SET_POINT_OF.keys() & now.by_hand:
@@ -404,7 +422,9 @@ class Guard:
 
     def _notes(self, now: Telemetry) -> tuple[str, ...]:
         alone = [device_label(device) for device in SET_POINT_OF if self._is_left_alone(device, now)]
-        waiting = [device_label(device) for device in self.devices() if self._awaits_check(device)]
+        waiting = [
+            device_label(self._checked_as(each)) for each in self.devices() if self._awaits_check(each)
+        ]
         battery = self.household.battery
         return (
             *(f"{each} was changed by hand, and is left alone" for each in alone),
@@ -430,6 +450,7 @@ class Guard:
             dry_run=self._dry_run,
             measured_w=self._obedience.differing,
             unchecked=tuple(filter(self._is_unchecked, self.devices())),
+            is_cooling=self._is_cooling,
         )
 
 

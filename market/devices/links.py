@@ -17,6 +17,9 @@ BATTERY: Final[str] = kinds.BATTERY.name
 CAR: Final[str] = kinds.CAR.name
 HEAT_PUMP: Final[str] = kinds.HEAT_PUMP.name
 
+COOLING: Final = "cooling"
+"""The heat pump in cooling mode. Under this name it has its own check, read-back and release."""
+
 SET_POINT_OF: Final[dict[str, str]] = {each.name: each.set_point_field for each in kinds.KINDS}
 """Each device's field in `SetPoints`."""
 

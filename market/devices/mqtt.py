@@ -13,6 +13,7 @@ from market.devices.broker import MAX_PAYLOAD_BYTES, Broker
 from market.devices.links import (
     BATTERY,
     CAR,
+    COOLING,
     HEAT_PUMP,
     READ_BACK_S,
     SET_POINT_OF,
@@ -30,6 +31,7 @@ READ_BACK: Final = {
     BATTERY: ("battery_set_w", 250.0),
     CAR: ("car_set_w", 750.0),
     HEAT_PUMP: ("heat_pump_set_c", 0.6),
+    COOLING: ("cooling_set_c", 0.6),
 }
 """For each device: the field in which it reports its set point, and the tolerance for rounding."""
 
@@ -44,11 +46,12 @@ _READINGS: Final = (
     "indoor_c",
     "outdoor_c",
 )
-_STATES: Final = (*_READINGS, "car_is_plugged_in")
+_STATES: Final = (*_READINGS, "car_is_plugged_in", "is_cooling")
 FIELDS: Final[dict[str, Any]] = {
     **dict.fromkeys(_READINGS, float | None),
     **{field: float | None for field, _ in READ_BACK.values()},
     "car_is_plugged_in": bool | None,
+    "is_cooling": bool | None,
     "by_hand": tuple[DeviceName, ...],
     "at_s": float,
     "sun_forecast": SunForecast,
@@ -67,7 +70,8 @@ class MqttDevices:
         self._lock = threading.Lock()
         self._values: dict[str, tuple[float, Any]] = {}
         self._mistakes: dict[str, tuple[float, str]] = {}
-        self._sent = SetPoints(until_s=0)
+        self._sent: dict[str, float | None] = {}
+        self._is_cooling = False
         self._differs_since: dict[str, float] = {}
         self._at_s = 0
         broker.listen(home, self._on_message)
@@ -94,7 +98,9 @@ class MqttDevices:
             since = f"in {FRESH_S} s" if "grid_w" in self._values else "yet"
             silence = f"no grid_w has come on {self._topic} {since}; publish it at least once a minute"
             raise DeviceError(mistakes[0] if mistakes else silence)
-        by_hand = values.get("by_hand", ())
+        by_hand, self._is_cooling = values.get("by_hand", ()), bool(values.get("is_cooling"))
+        if "is_cooling" in stale:  # a target for the wrong mode would make it run all the time
+            values.pop("indoor_c", None)
         return Telemetry(
             at_s=at_s,
             **{name: values[name] for name in _STATES if values.get(name) is not None},
@@ -106,11 +112,12 @@ class MqttDevices:
 
     def read_back(self, device: str, *, is_release: bool) -> ReadBack:  # noqa: ARG002 - other links need it
         """Return whether the device reports the last set point, or `null` after a release."""
+        device = self._in_mode(device)
         field, _ = READ_BACK[device]
         with self._lock:
             at, shown = self._values.get(field, (-math.inf, None))
         if at < time.monotonic() - FRESH_S:
-            return "none"
+            return "pending" if device == COOLING else "none"
         return "shown" if self._agrees(device, shown) else "pending"
 
     def weather(self, at_s: int) -> Weather | None:  # noqa: ARG002 - the port names it
@@ -121,9 +128,11 @@ class MqttDevices:
 
     def apply(self, set_points: SetPoints) -> None:
         """Publish set points, with their lifetime in seconds: a device needs no clock to let them expire."""
-        message = {field: getattr(set_points, field) for field in SET_POINT_OF.values()}
+        self._sent = {self._in_mode(each): getattr(set_points, field) for each, field in SET_POINT_OF.items()}
+        message = {field: self._sent.get(each) for each, field in SET_POINT_OF.items()}
+        if self._is_cooling:  # in its own field, so that no bridge heats to it
+            message["cooling_c"] = self._sent[COOLING]
         message["valid_s"] = max(math.ceil((set_points.until_s - self._at_s) / self._pace), 0)
-        self._sent = set_points
         self._broker.publish(self._broker.topic(self._home, "set"), msgspec.json.encode(message))
 
     def release(self) -> None:
@@ -134,24 +143,27 @@ class MqttDevices:
         """Stop listening; the connection belongs to the caller."""
         self._broker.listen(self._home, None)
 
+    def _in_mode(self, device: str) -> str:
+        return COOLING if device == HEAT_PUMP and self._is_cooling else device
+
     def _agrees(self, device: str, shown: float | None) -> bool:
-        sent, (_, rounding) = getattr(self._sent, SET_POINT_OF[device]), READ_BACK[device]
+        sent, (_, rounding) = self._sent.get(device), READ_BACK[device]
         return sent is shown if sent is None or shown is None else bool(abs(sent - shown) <= rounding)
 
     def _read_back_faults(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> dict[str, str]:
         """Return an error for each device that has reported a wrong set point for over `READ_BACK_S`."""
         faults = {}
         for device, (field, _) in READ_BACK.items():
-            sent = getattr(self._sent, SET_POINT_OF[device])
-            shown = values.get(field, sent)
-            if self._agrees(device, shown) or device in by_hand:
+            sent, kind = self._sent.get(device), HEAT_PUMP if device == COOLING else device
+            shown = values.get(field, None if device == COOLING else sent)  # cooling must be read back
+            if self._agrees(device, shown) or kind in by_hand:
                 self._differs_since.pop(device, None)
             elif time.monotonic() - self._differs_since.setdefault(device, time.monotonic()) > READ_BACK_S:
                 self._differs_since.pop(device)
                 expected, reported = (
                     "normal mode" if each is None else f"{each:g}" for each in (sent, shown)
                 )
-                faults[device] = (
+                faults[kind] = (
                     f"{device_label(device)} was set to {expected}, and {field} reports {reported};"
                     " check its bridge"
                 )

@@ -176,11 +176,13 @@ class HeatPumpEntities(DeviceEntities, frozen=True, kw_only=True):
     Fields
     ------
     normal : the thermostat's target when nobody steers, in Home Assistant's unit
+    normal_cooling : the same in cooling mode; without it, the thermostat is left alone in that mode
     indoor : room temperature, if no thermostat gives it
     """
 
     thermostat: Thermostat | None = None
     normal: Annotated[float, Meta(ge=5, le=86)] | None = None
+    normal_cooling: Annotated[float, Meta(ge=16, le=86)] | None = None
     indoor: Sensor | None = None
     power: Sensor | None = None
 
@@ -189,6 +191,8 @@ class HeatPumpEntities(DeviceEntities, frozen=True, kw_only=True):
             self._require("thermostat", "normal")
         elif self.profile is None and self.power is None:
             raise WrongField((), "lacks thermostat; add it, or a profile, or `power` to read it only")
+        elif self.profile is None and self.normal_cooling is not None:
+            raise WrongField("normal_cooling", "needs a thermostat; add one, or remove this")
 
 
 class HomeAssistantSettings(_Table, frozen=True, kw_only=True):

@@ -1,5 +1,6 @@
 """A family's settings for cooling its rooms."""
 
+import math
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -27,6 +28,11 @@ class Comfort(StrEnum):
         """
         return {Comfort.SAVING: 0.005, Comfort.BALANCED: 0.03, Comfort.STEADY: 0.3}[self]
 
+    @property
+    def drift_k(self) -> float:
+        """How far above the preferred temperature rooms may get if they warm up faster than planned."""
+        return {Comfort.SAVING: math.inf, Comfort.BALANCED: 1.5, Comfort.STEADY: 0.5}[self]
+
 
 class Cooling(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The comfort band while a thermostat is in cooling mode, and the preferred temperature within it."""
@@ -52,3 +58,8 @@ class Cooling(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     def warmest_c(self) -> float:
         """The highest temperature that a plan aims at."""
         return max(self.high_c - SWING_K, self.preferred_c)
+
+    @property
+    def resting_c(self) -> float:
+        """The temperature at which the thermostat cools even if the plan expected no need for it."""
+        return min(self.preferred_c + self.comfort.drift_k, self.warmest_c)

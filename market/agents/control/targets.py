@@ -432,15 +432,12 @@ def _heat_pump_c(pump: HeatPump, planned: SolvedPlan) -> float:
 
     While the plan does not heat, it is the low end of the band. At the planned temperature, a house that
     cools faster than the model would be heated in just the hours that the plan avoids. Likewise, it is
-    the high end while the plan does not cool.
+    as high as the family's comfort choice allows while the plan does not cool.
     """
     is_idle = planned.heat_pump_wh[:1] == [0]
     if planned.start.is_cooling and (cooling := pump.cooling):
-        return (
-            cooling.warmest_c
-            if is_idle
-            else min(max(planned.indoor_c[0], cooling.coolest_c), cooling.warmest_c)
-        )
+        coolest_c = cooling.resting_c if is_idle else cooling.coolest_c
+        return min(max(planned.indoor_c[0], coolest_c), cooling.warmest_c)
     if is_idle:
         return pump.low_c
     return min(max(planned.indoor_c[0], pump.low_c), pump.high_c)

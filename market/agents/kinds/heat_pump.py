@@ -8,7 +8,7 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from market.agents.kinds.planner import KindPlanner, ModelSetting, SolvedDay
-from market.agents.plan.reasons import ActionReason
+from market.agents.plan.reasons import Action, ActionReason
 from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.devices.hvac import Hvac
 from market.homes.home import Schedule
@@ -56,6 +56,10 @@ class HeatPumpPlanner(KindPlanner):
         start_k = 0.0 if day.state.indoor_c is None else day.state.indoor_c - cooling.preferred_c
         before_k = np.minimum(np.r_[start_k, warmer_k[:-1]], cooling.warmest_c - cooling.preferred_c)
         return warmer_k > np.maximum(before_k, 0.0) - SAME_K
+
+    def refine(self, action: Action, run: slice, day: SolvedDay) -> Action:  # noqa: ARG002 - the interface's
+        """Say whether the action cools."""
+        return replace(action, is_cooling=day.state.is_cooling)
 
     def fares_as_well(self, household: Household, planned: SolvedPlan, other: SolvedPlan) -> bool:
         """Tell whether the rooms are within the comfort band, or no further out than in the other plan."""

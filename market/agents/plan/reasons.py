@@ -35,6 +35,7 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     energy_wh : what it takes; negative: what it gives
     nano_per_wh : the mean price of that energy at the utility
     leaves_s : when the car leaves after it; 0 for other devices
+    is_cooling : a heat pump cools in it
     """
 
     device: DeviceName
@@ -44,3 +45,4 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     energy_wh: int
     nano_per_wh: int
     leaves_s: int = 0
+    is_cooling: bool = False

@@ -12,7 +12,7 @@ import yaml
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import HomeAssistant, NotFound
 from market.devices.home_assistant.release import automation_id, script_id, timer_id
-from market.devices.links import SET_POINT_OF
+from market.devices.links import COOLING, SET_POINT_OF
 
 FILES: Final = {"script": "scripts.yaml", "automation": "automations.yaml"}
 """Where Home Assistant's editors save each kind; scripts come first, because automations call them."""
@@ -46,7 +46,7 @@ def install_release(api: HomeAssistant, package: str) -> bool:
             for key, config in each.items():
                 _save(api, kind, key, config)
         is_tidy = True
-        for device in SET_POINT_OF:
+        for device in (*SET_POINT_OF, COOLING):
             key = timer_id(device).removeprefix("timer.")
             if key not in stored or key in timers:
                 continue

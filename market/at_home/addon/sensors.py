@@ -152,6 +152,8 @@ def _plan(figures: AgentDay) -> tuple[str, dict[str, Any]]:
 
 
 def _name(action: Action) -> str:
+    if action.is_cooling:
+        return f"{action.device}_cool"
     verb = "heat" if action.device == "heat_pump" else "discharge" if action.energy_wh < 0 else "charge"
     return f"{action.device}_{verb}"
 

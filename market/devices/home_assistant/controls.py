@@ -143,8 +143,9 @@ class Control:
     def _temperature(self, entity: EntityState, target_c: float) -> float:
         """Return the thermostat's step nearest to the target, within the comfort band and its own range."""
         normal, pump, degrees = float(self.normal[entity.entity_id]), self.household.heat_pump, self.degrees
+        band = None if pump is None else pump.band(is_cooling=self.wiring.cools)
         normal_c = to_celsius(normal, degrees, entity.entity_id)
-        if pump is None or not pump.low_c - 0.3 <= normal_c <= pump.high_c + 0.3:
+        if band is None or not band.low_c - 0.3 <= normal_c <= band.high_c + 0.3:
             raise DeviceError(
                 f"{self._setting_of(entity)} of the heat pump, {normal:g} {degrees},"
                 " is outside the comfort band"
@@ -153,14 +154,16 @@ class Control:
         if degrees == "°F":  # the step is in the device's own unit, and Home Assistant shows whole °F
             step = math.ceil(step)
         least, most = number(entity, "min_temp") or -math.inf, number(entity, "max_temp") or math.inf
-        low = max(from_celsius(pump.low_c, degrees), normal - reach(normal), least)
-        high = min(from_celsius(pump.high_c, degrees), normal + reach(normal), most)
+        low = max(from_celsius(band.low_c, degrees), normal - reach(normal), least)
+        high = min(from_celsius(band.high_c, degrees), normal + reach(normal), most)
         first, last = math.ceil(low / step - 1e-6), math.floor(high / step + 1e-6)
         nearest = min(max(round(from_celsius(target_c, degrees) / step), first), last)
         return float(round(nearest * step, 2)) if first <= last else normal
 
     def _setting_of(self, entity: EntityState) -> str:
         """Return the name of the setting that holds an entity's normal value."""
+        if self.wiring.cools:
+            return "`normal_cooling`"
         name = self.wiring.restored.get(entity.entity_id)
         return f"`first.{name}`" if self.wiring.named.profile else "`normal`"
 

@@ -17,12 +17,13 @@ from market.devices.home_assistant.first_values import FirstValues
 from market.devices.home_assistant.release import PACKAGE, release_package
 from market.devices.home_assistant.steering import Steering
 from market.devices.home_assistant.units import WATT_HOURS, WATTS, measured, number, to_celsius
-from market.devices.home_assistant.values import domain_of
+from market.devices.home_assistant.values import COOL, domain_of
 from market.devices.home_assistant.weather import read_weather
 from market.devices.home_assistant.wiring import Wiring, digest, wirings_of
 from market.devices.links import (
     BATTERY,
     CAR,
+    COOLING,
     HEAT_PUMP,
     SET_POINT_OF,
     DeviceFaults,
@@ -81,7 +82,7 @@ class HomeAssistantDevices:
             for device in SET_POINT_OF
             if getattr(settings, device) is not None
         }
-        self._at_s, self._degrees = 0, ""
+        self._at_s, self._degrees, self._is_cooling = 0, "", False
         self._room_c: float | None = None
         self._absent: list[str] = []
         self._sources: dict[str, list[EntityState]] = {}
@@ -89,6 +90,8 @@ class HomeAssistantDevices:
 
     def traits(self) -> Mapping[str, DeviceTraits]:
         """Return each device's traits, such as its delay and write budget, for the safety guard."""
+        if self._in_mode(HEAT_PUMP) == COOLING:
+            return self._traits | {HEAT_PUMP: _traits(self._wirings[COOLING])}
         return self._traits
 
     def read(self, at_s: int) -> Telemetry:
@@ -97,6 +100,8 @@ class HomeAssistantDevices:
         named, battery, car = self._settings, self._settings.battery, self._settings.car
         pump = named.heat_pump
         faults = faults_of(self._steerings, lambda device: self._steerings[device].read())
+        thermostats = self._steerings[HEAT_PUMP].entities if HEAT_PUMP in self._steerings else None
+        self._is_cooling = thermostats is not None and COOL in thermostats.shown().values()
         self._renew_package()
         grid_w = self._measure("grid_w", WATTS, named.grid, named.grid_minus)
         if grid_w is None:
@@ -112,7 +117,7 @@ class HomeAssistantDevices:
         faults |= faults_of(sound, lambda each: self._steerings[each].confirm(powers_w.get(each), grid_w))
         is_plugged_in, self._room_c = self._is_plugged_in(), self._indoor_c()
         # Some chargers switch off, or their entities go, when the car leaves.
-        present = {k: v for k, v in self._steerings.items() if k != CAR or is_plugged_in is not False}
+        present = {k: v for k, v in self._active().items() if k != CAR or is_plugged_in is not False}
         self._absent += [each for steering in present.values() for each in steering.entities.absent]
         by_hand = {k: v.notes for k, v in present.items() if v.is_by_hand and (k != CAR or is_plugged_in)}
         return Telemetry(
@@ -134,12 +139,13 @@ class HomeAssistantDevices:
                 *(note for steering in self._steerings.values() for note in steering.warnings),
             ),
             ages_s=self._ages_s(),
-            faults=faults,
+            faults=_by_kind(faults),
+            is_cooling=self._is_cooling,
         )
 
     def read_back(self, device: str, *, is_release: bool) -> ReadBack:
         """Return whether a device's entities show the last command."""
-        return self._steerings[device].read_back(is_release=is_release)
+        return self._active()[device].read_back(is_release=is_release)
 
     def weather(self, at_s: int) -> Weather | None:  # noqa: ARG002 - the port names it
         """Read the solar and weather forecasts from the entities in the settings; None if there are none."""
@@ -148,25 +154,33 @@ class HomeAssistantDevices:
     def apply(self, set_points: SetPoints) -> None:
         """Steer each device that has a set point, and release the others, even if one of them fails."""
         lasts_s = max(math.ceil((set_points.until_s - self._at_s) / self._pace), SHORTEST_S)
+        values = {self._in_mode(each): getattr(set_points, field) for each, field in SET_POINT_OF.items()}
 
         def steer(device: str) -> None:
-            if (value := getattr(set_points, SET_POINT_OF[device])) is None:
+            if (value := values.get(device)) is None:
                 self._steerings[device].release()
             else:
                 self._steerings[device].apply(value, lasts_s, self._household(), self._degrees, self._room_c)
 
         if faults := faults_of(self._steerings, steer):
-            raise DeviceFaults(faults)
+            raise DeviceFaults(_by_kind(faults))
 
     def release(self) -> None:
         """Release every device, continuing with the others if one fails."""
         self._api.check(clock=False)
         if faults := faults_of(self._steerings, lambda device: self._steerings[device].release()):
-            raise DeviceFaults(faults)
+            raise DeviceFaults(_by_kind(faults))
 
     def close(self) -> None:
         """End the connection."""
         self._api.close()
+
+    def _in_mode(self, device: str) -> str:
+        """Return the name of the steering that serves a device in its present mode."""
+        return COOLING if device == HEAT_PUMP and self._is_cooling and COOLING in self._steerings else device
+
+    def _active(self) -> dict[str, Steering]:
+        return {each: self._steerings[self._in_mode(each)] for each in self._steerings if each != COOLING}
 
     def _other_batteries_w(self) -> float | None:
         """Return the sum of the other batteries that have a reading; None if none has."""
@@ -273,6 +287,10 @@ class HomeAssistantDevices:
         if (value := number(sensor)) is None:
             self._absent.append(sensor.entity_id)
         return None if value is None else to_celsius(value, sensor.unit, sensor.entity_id)
+
+
+def _by_kind(faults: Mapping[str, str]) -> dict[str, str]:
+    return {HEAT_PUMP if each == COOLING else each: fault for each, fault in faults.items()}
 
 
 def _traits(wiring: Wiring) -> DeviceTraits:

@@ -39,16 +39,21 @@ class WrittenEntities:
     @property
     def absent(self) -> list[str]:
         """The IDs of the unavailable entities."""
-        return [entity_id for entity_id, state in self.states.items() if shown(state) is None]
+        return [entity_id for entity_id, state in self.states.items() if self._shown(state) is None]
 
     @property
     def unconfirmed(self) -> set[str]:
         """The IDs of the entities that have yet to show what was written."""
         return set(self._unconfirmed)
 
+    @property
+    def in_other_mode(self) -> set[str]:
+        """The IDs of the thermostats whose present target belongs to another mode, or that have none."""
+        return {k for k, v in self.shown().items() if domain_of(k) == "climate" and isinstance(v, str)}
+
     def shown(self) -> Values:
         """Return the value of each available entity that a release restores."""
-        values = {k: shown(state) for k, state in self.states.items() if k in self._restored}
+        values = {k: self._shown(state) for k, state in self.states.items() if k in self._restored}
         return {entity_id: value for entity_id, value in values.items() if value is not None}
 
     def refresh(self) -> set[str]:
@@ -82,7 +87,7 @@ class WrittenEntities:
             earlier = (
                 *before.earlier,
                 *may_have,
-                shown(self.states[entity_id]),
+                self._shown(self.states[entity_id]),
                 self.expected.get(entity_id),
             )
             self._unconfirmed[entity_id] = before._replace(earlier=earlier)
@@ -99,11 +104,14 @@ class WrittenEntities:
         """Clear the expected values and the unconfirmed writes."""
         self.expected, self._unconfirmed = {}, {}
 
+    def _shown(self, entity: EntityState) -> Value | None:
+        return shown(entity, cools=self._wiring.cools)
+
     def _shows(self, entity_id: str, value: Value) -> bool:
         until, pause_s = time.monotonic() + WAIT_S, 0.02
         while True:
             self.states[entity_id] = self._api.state(entity_id)
-            now = shown(self.states[entity_id])
+            now = self._shown(self.states[entity_id])
             if is_same(now, value):
                 del self._unconfirmed[entity_id]
                 return True
@@ -122,6 +130,6 @@ class WrittenEntities:
     def _not_taken(self, entity_id: str) -> Misbehaves:
         return Misbehaves(
             f"{entity_id} was set to {as_text(self.expected[entity_id])}, and shows"
-            f" {as_text(shown(self.states[entity_id]))};"
+            f" {as_text(self._shown(self.states[entity_id]))};"
             f" check that Home Assistant may steer {device_label(self._wiring.device)}"
         )

@@ -18,7 +18,7 @@ from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import EntityWrite, restoring
 from market.devices.home_assistant.first_values import FirstValues
 from market.devices.home_assistant.units import WATTS
-from market.devices.home_assistant.values import NOT_HEATING, PRECISION, Values, domain_of
+from market.devices.home_assistant.values import COOL, NOT_HEATING, PRECISION, Values, domain_of
 from market.devices.home_assistant.wiring import SignedPower, Wiring, digest, reach, wirings_of
 from market.devices.links import BATTERY, CAR, device_label
 from market.devices.plausibility import NOISE_W
@@ -261,8 +261,8 @@ def _is_ours(wiring: Wiring, write: EntityWrite) -> str:
         return f"repeat.index <= {BLIND_ATTEMPTS}"
     if domain_of(entity_id) == "climate":
         off = f"((state_attr('{entity_id}', 'temperature') | float(0)) - {normal}) | abs"
-        is_heating = f"states('{entity_id}') not in {list(NOT_HEATING)}"
-        return f"{is_heating} and {PRECISION} < {off} <= {reach(float(normal))} + {PRECISION}"
+        mode = f"== '{COOL}'" if wiring.cools else f"not in {list(NOT_HEATING)}"
+        return f"states('{entity_id}') {mode} and {PRECISION} < {off} <= {reach(float(normal))} + {PRECISION}"
     if isinstance(normal, str):
         options = [each for each in wiring.options(entity_id) if each != normal]
         return f"states('{entity_id}') in {json.dumps(options, ensure_ascii=False)}"

@@ -19,10 +19,11 @@ from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
-from market.devices.home_assistant.values import as_text, domain_of, is_same, shown, typed
+from market.devices.home_assistant.values import COOL, as_text, domain_of, is_same, shown, typed
 from market.devices.home_assistant.weather import has_hourly_forecast, solar_forecasts
 from market.devices.home_assistant.wiring import wirings_of
 from market.devices.settings import HomeAssistantSettings
+from market.households.cooling import Comfort, Cooling
 from market.translation import later
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
@@ -46,6 +47,14 @@ MODEL: Final = {
 }
 """The device parameters that planning needs, each with the question that asks for it."""
 
+COOLING_MODEL: Final = {
+    "heat_pump.cooling.low_c": "Lowest room temperature when cooling, in °C",
+    "heat_pump.cooling.preferred_c": "Preferred room temperature when cooling, in °C",
+    "heat_pump.cooling.high_c": "Highest room temperature when cooling, in °C",
+    "heat_pump.cooling.comfort": "How near the rooms stay to the preferred temperature",
+}
+"""The same for cooling. They are asked once `heat_pump.normal_cooling` has an answer."""
+
 OTHER_BATTERY: Final = "other_battery_"
 """The answers about further batteries begin with this and a number, as in `other_battery_1.power`."""
 
@@ -55,6 +64,8 @@ UNASKED: Final = {
     "battery.reserve_share",
     "battery.modes_only",
     "car.min_power_kw",
+    "heat_pump.min_run_minutes",
+    "heat_pump.min_pause_minutes",
 }
 """Device parameters that set-up never asks for; only a profile or a preset answer sets them."""
 
@@ -160,7 +171,7 @@ def finish(
         if value and name not in DEVICES and dialogue.answers.get(name.partition(".")[0]) != "no"
         if not (name.endswith(".profile") and value in (CUSTOM, READ_ONLY))
     }
-    of_model = MODEL.keys() | UNASKED
+    of_model = MODEL.keys() | COOLING_MODEL.keys() | UNASKED
     steered = {
         k: v for k, v in given.items() if dialogue.answers.get(f"{k.split('.')[0]}.profile") != READ_ONLY
     }
@@ -168,6 +179,8 @@ def finish(
     for device in tables.keys() & DEVICES.keys():
         if (before := getattr(known, device)) is not None:
             tables[device] = msgspec.to_builtins(before) | tables[device]
+    if "heat_pump.normal_cooling" not in given:
+        tables.get("heat_pump", {}).pop("cooling", None)
     model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
     require_bounds(model)
     entities = _tables({name: value for name, value in given.items() if name not in of_model})
@@ -273,6 +286,27 @@ class _Dialogue:
                 self._ask(SetupQuestion(name=name, text=text, default=default, is_assumed=before is not None))
         if device == "battery" and chosen != READ_ONLY:
             self._other_batteries()
+        if device == "heat_pump" and chosen != READ_ONLY:
+            self._cooling()
+
+    def _cooling(self) -> None:
+        """Offer cooling if the thermostat has that mode. It stays off unless the family names a target."""
+        name = "heat_pump.normal_cooling"
+        picked = [self._found.states.get(v) for k, v in self.answers.items() if k.startswith("heat_pump.")]
+        can_cool = any(each and COOL in (each.attributes.get("hvac_modes") or ()) for each in picked)
+        if not (can_cool or self.answers.get(name)):
+            return
+        text = "Target temperature in cooling mode when nobody steers; empty if your agent shall not cool"
+        if not self._ask(SetupQuestion(name=name, text=text, is_optional=True)):
+            return
+        before = (self._known.heat_pump and self._known.heat_pump.cooling) or Cooling()
+        comforts = tuple(SetupChoice(each.value, each.value) for each in Comfort)
+        for name, text in COOLING_MODEL.items():
+            default, choices = (
+                str(getattr(before, name.rpartition(".")[2])),
+                comforts * name.endswith("comfort"),
+            )
+            self._ask(SetupQuestion(name=name, text=text, choices=choices, default=default, is_assumed=True))
 
     def _other_batteries(self) -> None:
         """Determine the batteries that are only read. Few homes have one, so only a form offers them."""

@@ -285,7 +285,8 @@ class Steering:
 
     def _refresh(self) -> None:
         self._timer = self._api.find(timer_id(self._device))
-        differing = self.entities.refresh()
+        # Only a person changes a thermostat's mode, and the normal target of one mode is wrong in another.
+        differing = self.entities.refresh() | self.entities.in_other_mode
         if differing and self._is_timed:
             self._give_way(differing)
         elif not self._is_timed:  # the automation has released it, or is about to
@@ -293,6 +294,7 @@ class Steering:
         self._note_read_backs()
         is_ours = self._is_steered or self._is_timed or self._is_left_over
         self.is_by_hand = self._is_on_hold or self._was_overridden or (not is_ours and bool(self._abnormal()))
+        self.is_by_hand |= bool(self.entities.in_other_mode)
         if not (is_ours or self.is_by_hand or self.entities.absent):
             self._note_first_values()
 

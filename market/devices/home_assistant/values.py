@@ -14,7 +14,8 @@ Values = dict[str, Value]
 PRECISION: Final = 0.01
 """Tolerance for comparing numbers: some integrations store them with single precision."""
 
-NOT_HEATING: Final = ("off", "cool", "dry", "fan_only")
+COOL: Final = "cool"
+NOT_HEATING: Final = ("off", COOL, "dry", "fan_only")
 """States of a thermostat in which its target is not for heating."""
 
 _NUMERIC: Final = ("number", "sensor", "climate")
@@ -25,13 +26,16 @@ def domain_of(entity_id: str) -> str:
     return entity_id.partition(".")[0].removeprefix("input_").replace("boolean", "switch")
 
 
-def shown(entity: EntityState) -> Value | None:
-    """Return the value that an entity was set to; None while it is unavailable."""
+def shown(entity: EntityState, *, cools: bool = False) -> Value | None:
+    """Return the value that an entity was set to; None while it is unavailable.
+
+    A thermostat shows its target for heating, or with `cools` for cooling. In another mode it shows the mode.
+    """
     domain = domain_of(entity.entity_id)
     if domain == "climate":
         target = number(entity, "temperature")
-        is_idle = entity.state in NOT_HEATING or (target is None and entity.is_available)
-        return entity.state if is_idle else target
+        is_in_other_mode = entity.state != COOL if cools else entity.state in NOT_HEATING
+        return entity.state if entity.is_available and (is_in_other_mode or target is None) else target
     if domain in _NUMERIC:
         return number(entity)
     return entity.state if entity.is_available else None

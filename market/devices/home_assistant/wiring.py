@@ -18,7 +18,7 @@ from market.devices.home_assistant.profile import (
     load_profile,
 )
 from market.devices.home_assistant.values import Value, Values, domain_of, is_same, typed
-from market.devices.links import SET_POINT_OF
+from market.devices.links import COOLING, SET_POINT_OF
 from market.devices.settings import (
     BatteryEntities,
     CarEntities,
@@ -58,6 +58,11 @@ class Wiring:
     grid: SignedPower | None = None
 
     @property
+    def cools(self) -> bool:
+        """Whether it steers a thermostat in cooling mode."""
+        return self.device == COOLING
+
+    @property
     def restored(self) -> dict[str, str]:
         """The name of each entity that a release restores, by entity ID."""
         return {self.entity_ids[name]: name for name in self.profile.restored}
@@ -75,6 +80,12 @@ class Wiring:
 def wirings_of(settings: HomeAssistantSettings, folder: Path | None) -> dict[str, Wiring]:
     """Return each steered device's `Wiring`; raise `DeviceError` if settings and profile do not match."""
     found = {device: wiring_of(device, getattr(settings, device), folder) for device in SET_POINT_OF}
+    if (heating := found.get("heat_pump")) is not None and settings.heat_pump is not None:
+        found[COOLING] = _cooling(heating, settings.heat_pump)
+        # Heating keeps its passed check when cooling is added.
+        found["heat_pump"] = replace(
+            heating, named=msgspec.structs.replace(settings.heat_pump, normal_cooling=None)
+        )
     grid = SignedPower(settings.grid, settings.grid_minus, 1 if settings.grid_positive == "import" else -1)
     return {device: replace(wiring, grid=grid) for device, wiring in found.items() if wiring is not None}
 
@@ -187,6 +198,20 @@ def _thermostat(named: HeatPumpEntities) -> Wiring | None:
     forced = f"0.01 < (({target}) - {named.normal}) | abs <= {reach(named.normal)} + 0.01"
     mark = digest({named.thermostat: named.normal}, forced)
     return _joined("heat_pump", named, profile, {"thermostat": named.thermostat}, mark)
+
+
+def _cooling(heating: Wiring, named: HeatPumpEntities) -> Wiring | None:
+    """Wire the heat pump's thermostat a second time, with the normal target of its cooling mode."""
+    if named.normal_cooling is None:
+        return None
+    steps = [step for _, step in heating.profile.steps()]
+    if len(steps) != 1 or steps[0].to != "$temperature" or [*map(domain_of, heating.restored)] != ["climate"]:
+        raise DeviceError(
+            f"[devices.home_assistant.heat_pump]: the profile {named.profile} cannot cool;"
+            " choose one that only sets a thermostat's target, or remove normal_cooling"
+        )
+    fixed: Values = dict.fromkeys(heating.restored, named.normal_cooling)
+    return replace(heating, device=COOLING, fixed=fixed, mode_digest="")
 
 
 def _steps(**values: str) -> tuple[ProfileStep, ...]:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from market.agents.bounds import steerable
 from market.agents.pairing import BalanceWorth
 from market.households.consent import Purpose
+from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery, Household
 from market.households.kinds import LOADS, without
@@ -53,6 +54,7 @@ class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
     follows_balance: bool = False
     offers_balance: bool = False
     balance_worth: BalanceWorth | None = None
+    cooling: Cooling | None = None
 
 
 @bp.get("/home/devices", endpoint="show")
@@ -72,14 +74,19 @@ def change(name: str) -> ResponseReturnValue:
         changed = None if "remove" in request.form and name != "boldness" else read(household)
     except FormError as error:
         return render_template("devices.html", figures=_devices(), refused=name, problem=str(error)), 422
-    the_portal().records.change_household(household.home, **{name: changed})
+    changes = {name: changed}
+    if name == "cooling":
+        changes = {"heat_pump": replace(household.heat_pump or abort(404), cooling=changed or msgspec.UNSET)}
+    the_portal().records.change_household(household.home, **changes)
     return redirect(url_for("devices.show", saved=name, _anchor=name), code=303)
 
 
 @bp.context_processor
 def _usual() -> dict[str, object]:
     """Give templates the default values for the forms that add a battery, car or heat pump."""
-    return {"usual": {"battery": USUAL_BATTERY, "car": HomeCar(), "heat_pump": HeatPump()}}
+    return {
+        "usual": {"battery": USUAL_BATTERY, "car": HomeCar(), "heat_pump": HeatPump(), "cooling": Cooling()}
+    }
 
 
 def _battery(household: Household) -> HomeBattery:
@@ -109,14 +116,28 @@ def _car(_: Household) -> HomeCar:
     )
 
 
-def _heat_pump(_: Household) -> HeatPump:
+def _heat_pump(household: Household) -> HeatPump:
     low_c = _number("low_c", CELSIUS, 5, 29, gettext("Give the lowest temperature in °C, from 5 to 29."))
     wrong = gettext(
         "Give the highest temperature in °C: half a degree above the lowest or more, and 30 at most."
     )
-    return HeatPump(
-        low_c=low_c, high_c=_number("high_c", CELSIUS, low_c + 0.5, 30, wrong), power_kw=_power_kw()
+    high_c = _number("high_c", CELSIUS, low_c + 0.5, 30, wrong)
+    return replace(household.heat_pump or HeatPump(), low_c=low_c, high_c=high_c, power_kw=_power_kw())
+
+
+def _cooling(_: Household) -> Cooling:
+    low_c = _number("low_c", CELSIUS, 16, 29, gettext("Give the lowest temperature in °C, from 16 to 29."))
+    wrong = gettext(
+        "Give the highest temperature in °C: half a degree above the lowest or more, and 30 at most."
     )
+    high_c = _number("high_c", CELSIUS, low_c + 0.5, 30, wrong)
+    wrong = gettext("Give the preferred temperature in °C, between the lowest and the highest.")
+    preferred_c = _number("preferred_c", CELSIUS, low_c, high_c, wrong)
+    try:
+        comfort = Comfort(request.form.get("comfort", ""))
+    except ValueError:
+        raise FormError(gettext("Choose what matters more when cooling.")) from None
+    return Cooling(low_c=low_c, preferred_c=preferred_c, high_c=high_c, comfort=comfort)
 
 
 def _boldness(_: Household) -> Boldness:
@@ -130,6 +151,7 @@ READERS: Final[dict[str, Callable[[Household], object]]] = {
     "battery": _battery,
     "car": _car,
     "heat_pump": _heat_pump,
+    "cooling": _cooling,
     "boldness": _boldness,
 }
 """The household fields that can be changed here, each with the function that reads its form."""
@@ -161,6 +183,7 @@ def _devices() -> DevicesPage:
         battery=household.battery,
         car=household.car,
         heat_pump=household.heat_pump,
+        cooling=(household.heat_pump and household.heat_pump.cooling) or None,
         boldness=household.boldness,
         tariff=portal.tariff_name(),
         prices=times,

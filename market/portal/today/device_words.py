@@ -55,6 +55,16 @@ def _heat_pump() -> DeviceWords:
     return DeviceWords(gettext("Heat pump"), sentences)
 
 
+def cools_because() -> dict[ActionReason, str]:
+    """Return for each reason the sentence that says why a heat pump cools."""
+    return {
+        ActionReason.COMFORT: gettext("Cools because your rooms would otherwise be warmer than you wish."),
+        ActionReason.SUN: gettext("Cools ahead with sun that you have to spare."),
+        ActionReason.NEIGHBOURS: gettext("Cools ahead with a neighbour's surplus."),
+        ActionReason.PRICE: gettext("Cools ahead at %(price)s a kWh, so that it needs less later."),
+    }
+
+
 WORDS_OF: Final[Mapping[DeviceName, Callable[[], DeviceWords]]] = {
     "battery": _battery,
     "car": _car,

@@ -63,6 +63,7 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
     car_w, heat_pump_w : of the whole day, as measured and then as planned; empty without the device
     price_nano_per_wh : of the utility's energy
     missing : slots that are over, and of which nothing is known
+    is_cooling : the heat pump is in cooling mode
     """
 
     start_s: int
@@ -78,6 +79,7 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
     heat_pump_w: list[int]
     price_nano_per_wh: list[int]
     missing: list[int]
+    is_cooling: bool = False
 
 
 class Saving(msgspec.Struct, frozen=True, kw_only=True):

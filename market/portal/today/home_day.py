@@ -167,6 +167,7 @@ def _curve(
         ],
         car_w=car_w if household.car else [],
         heat_pump_w=heat_pump_w if household.heat_pump else [],
+        is_cooling=plan.is_cooling,
         price_nano_per_wh=price_nano_per_wh,
     )
 

@@ -12,7 +12,7 @@ from market.households.household import Household
 from market.households.kinds import LOADS, DeviceName
 from market.portal.formats import clock, degrees, price
 from market.portal.language import gettext
-from market.portal.today.device_words import WORDS_OF
+from market.portal.today.device_words import WORDS_OF, cools_because
 
 LATE_SLOTS: Final = 3
 """An agent counts as offline after this many slots without a plan."""
@@ -71,7 +71,7 @@ def action_because(action: Action, why: Why) -> str:
     """Describe what a device will do, and why."""
     if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
         return gettext("Begins at once, because you asked for it.")
-    sentences = WORDS_OF[action.device]().draws_because
+    sentences = cools_because() if action.is_cooling else WORDS_OF[action.device]().draws_because
     if action.energy_wh < 0:
         sentences = {
             ActionReason.GRID: gettext("Delivers what your home has promised the grid operator."),

@@ -66,9 +66,9 @@ def test_earlier_releases_get_a_heat_pump_without_the_fields_that_they_would_ref
     assert msgspec.to_builtins(HomeEquipment.of(home).heat_pump).keys() == {"low_c", "high_c", "power_kw"}
 
 
-def cooled_agent(ledger):
-    home = Household(home="ann", meter="AT1", heat_pump=HeatPump(cooling=Cooling()))
-    devices = SimulatedDevices(home, dataclasses.replace(AROUND, outdoor_c=[34.0] * 72), at_s=at(0))
+def cooled_agent(ledger, comfort=Comfort.BALANCED, outdoor_c=34.0):
+    home = Household(home="ann", meter="AT1", heat_pump=HeatPump(cooling=Cooling(high_c=28, comfort=comfort)))
+    devices = SimulatedDevices(home, dataclasses.replace(AROUND, outdoor_c=[outdoor_c] * 72), at_s=at(0))
     agent = Agent(home, ledger, store_of(home), devices)
     observe([agent], at(0))
     return agent
@@ -95,3 +95,11 @@ def test_a_target_that_was_planned_for_cooling_is_not_used_for_heating(ledger):
     agent.steer(at(0))
     assert agent.set_points.heat_pump_c is None
     assert agent.circumstances(at(0)) != agent.planned_for
+
+
+@pytest.mark.parametrize(("comfort", "target_c"), [*zip(Comfort, (27.5, 25.5, 24.5), strict=True)])
+def test_the_comfort_choice_also_holds_when_the_plan_expects_no_need_for_cooling(ledger, comfort, target_c):
+    agent = cooled_agent(ledger, comfort, outdoor_c=20.0)
+    plan_slot([agent], at(0))
+    agent.steer(at(0))
+    assert agent.set_points.heat_pump_c == target_c

@@ -31,7 +31,10 @@ CONTROLS = {
     "number.battery_set_point": ("set_point_w", {"unit_of_measurement": "W", "min": 0, "max": BATTERY_W}),
     "number.charger_current": ("current_a", {"unit_of_measurement": "A", "min": 6, "max": 16}),
     "switch.charger": ("charger", {}),
-    "climate.living_room": ("target_c", {"modes": ["heat", "off"], "temp_step": 0.5, "precision": 0.1}),
+    "climate.living_room": (
+        "target_c",
+        {"modes": ["heat", "cool", "off"], "temp_step": 0.5, "precision": 0.1},
+    ),
 }
 """The attribute of the house that each entity sets, and its description."""
 
@@ -70,6 +73,7 @@ class House:
             set_point_w=0,
             is_online=True,
             car_is_full=False,
+            thermostat="heat",
         )
         self.set(is_plugged_in=False, current_a=16, charger="ON", target_c=20.5, indoor_c=20.4, outdoor_c=5)
 
@@ -125,7 +129,7 @@ class House:
             "binary_sensor.car_plugged_in": "ON" if self.is_plugged_in else "OFF",
             **{entity_id: getattr(self, name) for entity_id, (name, _) in CONTROLS.items()},
             "indoor": self.indoor_c,
-            "heating": "heat",
+            "heating": self.thermostat,
             "online": "online" if self.is_online else "offline",
             **self.stale,
         }
@@ -144,6 +148,7 @@ class House:
             if domain == "climate":
                 topics = {f"temperature_{kind}": topic for kind, topic in topics.items()}
                 topics |= {"current_temperature_topic": "house/indoor", "mode_state_topic": "house/heating"}
+                topics |= {"mode_command_topic": "house/thermostat/set"}
             if entity_id in CONTROLS:
                 topics |= {"availability_topic": "house/online"}
             config = {"name": name.replace("_", " ").capitalize(), "unique_id": name, **topics, **about}
@@ -156,5 +161,7 @@ class House:
         entity_id, text = message.topic.split("/")[1], message.payload.decode()
         value = float(text) if entity_id.startswith(("number", "climate")) else text
         self.writes.append((entity_id, value))
-        if entity_id not in self.deaf:
+        if entity_id == "thermostat":
+            self.set(thermostat=value)
+        elif entity_id not in self.deaf:
             self.set(**{CONTROLS[entity_id][0]: value})

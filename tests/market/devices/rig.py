@@ -269,8 +269,11 @@ class Rig(NamedTuple):
 
 
 @contextmanager
-def running_rig(folder, *, packaged=("battery",)):
-    """Run all three; Home Assistant has the release package for the `packaged` devices from its start."""
+def running_rig(folder, *, packaged=("battery",), change=lambda table: None):
+    """Run all three; Home Assistant has the release package for the `packaged` devices from its start.
+
+    `change` may edit the table of Home Assistant from which the package is made.
+    """
     broker = Mosquitto(folder / "mosquitto")
     home_assistant = RealHomeAssistant(folder / "home-assistant", broker.port)
     with ExitStack() as stack:
@@ -279,7 +282,9 @@ def running_rig(folder, *, packaged=("battery",)):
         broker.start()
         rig = Rig(broker, home_assistant, stack.enter_context(closing(house.House(broker.port))))
         if packaged:
-            settings = msgspec.convert(rig.table(packaged), DevicesSettings)
+            table = rig.table(packaged)
+            change(table["home_assistant"])
+            settings = msgspec.convert(table, DevicesSettings)
             home_assistant.install_package(release_package(settings.home_assistant))
         home_assistant.start()
         rig.await_house()

@@ -8,8 +8,10 @@ from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.devices.guard import PAUSE_S, Guard
-from market.devices.links import MANUAL_OVERRIDE_S
-from market.households.devices import CarWish
+from market.devices.links import MANUAL_OVERRIDE_S, DeviceTraits
+from market.devices.record import DeviceRecord
+from market.households.cooling import Cooling
+from market.households.devices import CarWish, HeatPump
 from market.households.household import Household
 from tests.market.devices.support import BERLIN, EVENING_S, HOUSEHOLD
 
@@ -275,3 +277,49 @@ def test_a_dry_run_shows_what_the_limits_allow_and_sends_nothing():
 def test_a_heat_pump_heats_ahead_only_if_the_connection_has_room(grid_w, heat_pump_w, target_c):
     link = Link(grid_w=grid_w, heat_pump_w=heat_pump_w)
     assert tick(guarded(link), heat_pump_c=22).heat_pump_c == target_c
+
+
+def with_pump(link, record=None, **settings):
+    return Guard(link, replace(HOUSEHOLD, heat_pump=HeatPump(**settings)), zone=BERLIN, record=record)
+
+
+def targets_c(guard, wanted_c):
+    """Ask for a target each minute, and return those in force."""
+    points = [tick(guard, 60 * minute, heat_pump_c=each) for minute, each in enumerate(wanted_c)]
+    return [each and each.heat_pump_c for each in points]
+
+
+@pytest.mark.parametrize(
+    ("cooling", "grid_w", "wanted_c", "target_c"),
+    [
+        ({}, 400, 23, None),
+        *(({"cooling": Cooling()}, *each) for each in ((400, 5, 22), (400, 40, 26), (10_000, 23, 26))),
+    ],
+)
+def test_cooling_keeps_its_own_band_and_the_connection_and_must_be_turned_on(
+    cooling, grid_w, wanted_c, target_c
+):
+    guard = with_pump(Link(is_cooling=True, grid_w=grid_w), **cooling)
+    assert targets_c(guard, [wanted_c] * 11)[-1] == target_c
+
+
+def test_a_compressor_runs_and_rests_for_its_minimum_times_whatever_the_plan_asks():
+    guard = with_pump(Link(is_cooling=True), cooling=Cooling())
+    in_force = targets_c(guard, [22] * 6 + [26] * 11 + [22] * 6)
+    assert in_force == [None] * 5 + [22] * 11 + [26] * 6 + [22]
+
+
+def test_a_run_that_the_thermostat_has_begun_is_not_cut_short_but_a_release_never_waits():
+    link = Link(heat_pump_w=0)
+    guard = with_pump(link, min_run_minutes=10)
+    targets_c(guard, [22] * 20)
+    link.now = replace(link.now, grid_w=2_400, heat_pump_w=2_000)
+    assert tick(guard, 1_200, heat_pump_c=20).heat_pump_c == 22
+    assert tick(guard, 1_260) is None
+
+
+@pytest.mark.parametrize(("checked", "target_c"), [("heat_pump", None), ("cooling", 23)])
+def test_a_passed_check_of_the_heating_does_not_count_for_cooling(tmp_path, checked, target_c):
+    record = DeviceRecord(tmp_path)
+    record.note_check(checked, DeviceTraits(), has_passed=True)
+    assert targets_c(with_pump(Link(is_cooling=True), record, cooling=Cooling()), [23] * 6)[-1] == target_c

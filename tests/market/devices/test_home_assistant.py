@@ -1,5 +1,6 @@
 """The link, the guard and the release automation against the real Home Assistant."""
 
+import itertools
 import time
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime
@@ -8,16 +9,26 @@ from datetime import time as clock_time
 import msgspec
 import psutil
 import pytest
+from msgspec.structs import replace
 
+from market.agents.agent import Agent
+from market.agents.batch import plan_slot
+from market.agents.ledger import StandaloneLedger
 from market.agents.ports import DeviceError, SetPoints
+from market.agents.simulated_house import Conditions, OneMassHouse
+from market.agents.store import MemoryStore
 from market.devices.check import check_devices
 from market.devices.home_assistant.candidates import find_candidates
 from market.devices.opening import open_devices
 from market.devices.sensors import Figures
 from market.devices.settings import DevicesSettings
 from market.devices.statistics import SettledSlot
+from market.households.cooling import Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
+from market.local_time import SlotCalendar
+from market.replay.town import EXAMPLE_TARIFF
+from market.tariffs.files import read_tariff
 from tests.market.devices.house import CHARGE, DISCHARGE, NORMAL
 from tests.market.devices.rig import ENTITIES, PATIENCE_S, eventually, running_rig
 
@@ -35,9 +46,16 @@ HOUSEHOLD = Household(
 ALL = {"battery_w": 2_000, "car_w": 0, "heat_pump_c": 21.5}
 
 
+COOLED = replace(HOUSEHOLD, battery=None, car=None, heat_pump=HeatPump(cooling=Cooling()))
+
+
+def with_cooling(table):
+    table["heat_pump"]["normal_cooling"] = 24
+
+
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
-    with running_rig(tmp_path_factory.mktemp("rig"), packaged=tuple(ENTITIES)) as rig:
+    with running_rig(tmp_path_factory.mktemp("rig"), packaged=tuple(ENTITIES), change=with_cooling) as rig:
         yield rig
 
 
@@ -48,7 +66,7 @@ def rig(running, monkeypatch):
     running.house.reset()
     running.house.set(is_plugged_in=True)
     settle(running)
-    for device in ENTITIES:
+    for device in (*ENTITIES, "cooling"):
         running.home_assistant.api.call("timer.cancel", {"entity_id": f"timer.wattloom_{device}"})
     running.house.writes.clear()
     return running
@@ -59,12 +77,12 @@ def opened(rig, tmp_path):
     """Open the house's devices; `change` may edit the table of Home Assistant first."""
     rig.settings(tmp_path)
 
-    def open_them(change=lambda table: None, **options):
+    def open_them(change=lambda table: None, household=HOUSEHOLD, **options):
         table = rig.table(tuple(ENTITIES))
         change(table["home_assistant"])
         settings = msgspec.convert(table, DevicesSettings)
         return stack.enter_context(
-            closing(open_devices(settings, HOUSEHOLD, folder=tmp_path, zone=UTC, **options))
+            closing(open_devices(settings, household, folder=tmp_path, zone=UTC, **options))
         )
 
     with ExitStack() as stack:
@@ -445,3 +463,60 @@ def test_home_assistant_releases_the_devices_when_it_returns_from_a_kill_with_st
     steer(devices, EVENING_S + 20, battery_w=-1_000)
     eventually(lambda: rig.house.battery_w == -1_000)
     assert rig.house.target_c == 12
+
+
+def checked_for_cooling(rig, opened, monkeypatch):
+    """Put the thermostat in cooling mode, and return the devices and the time after a passed check."""
+    monkeypatch.setattr("market.devices.check.POLL_S", 0.01)
+    rig.house.set(thermostat="cool", target_c=24, indoor_c=24)
+    settle(rig)
+    devices, clock = opened(with_cooling, COOLED), itertools.count(EVENING_S - 86_400, 40)
+    for at_s in (next(clock), *itertools.islice(clock, 20, 21)):
+        assert "the cooling is not steered until" in steer(devices, at_s, heat_pump_c=23).notes[0]
+    report = check_devices(devices, now_s=lambda: next(clock))
+    assert [(each.action, each.verdict) for each in report.steps] == [
+        ("cool", "passed"),
+        ("release", "passed"),
+    ]
+    assert rig.house.writes[:2] == [("climate.living_room", 22), ("climate.living_room", 24)]
+    return devices
+
+
+def test_an_agent_cools_a_room_before_the_dear_hours_and_the_automation_ends_that(rig, opened, monkeypatch):
+    devices, room = checked_for_cooling(rig, opened, monkeypatch), OneMassHouse(25.4)
+    ledger = StandaloneLedger(SlotCalendar(UTC, 3_600), read_tariff(EXAMPLE_TARIFF))
+    agent, dear_s = Agent(COOLED, ledger, MemoryStore([COOLED]), devices), EVENING_S - 3 * 3_600
+    cooled = {}
+    for at_s in (dear_s - 3_600, dear_s):
+        rig.house.set(indoor_c=round(room.indoor_c, 1))
+        settle(rig)
+        rig.house.set(outdoor_c=35)
+        eventually(lambda: state(rig, "sensor.outdoor_temperature") == "35")
+        agent.observe(at_s)
+        plan_slot([agent], at_s)
+        agent.steer(at_s)
+        agent.observe(at_s + 900)  # the compressor's minimum times are over
+        agent.steer(at_s + 900)
+        assert abs(rig.house.target_c - agent.set_points.heat_pump_c) <= 0.25, agent.faults
+        power_w = min(max(room.needed_w(rig.house.target_c, 3_600, Conditions(35)), -2_000), 0)
+        room.advance(3_600, power_w, Conditions(35))
+        cooled[at_s] = power_w < 0
+    assert (list(cooled.values()), rig.house.target_c) == ([True, False], 25.5)
+    rig.home_assistant.api.call("timer.finish", {"entity_id": "timer.wattloom_cooling"})
+    eventually(lambda: rig.house.target_c == 24)
+    assert {entity_id for entity_id, _ in rig.house.writes} == {"climate.living_room"}  # never the mode
+
+
+def test_nothing_for_cooling_is_written_once_the_family_has_switched_to_heating(rig, opened, monkeypatch):
+    devices = checked_for_cooling(rig, opened, monkeypatch)
+    for at_s in (EVENING_S, EVENING_S + 900):
+        steer(devices, at_s, heat_pump_c=23)
+    assert (rig.house.target_c, str(devices.status)) == (23, "Cool to 23.0 °C")
+    devices.read(EVENING_S + 910)
+    rig.house.set(thermostat="heat", target_c=21)
+    settle(rig)
+    rig.house.writes.clear()
+    opened(with_cooling, COOLED).read(EVENING_S + 920)  # a new agent, which finds the timer running
+    devices.close()
+    settle(rig)
+    assert (rig.house.writes, state(rig, "timer.wattloom_cooling")) == ([], "idle")

@@ -160,6 +160,21 @@ def test_a_set_point_that_is_reported_is_read_back(bridge, devices, monkeypatch)
     eventually(lambda: bridge.heard[-1][1] == RELEASE)
 
 
+def test_a_cooling_target_has_its_own_field_and_must_be_read_back(
+    mosquitto, bridge, stack, tmp_path, monkeypatch
+):
+    broker = stack.enter_context(closing(Broker(plain(mosquitto), tmp_path)))
+    link = MqttDevices(broker, "anna")
+    assert reported(bridge, link, is_cooling=True, indoor_c=25).is_cooling
+    link.apply(SetPoints(until_s=EVENING_S + 60, heat_pump_c=23))
+    assert eventually(lambda: bridge.heard)[0][1] == RELEASE | {"cooling_c": 23, "valid_s": 60}
+    monkeypatch.setattr("market.devices.mqtt.READ_BACK_S", -1)
+    assert "cooling_set_c reports normal mode" in link.read(EVENING_S).faults["heat_pump"]
+    assert link.read_back("heat_pump", is_release=False) == "pending"
+    assert reported(bridge, link, grid_w=401, cooling_set_c=23).faults == {}
+    assert link.read_back("heat_pump", is_release=False) == "shown"
+
+
 def until_it_fails(devices):
     while devices.read(EVENING_S):
         time.sleep(0.01)

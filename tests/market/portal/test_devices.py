@@ -1,5 +1,6 @@
 import pytest
 
+from market.households.cooling import Cooling
 from market.households.household import HomeBattery, Household
 from tests.market.portal.support import FORMS
 
@@ -42,6 +43,22 @@ def test_a_family_sees_and_mends_a_stored_battery_that_is_out_of_bounds(browser,
     browser.post("/home/devices/battery", data=FORMS["battery"])
     mended = HomeBattery(capacity_kwh=7.5, power_kw=3.1, reserve_share=0.2)
     assert portal.records.household("bare").battery == mended
+
+
+def test_cooling_is_turned_on_for_a_heat_pump_and_outlasts_a_change_of_the_heating(browser, portal):
+    form = {"low_c": "21", "preferred_c": "23,5", "high_c": "25", "comfort": "steady"}
+    assert browser.post("/home/devices/cooling", data=form).status_code == 404
+    browser.post("/home/devices/heat_pump", data=FORMS["heat_pump"])
+    for wrong in ({"low_c": "5"}, {"high_c": "21"}, {"preferred_c": "26"}, {"comfort": "much"}):
+        answer = browser.post("/home/devices/cooling", data=form | wrong)
+        assert (answer.status_code, answer.text.count('role="alert"')) == (422, 1), wrong
+    assert browser.get("/home/devices.json").json["cooling"] is None
+    browser.post("/home/devices/cooling", data=form)
+    browser.post("/home/devices/heat_pump", data=FORMS["heat_pump"])
+    cooling = Cooling(low_c=21, preferred_c=23.5, high_c=25, comfort="steady")
+    assert portal.records.household("bare").heat_pump.cooling == cooling
+    browser.post("/home/devices/cooling", data={"remove": "1"})
+    assert not portal.records.household("bare").heat_pump.cooling
 
 
 def test_the_tariff_is_shown_by_time_of_day(browser):

@@ -93,6 +93,13 @@ def question_text(question: SetupQuestion) -> str:
         "leaves_at_weekends": gettext("At weekends it leaves at"),
         "low_c": gettext("Lowest room temperature, in °C"),
         "high_c": gettext("Highest room temperature, in °C"),
+        "normal_cooling": gettext(
+            "Its target in cooling mode when nobody steers. Leave this empty if your agent shall not cool."
+        ),
+        "cooling.low_c": gettext("Lowest room temperature when cooling, in °C"),
+        "cooling.preferred_c": gettext("Preferred room temperature when cooling, in °C"),
+        "cooling.high_c": gettext("Highest room temperature when cooling, in °C"),
+        "cooling.comfort": gettext("What matters more when cooling?"),
     }
     name, field = question.name, question.name.partition(".")[2]
     if name.startswith(OTHER_BATTERY) and field == "power":
@@ -147,6 +154,9 @@ def choice_text(question: SetupQuestion, choice: SetupChoice) -> str:
         "export": gettext("power to the grid"),
         "charging": gettext("charging"),
         "discharging": gettext("discharging"),
+        "saving": gettext("A low bill"),
+        "balanced": gettext("Both alike"),
+        "steady": gettext("A steady temperature"),
     }
     is_ours = "." not in question.name or question.name.endswith("_positive")
     return words.get(choice.value, choice.label) if is_ours else choice.label
@@ -166,6 +176,7 @@ def step_name(device: str, action: str) -> str:
         "discharge": gettext("discharge"),
         "pause": gettext("pause"),
         "heat": gettext("heat"),
+        "cool": gettext("cool"),
         "release": gettext("return to normal mode"),
     }
     return f"{device_name(cast('DeviceName', device))}: {actions[action]}"

@@ -12,6 +12,7 @@ from market.devices.home_assistant.candidates import Candidate
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.setup import all_questions, answers_of
 from market.devices.settings import DevicesSettings, OtherBattery
+from market.households.cooling import Cooling
 from market.households.devices import HomeCar
 from market.households.household import HomeBattery
 
@@ -162,6 +163,28 @@ def test_a_heat_pump_without_an_outdoor_temperature_is_warned_of(tmp_path, capsy
     )
     assert entities.weather == (weather or None)  # a script gets only what it names
     assert ("not steered without an outdoor temperature" in capsys.readouterr().out) == (not weather)
+
+
+def test_cooling_stays_off_until_its_usual_target_is_named_and_is_written_to_the_settings(tmp_path):
+    pump = {"thermostat": "climate.room", "normal": "20", "low_c": "20", "high_c": "22", "power_kw": "3"}
+
+    def picked(known=KNOWN, **more):
+        given = GIVEN | {f"heat_pump.{name}": value for name, value in (pump | more).items()}
+        return pick_devices(FORECASTS, given, known, tmp_path, LINK, may_ask=False)
+
+    entities, model = picked(normal_cooling="24", **{"cooling.high_c": "27", "cooling.comfort": "saving"})
+    assert model.heat_pump.cooling == Cooling(high_c=27, comfort="saving")
+    assert not picked(model)[1].heat_pump.cooling
+    with pytest.raises(HomeError, match=r"preferred_c.* is outside the comfort band"):
+        picked(normal_cooling="24", **{"cooling.preferred_c": "28"})
+    devices = DevicesSettings(link="home-assistant", home_assistant=entities)
+    settings = HomeSettings(portal="https://example.org", heat_pump=model.heat_pump, devices=devices)
+    file, text = tmp_path / "home.toml", settings_text(settings)
+    file.write_text(text)
+    assert read_settings(file) == settings
+    file.write_text(text.replace("normal_cooling", "# normal_cooling"))
+    with pytest.raises(HomeError, match="add normal_cooling"):
+        read_settings(file)
 
 
 def test_a_further_battery_is_named_by_options_and_kept_when_devices_are_picked_anew(tmp_path):
