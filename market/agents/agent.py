@@ -25,6 +25,7 @@ from market.agents.missing_readings import missing_readings
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
 from market.agents.store import AgentFault, Store
 from market.homes.isolation import HOME_FAULTS, reason_for
+from market.households.appliances import ApplianceRun
 from market.households.consent import Purpose
 from market.households.devices import DeviceState, Outlook
 from market.households.household import Household
@@ -63,6 +64,7 @@ class Agent:
     habit : the day on which it last learned what its battery does alone, and that
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     override : the family's last button, which may have ended
+    runs : the last run of each appliance, as the store had them at the last step
     busy : held while devices are read or steered; that goes on in its thread when a step is cancelled
     """
 
@@ -90,6 +92,7 @@ class Agent:
         self.habit: tuple[date | None, Habit | None] = None, None
         self.planned_for: tuple[object, ...] = ()
         self.override: Override | None = None
+        self.runs: tuple[ApplianceRun, ...] = ()
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""
 
@@ -122,6 +125,8 @@ class Agent:
         """The devices' present faults."""
         notes = () if self.telemetry is None else (*self.telemetry.notes, *self.missing_readings.values())
         sentences = self._read_fault, self._steer_fault, self.weather_fault, *notes
+        if self.runs:
+            sentences += tuple(each.fault for each in self.runs)
         return [AgentFault("devices", each) for each in sentences if each]
 
     @property
@@ -230,11 +235,11 @@ class Agent:
         """Return the values whose change calls for a new plan.
 
         They are the slot, the household with its answering devices, whether telemetry and car are there,
-        the thermostat's mode, and the fault of the model.
+        the thermostat's mode, the fault of the model, and the appliances' runs.
         """
         seen = self.telemetry
         states = seen and (seen.car_is_plugged_in, seen.is_cooling)
-        return start_s, self.answering(), states, self.model_fault
+        return start_s, self.answering(), states, self.model_fault, self.runs
 
     def _ask_weather(self, at_s: int) -> None:
         """Fetch the solar and weather forecast from the device link, at most once a slot."""

@@ -14,6 +14,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
+from market.agents.appliance_starts import read_runs, start_due
 from market.agents.control.balance import BalanceAggregator, Signal
 from market.agents.control.slot_energy import with_slot
 from market.agents.forecast.history import in_chunks, last_days, state_before
@@ -62,6 +63,8 @@ async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None
     for agent in agents:
         agent.household = stored.get(agent.household.home, agent.household)
     await asyncio.to_thread(observe, agents, at_s)
+    if with_runs := read_runs(agents, at_s):  # before planning, which may fail or take long
+        await asyncio.to_thread(start_due, with_runs, at_s)
     start_s = agents[0].ledger.calendar.start_of(at_s)
     if due := [each for each in agents if each.planned_for != each.circumstances(start_s)]:
         close_slots(due, at_s)
@@ -103,6 +106,14 @@ async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
     if not agents:
         return
     close_slots(agents, start_s)
+    with_runs, next_s = read_runs(agents, start_s), start_s + agents[0].ledger.calendar.slot_s
+    try:
+        await _plan_all(agents, start_s)
+    finally:
+        start_due(with_runs, start_s, next_s=next_s)
+
+
+async def _plan_all(agents: Sequence[Agent], start_s: int) -> None:
     promises = dict(zip(agents, await update_promises(agents, start_s), strict=True))
     is_idle = {each: not (promises[each] or _has_work(each)) for each in agents}
     if idle := [each for each in agents if is_idle[each]]:
@@ -114,7 +125,8 @@ async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
 
 def _has_work(agent: Agent) -> bool:
     home = agent.household
-    return agent.devices is not None or home.is_flexible or home.agent_orders or bool(agent.model_fault)
+    has_links = agent.devices is not None
+    return has_links or home.is_flexible or home.agent_orders or bool(agent.model_fault or agent.runs)
 
 
 def observe(agents: Sequence[Agent], at_s: int) -> None:
@@ -261,7 +273,7 @@ def _planned(slot: PlanningInputs, *, are_shown: bool) -> Iterator[tuple[Sequenc
     for row, (agent, promises) in enumerate(zip(slot.agents, slot.promises, strict=True)):
         if agent.model_fault:
             yield [agent], [unsteered_plan(slot, row, agent.model_fault)]
-        elif promises or agent.household.is_flexible or agent.household.agent_orders:
+        elif promises or agent.household.is_flexible or agent.household.agent_orders or agent.runs:
             others.append(row)
         else:
             plain.append(row)

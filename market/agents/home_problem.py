@@ -1,5 +1,7 @@
 """Build the optimisation problem of one home from its household, forecasts and trades."""
 
+from collections.abc import Sequence
+
 import numpy as np
 from msgspec import UNSET
 
@@ -34,6 +36,7 @@ def build_home_problem(
     envelope: Envelopes | None = None,
     held_wh: FloatArray | None = None,
     goes_on: bool = False,
+    appliances: Sequence[Device] = (),
 ) -> Home:
     """Return the home's optimisation problem over T slots, from its load and generation, (T,) each.
 
@@ -46,6 +49,7 @@ def build_home_problem(
     envelope : (T,), its share of the grid's limits; they weigh more than any price, and less than comfort
     held_wh : (T,), what its battery is to hold above its reserve at the end of each slot, as far as it can
     goes_on : whether what its battery holds at the end is worth storing spare sun for; else it is worthless
+    appliances : the models of those whose start is still open
     """
     net_kwh = load_kwh - sun_kwh
     if trades_wh is not None:
@@ -75,6 +79,7 @@ def build_home_problem(
         goes_on=goes_on,
     )
     devices += filter(None, (each.model(household, setting) for each in MODEL_ORDER))
+    devices += appliances
     own_sun = None
     names = tuple(each.name for each in devices if not isinstance(each, MustRun | Renewable))
     if household.battery is not None and household.battery.has_modes_only:

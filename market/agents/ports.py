@@ -7,11 +7,16 @@ from typing import Protocol, runtime_checkable
 
 import msgspec
 
+from market.households.appliances import Appliance
 from wattloom.errors import WattloomError
 
 
 class DeviceError(WattloomError):
     """A device cannot be read or steered; the message names the device and the remedy."""
+
+
+class AlreadyOn(DeviceError):
+    """An appliance's switch is on, so turning it on would start nothing."""
 
 
 class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,6 +101,19 @@ class Devices(Protocol):
 
     def close(self) -> None:
         """End the link."""
+        ...
+
+
+@runtime_checkable
+class Starting(Protocol):
+    """A device link that can also start appliances. It has no way to stop one."""
+
+    def check_start(self, appliance: Appliance) -> None:
+        """Raise `DeviceError` if the appliance cannot be started now; send no command."""
+        ...
+
+    def start(self, appliance: Appliance) -> None:
+        """Send the start at most once. After a `DeviceError` it is unknown whether it has arrived."""
         ...
 
 

@@ -8,6 +8,7 @@ import msgspec
 from market.agents.control.targets import SlotTargets
 from market.agents.grid.promises import AgentPromise
 from market.agents.plan.reasons import Action
+from market.households.appliances import ApplianceRun, swapped
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.households.readings import Reading, Source
@@ -120,6 +121,14 @@ class Store(Protocol):
         """Store homes' new plans."""
         ...
 
+    def appliance_runs(self, homes: Collection[str]) -> dict[str, tuple[ApplianceRun, ...]]:
+        """Return the last run of each appliance of some homes."""
+        ...
+
+    def swap_appliance_run(self, home: str, old: ApplianceRun | None, new: ApplianceRun | None) -> bool:
+        """Replace, add or delete a run atomically and durably; see `swapped`. Return whether that is done."""
+        ...
+
 
 class MemoryStore:
     """A `Store` in memory, for simulations."""
@@ -128,6 +137,7 @@ class MemoryStore:
         self.households = {each.home: each for each in households}
         self._days: dict[Source, dict[int, dict[str, Reading]]] = {source: {} for source in Source}
         self._plans: dict[str, Plan] = {}
+        self._runs: dict[str, tuple[ApplianceRun, ...]] = {}
 
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""
@@ -169,3 +179,13 @@ class MemoryStore:
     def put_plans(self, made: Mapping[str, Plan]) -> None:
         """Store homes' new plans."""
         self._plans.update(made)
+
+    def appliance_runs(self, homes: Collection[str]) -> dict[str, tuple[ApplianceRun, ...]]:
+        """Return the last run of each appliance of some homes."""
+        return {name: self._runs[name] for name in homes if name in self._runs}
+
+    def swap_appliance_run(self, home: str, old: ApplianceRun | None, new: ApplianceRun | None) -> bool:
+        """Replace, add or delete a run, unless another has taken the place of `old`."""
+        if (runs := swapped(self._runs.get(home, ()), old, new)) is not None:
+            self._runs[home] = runs
+        return runs is not None

@@ -26,7 +26,7 @@ from market.at_home.page.server import Serve, serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.settings import HomeSettings
 from market.at_home.status import LastStep, check_advice
-from market.at_home.store import OVERRIDE, HomeStore
+from market.at_home.store import APPLIANCES, OVERRIDE, HomeStore
 from market.devices.check import DeviceCheck
 from market.devices.links import SET_POINT_OF
 from market.devices.opening import HomeDevices, open_devices
@@ -275,6 +275,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             measured_w=devices.status.measured_w if devices else {},
             read_only=self._read_only(),
             unsteered=self._unsteered(),
+            appliance_faults=[each.fault for each in self._agent.runs if each.fault],
             override=override if override and override.holds(self._link.clock.now_s()) else None,
         )
 
@@ -353,4 +354,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             set_override=set_override,
             car_wh=car_wh,
             check=self.check,
+            link="" if link.settings.devices is None else link.settings.devices.link,
+            set_appliances=partial(link.store.put_note, APPLIANCES),
+            wake=partial(self._loop.call_soon_threadsafe, self._woken.set),
         )

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from market.agents.pairing import BILLED_DAYS, SettledDay
 from market.agents.store import Plan
 from market.at_home.history import in_calendar
+from market.households.appliances import Appliance, ApplianceRun, swapped
 from market.households.devices import CarWish
 from market.households.household import Household
 from market.households.readings import Reading, Source
@@ -39,6 +40,9 @@ FAST_CLOCK, CALENDAR = "fast_clock", "calendar"
 OVERRIDE: Final = "override"
 """Key of the note that holds the family's last button."""
 
+APPLIANCES, APPLIANCE_RUNS = "appliances", "appliance_runs"
+"""Keys of notes: the appliances that the family has entered on its page, and the last run of each."""
+
 KEPT_S: Final = 400 * DAY_S
 """Retention period of readings and bills, s. A year of readings takes 2 MB."""
 
@@ -54,7 +58,7 @@ class HomeStore:
 
     Attributes
     ----------
-    known : the household by its settings and its utility; only its wish is stored here
+    known : the household by its settings and its utility; only its wish and appliances are stored here
     """
 
     def __init__(self, path: Path, known: Household) -> None:
@@ -63,8 +67,11 @@ class HomeStore:
         HOME_STORE.open(path).close()
 
     def household(self, home: str) -> Household | None:
-        """Return the household with its stored car charging request; None for another home's name."""
-        return replace(self.known, car_wish=self.note("wish", CarWish)) if home == self.known.home else None
+        """Return the household with its charging request and appliances; None for another home's name."""
+        if home != self.known.home:
+            return None
+        appliances = self.note(APPLIANCES, tuple[Appliance, ...]) or msgspec.UNSET
+        return replace(self.known, car_wish=self.note("wish", CarWish), appliances=appliances)
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
         """Return the household by its name, with its car charging request, if `homes` includes it."""
@@ -135,6 +142,21 @@ class HomeStore:
         """Store a new plan."""
         if self.known.home in made:
             self.put_note("plan", made[self.known.home])
+
+    def appliance_runs(self, homes: Collection[str]) -> dict[str, tuple[ApplianceRun, ...]]:
+        """Return the last run of each appliance, by the home's name."""
+        runs = self.note(APPLIANCE_RUNS, tuple[ApplianceRun, ...]) if self.known.home in homes else None
+        return {self.known.home: runs} if runs else {}
+
+    def swap_appliance_run(self, home: str, old: ApplianceRun | None, new: ApplianceRun | None) -> bool:  # noqa: ARG002 - as `Records`
+        """Replace, add or delete a run, unless another has taken the place of `old`."""
+        with self._open() as db:
+            db.execute("BEGIN IMMEDIATE")  # so that the page cannot write between reading and writing
+            row = db.execute("SELECT note FROM notes WHERE name = ?", (APPLIANCE_RUNS,)).fetchone()
+            stored = msgspec.json.decode(row[0], type=tuple[ApplianceRun, ...]) if row else ()
+            if (runs := swapped(stored, old, new)) is not None:
+                db.execute("REPLACE INTO notes VALUES (?, ?)", (APPLIANCE_RUNS, msgspec.json.encode(runs)))
+        return runs is not None
 
     def bills(self) -> list[SettledDay]:
         """Return the most recent bills in chronological order."""

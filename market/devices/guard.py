@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, cast
 import msgspec
 from msgspec.structs import replace
 
-from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
+from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Starting, Telemetry, Weather
 from market.devices.back_off import PAUSE_S, BackOff
 from market.devices.budgets import Budgets
 from market.devices.compressor import Compressor
@@ -37,6 +37,7 @@ from market.devices.record import DeviceRecord
 from wattloom.logs import log
 
 if TYPE_CHECKING:
+    from market.households.appliances import Appliance
     from market.households.household import Household
 
 DEAD_BAND: Final = {BATTERY: 50.0, CAR: 50.0, HEAT_PUMP: 0.2}
@@ -190,6 +191,16 @@ class Guard:
         with self._failing_safe():
             if (now := self._now) is not None and not self._is_checking:
                 self._put_in_force(self._allowed(set_points, now))
+
+    def check_start(self, appliance: Appliance) -> None:
+        """Raise `DeviceError` if an appliance cannot be started now."""
+        with self._starting() as link:
+            link.check_start(appliance)
+
+    def start(self, appliance: Appliance) -> None:
+        """Start an appliance."""
+        with self._starting() as link:
+            link.start(appliance)
 
     def release(self) -> None:
         """Return every device to its normal mode; if that fails, a later `read` tries again."""
@@ -401,6 +412,22 @@ class Guard:
             self._car_wh += (
                 max(min(before.car_w or 0.0, now.car_w or 0.0), 0.0) * (now.at_s - before.at_s) / 3_600
             )
+
+    @contextmanager
+    def _starting(self) -> Iterator[Starting]:
+        """Yield the link for a start. An appliance's fault leaves the other devices as they are."""
+        link: object = self.link
+        with self._lock:
+            if self._dry_run or self._is_checking or self._is_closed:
+                raise DeviceError("nothing is started in a dry run, during a check, or after the stop")
+            if not isinstance(link, Starting):
+                raise DeviceError("the link to your devices cannot start appliances")
+            try:
+                yield link
+            except DeviceError:
+                raise
+            except Exception as error:  # noqa: BLE001 - a plug-in's bug
+                raise DeviceError(describe_unexpected(error)) from None
 
     @contextmanager
     def _failing_safe(self) -> Iterator[None]:

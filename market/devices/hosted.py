@@ -19,7 +19,7 @@ class MqttHouses:
 
     def devices(self, home: Household, state: DeviceState, _at_s: int, /) -> Guard | None:
         """Return a home's devices behind a safety guard; None if the home has nothing to steer."""
-        if not home.is_flexible:
+        if not home.is_flexible and not any(each.started_by for each in home.appliances or ()):
             return None
         return Guard(MqttDevices(self._broker, home.home), home, zone=self._zone, car_wh=state.car_wh)
 

@@ -22,6 +22,7 @@ from market.devices.links import (
     check_clock,
     device_label,
 )
+from market.households.appliances import OVER_MQTT, Appliance
 from market.households.kinds import DeviceName
 
 FRESH_S: Final = 120
@@ -59,7 +60,7 @@ FIELDS: Final[dict[str, Any]] = {
 
 
 class MqttDevices:
-    """Listens to `PREFIX/HOME/telemetry`, and publishes to `PREFIX/HOME/set`.
+    """Listens to `PREFIX/HOME/telemetry`, and publishes to `PREFIX/HOME/set` and `PREFIX/HOME/start`.
 
     `pace` is the agent's seconds per real second.
     """
@@ -134,6 +135,17 @@ class MqttDevices:
             message["cooling_c"] = self._sent[COOLING]
         message["valid_s"] = max(math.ceil((set_points.until_s - self._at_s) / self._pace), 0)
         self._broker.publish(self._broker.topic(self._home, "set"), msgspec.json.encode(message))
+
+    def check_start(self, appliance: Appliance) -> None:
+        """Raise `DeviceError` unless the appliance is set up for MQTT, and the broker is connected."""
+        if appliance.started_by != OVER_MQTT:
+            raise DeviceError("it is not set up for MQTT; save its settings again")
+        self._broker.check()
+
+    def start(self, appliance: Appliance) -> None:
+        """Publish the start. It has QoS 0 and is not retained, so no bridge gets it twice or late."""
+        message = msgspec.json.encode({"appliance": appliance.kind})
+        self._broker.publish(self._broker.topic(self._home, "start"), message)
 
     def release(self) -> None:
         """Publish that there are no set points."""

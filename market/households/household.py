@@ -10,6 +10,7 @@ import numpy as np
 from msgspec import UNSET, Meta, UnsetType
 
 from market.homes.checks import FloatArray
+from market.households.appliances import Appliance
 from market.households.consent import ON_JOINING, Consent, Purpose
 from market.households.devices import CarWish, HeatPump, HomeCar
 from market.households.kinds import KINDS
@@ -81,6 +82,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     former_meters : the meters before these, the oldest first
     connection_kw : grid connection limit, in either direction
     export_limit_kw : the export above which the inverter curtails solar power; left out of JSON if unset
+    appliances : washing machine, dryer and dishwasher; left out of JSON if unset
     car_wish : "charge now" or "ready by"; it overrides the car's usual times
     wants_erasure : its records are erased once its last day has its final bill
     leaves_by : the day after it asked for erasure; its last day may be corrected up to this one
@@ -110,6 +112,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     consents: tuple[Consent, ...] = ON_JOINING
     own_agent: str = ""
     export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
+    appliances: tuple[Appliance, ...] | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:

@@ -20,6 +20,7 @@ from market.portal.cookies import name_cookies
 from market.portal.home import (
     agent_api,
     agent_place,
+    appliances,
     consent,
     devices,
     home_data,
@@ -58,6 +59,7 @@ PAGES: Final = (
     community.bp,
     shared.bp,
     devices.bp,
+    appliances.bp,
     meter.bp,
     services.bp,
     home.bp,
@@ -119,6 +121,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
     app.jinja_env.globals["navigation"] = NAVIGATION
     portal.attach(app)
+    app.extensions[appliances.SITE] = devices.appliance_site
     wording.speak(app)
     access.protect(app)
     sign_on.connect_provider(app, portal.town)

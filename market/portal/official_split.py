@@ -15,7 +15,7 @@ OF_AGENTS: Final = frozenset(
         *("home.go_away", "home.choose_orders"),
         *("console.session", "console.escrow"),
         *("devices", "meter", "services", "keys", "agent_place", "agent_api", "consent.follow_balance"),
-        "community",
+        *("appliances", "community"),
     }
 )
 """The blueprints and endpoints of trades, agents and devices, which need a service that always runs."""

@@ -7,10 +7,24 @@ import numpy as np
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.communities.measurements import MeasuredDays
 from market.homes.checks import FloatArray
+from market.households.appliances import Appliance
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.local_time import Ints
 from market.units import to_wh
+
+
+class _WithAppliances(SimulatedDevices):
+    """Simulated devices whose appliances add to the house's load, so that they outlast a new link."""
+
+    def check_start(self, appliance: Appliance) -> None:
+        """Accept every start."""
+
+    def start(self, appliance: Appliance) -> None:
+        """Run the appliance from the present slot on."""
+        load_wh = np.asarray(self._around.load_wh)
+        load_wh += to_wh(appliance.load_kwh(self._at_s, self._around.starts))
+        self._begin_slot()
 
 
 class MeasuredHouses:
@@ -29,7 +43,7 @@ class MeasuredHouses:
         """Create a home's simulated devices, which start in `state` at `at_s`."""
         load_wh, sun_wh = self._load[home.meter], self._sun[home.meter]
         around = Surroundings(self._starts, self._zone, load_wh, sun_wh, self._outdoor_c)
-        made = self._devices[home.home] = SimulatedDevices(home, around, state=state, at_s=at_s)
+        made = self._devices[home.home] = _WithAppliances(home, around, state=state, at_s=at_s)
         return made
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:

@@ -6,11 +6,13 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from market.agents.agent import Agent, CachedForecast
+from market.agents.appliance_starts import read_runs
 from market.agents.forecast.forecasts import ForecastProfile, with_surprise
 from market.agents.forecast.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
 from market.agents.forecast.weather import outdoor_with, sun_with
 from market.agents.grid.promises import obligation_of
 from market.agents.home_problem import build_home_problem
+from market.agents.plan.appliances import expected_kwh, in_joint_plan
 from market.agents.ports import DeviceError
 from market.homes.checks import FloatArray
 from market.homes.home import Home
@@ -49,6 +51,11 @@ def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
     }
     if seen:
         rows, (used, shone) = list(seen), np.array(list(seen.values())).T / WH_PER_KWH
+        before = range(starts.start - slot_s, starts.start, slot_s)
+        for at in (
+            at for at, row in enumerate(rows) if agents[row].runs
+        ):  # an appliance's run is no surprise
+            used[at] = max(used[at] - expected_kwh(agents[rows[at]].runs, before)[0], 0.0)
         load_kwh[rows], sun_kwh[rows] = with_surprise(
             load_kwh[rows], sun_kwh[rows], (used, shone), slot_h=slot_s / 3600
         )
@@ -86,6 +93,7 @@ def day_problems(
     ledger, homes = agents[0].ledger, [each.household for each in agents]
     known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
     (load_kwh, sun_kwh), tariffs = _usual(learned, slots), ledger.tariffs(homes, slots)
+    read_runs(agents, at_s)
 
     def problem_of(row: int, agent: Agent) -> Home:
         home, plan = agent.household, agent.plan
@@ -95,6 +103,8 @@ def day_problems(
         sun = _sun(agent, learned[row], sun_kwh[row], slots, seen_s=at_s)
         load, sun = home.boldness.counted_on(load_kwh[row], sun)
         outlook = _outlook(agent, known[row], slots)
+        movable, fixed_kwh = in_joint_plan(agent.runs, slots)
+        load = load + fixed_kwh
         obligation = None
         if plan is not None and plan.pledges and home.is_flexible:
             obligation = obligation_of(plan.pledges, slots, home.battery, WH_PER_KWH * (load - sun))
@@ -108,6 +118,7 @@ def day_problems(
             resale=ledger.resale,
             envelope=None if obligation is None else obligation.in_session(WH_PER_KWH * (load - sun)),
             held_wh=None if obligation is None else obligation.held_wh,
+            appliances=movable,
         )
 
     found = []

@@ -7,6 +7,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
+from market.agents.control.expected_price import ExpectedPrice
 from market.agents.control.targets import plain_targets, targets_of
 from market.agents.forecast.habits import habits_of
 from market.agents.forecast.history import recent_days, seen_in
@@ -14,6 +15,7 @@ from market.agents.forecast.outlook import BatchForecast, forecast_homes
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import AgentPromise, Obligation, obligation_of
 from market.agents.ledger import Exchange
+from market.agents.plan.appliances import choose_starts, expected_kwh
 from market.agents.plan.kept_plans import bases_of, kept, steers
 from market.agents.plan.planning import plan_on
 from market.agents.plan.solved_plan import SolvedPlan
@@ -107,6 +109,7 @@ def unsteered_plan(slot: PlanningInputs, row: int, cause: str) -> Plan:
 def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
     agents, starts, exchange = slot.agents, slot.starts, slot.exchange
     ahead, aims_wh = forecast_homes(agents, starts), exchange.aims_wh
+    _add_appliances(slot, ahead)
     obligations, unbound_wh = _obligations(slot, ahead), aims_wh - exchange.trades_wh
     found = [SolvedPlan(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
     plans = [Plan(from_s=starts.start, net_wh=[], stored_wh=[])] * len(agents)
@@ -156,6 +159,24 @@ def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
             agents, plans, found, all_targets, slot.promises, strict=True
         )
     ]
+
+
+def _add_appliances(slot: PlanningInputs, ahead: BatchForecast) -> None:
+    """Choose the appliances' starts, and add their energy to the load, so that other devices plan with it."""
+    for row in (row for row, each in enumerate(slot.agents) if each.runs):
+        own, agent = slot.of([row]), slot.agents[row]
+        aims_wh, trades_wh = own.exchange.aims_wh, own.exchange.trades_wh
+        price = ExpectedPrice.of(aims_wh / WH_PER_KWH, trades_wh / WH_PER_KWH, own.exchange.usual)
+        choose_starts(
+            agent,
+            slot.starts,
+            ahead.load_kwh[row] - ahead.sun_kwh[row],
+            tariff=slot.tariffs[row],
+            price=price,
+            upper_wh=slot.envelopes.upper_wh[row],
+            promises=slot.promises[row],
+        )
+        ahead.load_kwh[row] += expected_kwh(agent.runs, slot.starts)
 
 
 def no_plan(cause: str) -> AgentFault:

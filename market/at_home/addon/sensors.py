@@ -85,13 +85,13 @@ class AddonSensors:
 
 
 def _why_not_steering(figures: AgentDay) -> str:
-    """Return the agent's faults while they keep it from steering a device."""
+    """Return the agent's faults while they keep it from steering a device or starting an appliance."""
     status, seen = figures.agent, figures.agent.telemetry
     if not (status.has_link and figures.why.has_devices and figures.has_consent):
-        return ""
+        return "\n".join(status.appliance_faults)
     if seen is None or figures.at_s - seen.at_s > SILENT_S:
         return "\n".join(status.faults) or "the agent has no new reading of your devices"
-    return "\n".join(status.faults) if status.unsteered else ""
+    return "\n".join(status.faults if status.unsteered else status.appliance_faults)
 
 
 def _entities(figures: AgentDay | None, currency: str, reason: str) -> Entities:

@@ -18,6 +18,7 @@ from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.form_fields import FormError
 from market.portal.formats import EXTENSION, the_place
+from market.portal.home import appliances
 from market.portal.today.car import read_wish
 from market.portal.today.pledges import named_pledge, skip_problem
 from market.portal.today.wording import speak
@@ -54,6 +55,8 @@ def unguarded_page(source: PageBackend) -> Flask:
     app.jinja_env.globals["trades_in_private"] = lambda: source.private and source.private().may_trade
     app.register_blueprint(private)
     app.register_blueprint(desk_pages.bp)
+    app.extensions[appliances.SITE] = _appliance_site
+    app.register_blueprint(appliances.bp)
     app.register_error_handler(HTTPException, _explain)
     return app
 
@@ -149,6 +152,19 @@ def _source() -> PageBackend:
 
 def _household() -> Household:
     return _source().store.household(_source().home) or abort(404)
+
+
+def _appliance_site() -> appliances.ApplianceSite:
+    source = _source()
+    return appliances.ApplianceSite(
+        household=_household(),
+        store=source.store,
+        calendar=source.calendar,
+        at_s=int(source.now_s()),
+        link=source.link,
+        save=source.set_appliances,
+        wake=source.wake,
+    )
 
 
 def _is_program() -> bool:

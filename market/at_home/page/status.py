@@ -14,6 +14,7 @@ from market.agents.store import Store
 from market.at_home.alone.saving import OwnSavings
 from market.at_home.balance_link import BalanceStatus
 from market.devices.check import DeviceCheck
+from market.households.appliances import Appliance
 from market.households.devices import CarWish
 from market.local_time import SlotCalendar
 from market.portal.trading.desk_figures import DeskSite
@@ -44,6 +45,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     read_only : the devices whose settings let the agent only read them
     unsteered : the devices that a fault keeps the agent from steering
     override : the family's button that is in force
+    appliance_faults : the part of `faults` that concerns appliances
     is_learning : a home without a market has too few readings yet to plan its battery
     """
 
@@ -60,6 +62,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     read_only: tuple[str, ...] = ()
     unsteered: tuple[str, ...] = ()
     override: Override | None = None
+    appliance_faults: list[str] = []
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -81,6 +84,9 @@ class PageBackend:
     private : the home's private trades; None if the agent makes none
     balance_worth : the utility's estimate for the community
     own_savings : the estimated savings of a home without a market; None in a market
+    link : the name of the link to the devices; empty without one
+    set_appliances : keeps the family's appliances
+    wake : has the agent take its next step at once
     """
 
     home: str
@@ -101,6 +107,9 @@ class PageBackend:
     private: Callable[[], DeskSite] | None = None
     balance_worth: Callable[[], BalanceWorth | None] = lambda: None
     own_savings: Callable[[], OwnSavings | None] = lambda: None
+    link: str = ""
+    set_appliances: Callable[[tuple[Appliance, ...]], None] = lambda _appliances: None
+    wake: Callable[[], object] = lambda: None
 
     @property
     def zone(self) -> tzinfo:

@@ -21,6 +21,7 @@ from market.agents.forecast.forecasts import LOAD_DAYS
 from market.communities.folder import find_pairs
 from market.data.curves.quality import Quality
 from market.data.tables.table import NotMeasured
+from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind
 from market.households.devices import HeatPump, HomeCar
 from market.households.readings import Reading, Source
 from market.local_time import day_start_s
@@ -85,6 +86,12 @@ PROGRAMMES: Final = {
         penalty_nano_per_wh=500_000,
     ),
 }
+APPLIANCES: Final = (
+    Appliance(kind=ApplianceKind.DISHWASHER, minutes=180, energy_kwh=0.9),
+    Appliance(kind=ApplianceKind.WASHING_MACHINE, started_by=OVER_MQTT),
+)
+"""The shown home's appliances: the agent starts one, and suggests a start for the other."""
+
 OPT_IN_W: Final = 2_000
 FUNDS_NANO: Final = 100_000 * NANO
 
@@ -166,6 +173,7 @@ def _equip(example: Replayed) -> None:
     pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
     for each in _sunny_first(example, records)[::5]:
         records.change_household(each, car=HomeCar(), heat_pump=pump)
+    records.change_household(_sunny_first(example, records)[0], appliances=APPLIANCES)
     for each in _ordering(_sunny_first(example, records)):
         records.change_household(each, agent_orders=True)
     if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:

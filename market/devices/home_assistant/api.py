@@ -131,6 +131,11 @@ class HomeAssistant:
             self.check(clock=False)  # it answers only when an action is done, which may wait for a cloud
             raise SlowAction(f"Home Assistant takes long to perform {action}; see its log") from None
 
+    def call_once(self, action: str, data: dict[str, Any]) -> None:
+        """Perform an action that must not be repeated. Only a request on a reused connection is retried."""
+        self._connection.close()
+        self.call(action, data)
+
     def put_state(self, entity_id: str, state: str, attributes: dict[str, Any]) -> None:
         """Set an entity's state until Home Assistant restarts. This needs an administrator's token."""
         self._request("POST", f"/api/states/{entity_id}", object, {"state": state, "attributes": attributes})
@@ -205,7 +210,7 @@ class HomeAssistant:
             except (ConnectionError, ssl.SSLEOFError):
                 if not was_open:
                     raise
-                self._connection.close()  # the server has ended an idle connection; all our calls may repeat
+                self._connection.close()  # the server has ended an idle connection; see `call_once`
                 status, text = self._exchange(method, path, body, headers)
             if status in (HTTPStatus.OK, HTTPStatus.CREATED):
                 return msgspec.json.decode(text, type=kind)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from identity import files
 from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
+from market.devices.home_assistant import appliances
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import least_w
 from market.devices.home_assistant.first_values import FirstValues
@@ -36,6 +37,7 @@ from market.devices.settings import HomeAssistantSettings
 from wattloom.errors import WattloomError
 
 if TYPE_CHECKING:
+    from market.households.appliances import Appliance
     from market.households.household import Household
 
 SHORTEST_S: Final = 2
@@ -164,6 +166,14 @@ class HomeAssistantDevices:
 
         if faults := faults_of(self._steerings, steer):
             raise DeviceFaults(_by_kind(faults))
+
+    def check_start(self, appliance: Appliance) -> None:
+        """Raise `DeviceError` unless the appliance's button or switch can take a start now."""
+        appliances.check_start(self._api, appliance)
+
+    def start(self, appliance: Appliance) -> None:
+        """Press the appliance's button, or turn its switch on."""
+        appliances.start(self._api, appliance)
 
     def release(self) -> None:
         """Release every device, continuing with the others if one fails."""

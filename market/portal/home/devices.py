@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from market.agents.bounds import steerable
 from market.agents.pairing import BalanceWorth
+from market.devices.settings import MQTT
 from market.households.consent import Purpose
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump, HomeCar
@@ -19,6 +20,7 @@ from market.households.kinds import LOADS, without
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
+from market.portal.home.appliances import ApplianceSite
 from market.portal.language import gettext
 
 bp = Blueprint("devices", __name__)
@@ -79,6 +81,20 @@ def change(name: str) -> ResponseReturnValue:
         changes = {"heat_pump": replace(household.heat_pump or abort(404), cooling=changed or msgspec.UNSET)}
     the_portal().records.change_household(household.home, **changes)
     return redirect(url_for("devices.show", saved=name, _anchor=name), code=303)
+
+
+def appliance_site() -> ApplianceSite:
+    """Return the signed-in home for the page of its appliances. Hosted agents reach devices through MQTT."""
+    portal, household = the_portal(), own_household()
+    return ApplianceSite(
+        household=household,
+        store=portal.records,
+        calendar=portal.town.settings.calendar,
+        at_s=int(portal.now_s()),
+        link=MQTT if household.allows(Purpose.DEVICES) else "",
+        is_here=household.is_hosted,
+        save=lambda known: portal.records.change_household(household.home, appliances=known or msgspec.UNSET),
+    )
 
 
 @bp.context_processor

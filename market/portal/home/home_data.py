@@ -137,6 +137,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
             for source, found in readings.items()
         },
         "plan": records.plans(name),
+        "appliance_runs": records.appliance_runs([name]).get(name, ()),
         "day_plans": _day_plans(portal, name),
         "session_faults": [
             portal.local(each.day_start_s).date() for each in records.session_faults() if each.home == name

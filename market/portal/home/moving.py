@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta
 from msgspec.structs import asdict, replace
 
 from chaincode.registry.records import ClientId
@@ -122,6 +122,7 @@ def record_move(portal: Portal, home: str, own_agent: str, model: HomeEquipment)
     """Record where a home's agent runs, and replace its device model with `model`."""
     household = portal.records.change_household(home, own_agent=own_agent, car_wish=None, **asdict(model))
     if own_agent:
+        household = portal.records.change_household(home, appliances=UNSET)
         portal.records.forget_plan(home)
         portal.mandates.note(custody.agent_client_id(portal, household), holds=True)
     return household

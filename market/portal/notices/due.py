@@ -10,6 +10,7 @@ from flask import url_for
 from market.billing.bank.orders import read_orders
 from market.billing.bank.renewing import is_announced
 from market.billing.invoicing.documents import invoices_of
+from market.households.appliances import RunStage
 from market.households.consent import Purpose
 from market.households.readings import Source
 from market.portal.context import Portal
@@ -91,8 +92,22 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
         )
 
 
+def _failed_starts(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
+    """Yield a notice for each appliance that has not started, or may not have."""
+    for run in (each.as_of(now_s) for each in portal.records.appliance_runs([home]).get(home, ())):
+        if run.stage in (RunStage.UNKNOWN, RunStage.ALREADY_ON, RunStage.MISSED):
+            yield MailNotice(
+                f"appliance/{run.appliance.kind}/{run.pressed_s}",
+                run.ready_by_s if run.stage is RunStage.MISSED else run.expected_start_s,
+                gettext("An appliance may not have started"),
+                gettext("See what has happened, and check the appliance:"),
+                url_for("appliances.show"),
+            )
+
+
 def _silence(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
-    """Yield one notice per outage of a home's device telemetry or meter readings."""
+    """Yield one notice per outage of a home's device telemetry or meter readings, and per failed start."""
+    yield from _failed_starts(portal, home, now_s)
     plan, household = portal.records.plans(home).get(home), portal.records.household(home)
     if plan is None or household is None or not household.takes_part(portal.local(now_s).date()):
         return

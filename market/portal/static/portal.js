@@ -28,7 +28,7 @@ async function renew() {
   clearTimeout(postponed);
   if (performance.now() < typesUntil) return void (postponed = setTimeout(renew, TYPING_MS));
   for (const field of main.querySelectorAll("input[name]")) {
-    const same = fresh.querySelector(`input[name="${field.name}"]`);
+    const same = fresh.querySelector(field.id ? `input[id="${field.id}"]` : `input[name="${field.name}"]`);
     if (same && field.value !== field.defaultValue) same.value = field.value;
   }
   const opened = [...main.querySelectorAll("details[open] > summary")].map(nameOf);

@@ -1,6 +1,6 @@
 """The records of hosted agents: their plans, their state in the day's session, and the live balance."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -8,8 +8,10 @@ from sqlalchemy import bindparam, delete, insert, select
 
 from market.agents.control.balance import BalanceReport, Signal
 from market.agents.store import Plan
+from market.households.appliances import ApplianceRun, swapped
 from market.town.records.part import RecordsPart
 from market.town.records.tables import (
+    appliance_runs,
     day_plans,
     live_reports,
     live_signal,
@@ -41,6 +43,10 @@ class SessionFault(NamedTuple):
 _encode = msgspec.json.encode
 _DAY_PLAN: Final = msgspec.json.Decoder(list[int] | _DayPlan)
 _HOME_PLAN: Final = select(plans).where(plans.c.home == bindparam("home"))
+_RUNS: Final = msgspec.json.Decoder(tuple[ApplianceRun, ...])
+_HOMES_RUNS: Final = select(appliance_runs).where(
+    appliance_runs.c.home.in_(bindparam("homes", expanding=True))
+)
 _DAY_PLANS: Final = select(day_plans).where(day_plans.c.day_start_s == bindparam("day_start_s"))
 
 
@@ -63,6 +69,18 @@ class PlanRecords(RecordsPart):
         """Store homes' new plans."""
         self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()])
 
+    def appliance_runs(self, homes: Collection[str]) -> dict[str, tuple[ApplianceRun, ...]]:
+        """Return the last run of each appliance of some homes."""
+        return {home: _RUNS.decode(runs) for home, runs in self._rows_of(homes, _HOMES_RUNS, {})}
+
+    def swap_appliance_run(self, home: str, old: ApplianceRun | None, new: ApplianceRun | None) -> bool:
+        """Replace, add or delete a run, unless another has taken the place of `old`."""
+        with self._database.writing() as connection:
+            row = connection.execute(_HOMES_RUNS, {"homes": [home]}).first()
+            if (runs := swapped(_RUNS.decode(row.runs) if row else (), old, new)) is not None:
+                put_rows(connection, appliance_runs, [{"home": home, "runs": _encode(runs)}])
+        return runs is not None
+
     def session_faults(self) -> list[SessionFault]:
         """Return the stored records of homes that caused a session of firm trades to fail."""
         return list(map(SessionFault._make, self._database.rows(select(session_faults))))
@@ -77,9 +95,10 @@ class PlanRecords(RecordsPart):
             connection.execute(delete(session_faults).where(session_faults.c.day_start_s < before_s))
 
     def forget_plan(self, home: str) -> None:
-        """Erase the plan of a home whose agent has moved away."""
+        """Erase the plan and the appliances' runs of a home whose agent has moved away."""
         with self._database.erasing() as connection:
-            connection.execute(delete(plans).where(plans.c.home == home))
+            for table in (plans, appliance_runs):
+                connection.execute(delete(table).where(table.c.home == home))
 
     def day_plans(self, day_start_s: int) -> dict[str, list[int]]:
         """Return the energy that hosted homes plan to get from neighbours in each slot of a day, Wh."""

@@ -87,6 +87,12 @@ plans = Table(
     Column("home", String(64), primary_key=True),
     Column("plan", LargeBinary, nullable=False),
 )
+appliance_runs = Table(
+    "appliance_runs",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("runs", LargeBinary, nullable=False),
+)
 day_plans = Table(
     "day_plans",
     metadata,

@@ -1,12 +1,19 @@
-"""An agent learns from the real Home Assistant's recorder, and the add-on's sensors appear there."""
+"""An agent learns from the real Home Assistant's recorder, starts appliances, and shows its sensors there."""
 
 import asyncio
 import dataclasses
+import json
+import signal
 import sqlite3
+import subprocess
+import sys
 import time
-from contextlib import closing, nullcontext
+from contextlib import ExitStack, closing, nullcontext, suppress
 from datetime import UTC, datetime, timedelta
+from http.client import HTTPException
 from types import SimpleNamespace
+from urllib.parse import urlencode
+from urllib.request import ProxyHandler, build_opener
 
 import msgspec
 import pytest
@@ -17,6 +24,7 @@ from market.at_home.addon import sensors
 from market.at_home.alone.saving import DaySaving, OwnSavings
 from market.at_home.alone.tariff import OwnTariff
 from market.at_home.folder import HomeFolder
+from market.at_home.page.settings import PageSettings
 from market.at_home.run import run_until
 from market.at_home.settings import HomeSettings
 from market.devices.home_assistant.history import recorded_days
@@ -24,8 +32,10 @@ from market.devices.settings import HomeAssistantSettings
 from market.households.household import HomeBattery
 from market.households.readings import Source
 from tests.market.at_home.page.family import DAY, Family
-from tests.market.devices.rig import eventually, running_rig
+from tests.market.devices.mqtt_bridge import Bridge
+from tests.market.devices.rig import PATIENCE_S, eventually, running_rig
 from wattloom import DAY_S
+from wattloom.ports import free_address
 
 pytestmark = pytest.mark.long
 
@@ -163,3 +173,71 @@ def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_unti
     )
     sensors.AddonSensors().publish(api, source)
     assert state_and_notifications() == ("steering", [])
+
+
+KILLED_AFTER_A_START = """
+import os, signal
+from market.devices.home_assistant import appliances
+start = appliances.start
+appliances.start = lambda *given: (start(*given), os.kill(os.getpid(), signal.SIGKILL))
+"""
+
+
+def test_an_appliance_starts_once_although_the_agent_is_killed_and_none_is_switched_off(rig, tmp_path):
+    folder, address, api = HomeFolder.create(tmp_path / "home"), free_address(), rig.home_assistant.api
+    folder.put_settings(
+        HomeSettings(
+            tariff=OwnTariff(time_zone="UTC", cents_per_kwh=30, feed_in_cents_per_kwh=8),
+            devices=replace(rig.settings(folder.path, ()), mqtt=None),
+            tick_s=5,
+            page=PageSettings(listen=address),
+        )
+    )
+
+    def page(path, **form):
+        url, data = f"http://{address}/{path}", urlencode(form).encode() or None
+        with build_opener(ProxyHandler({})).open(url, data, PATIENCE_S) as answer:
+            return answer.read().decode()
+
+    def press(kind, entity_id):
+        page(f"home/appliances/{kind}", minutes=60, energy_kwh=1, started_by=entity_id)
+        with suppress(OSError, HTTPException):  # the agent may be killed before it answers
+            page(f"home/appliances/{kind}/run", ready_by=f"{datetime.now(UTC) + timedelta(hours=3):%H:%M}")
+
+    def stages():
+        return [each["stage"] for each in json.loads(page("home/appliances.json"))["runs"]]
+
+    with ExitStack() as stack:
+        machines = stack.enter_context(closing(Bridge(rig.broker.port)))
+        log = stack.enter_context((tmp_path / "log").open("w"))
+        for domain, name in (("button", "washer"), ("switch", "dryer")):
+            config = {"name": name, "unique_id": name, "command_topic": f"wattloom/{name}/set"}
+            config |= (
+                {"payload_press": "1"} if domain == "button" else {"payload_on": "1", "payload_off": "0"}
+            )
+            machines.publish(config, f"homeassistant/{domain}/{name}/config")
+            eventually(lambda entity_id=f"{domain}.{name}": api.find(entity_id))
+
+        def run_agent(patch=""):
+            command = [sys.executable, "-c", f"{patch}\nfrom wattloom.cli import main; main()", "home", "run"]
+            agent = stack.enter_context(subprocess.Popen([*command, folder.path], stdout=log, stderr=log))
+            stack.callback(agent.kill)
+            eventually(lambda: agent.poll() is not None or page("home/appliances"))
+            assert agent.poll() is None, (tmp_path / "log").read_text()
+            return agent
+
+        agent = run_agent(KILLED_AFTER_A_START)
+        press("washing_machine", "button.washer")
+        assert agent.wait(PATIENCE_S) == -signal.SIGKILL
+        agent = run_agent()
+        eventually(lambda: "unknown whether the washing machine has started" in page("today"))
+        press("dryer", "switch.dryer")
+        eventually(lambda: stages() == ["started", "unknown"])
+        eventually(lambda: api.state("switch.dryer").state == "on")
+        press("dishwasher", "switch.dryer")
+        eventually(lambda: stages() == ["already-on", "started", "unknown"])
+        agent.terminate()
+        assert agent.wait(PATIENCE_S) == 0
+        api.call("mqtt.publish", {"topic": "wattloom/end/set", "payload": "1"})  # it follows every command
+        eventually(lambda: ("wattloom/end/set", 1) in machines.heard)
+    assert machines.heard == [(f"wattloom/{name}/set", 1) for name in ("washer", "dryer", "end")]

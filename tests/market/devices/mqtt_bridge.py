@@ -12,12 +12,12 @@ RELEASE = {"battery_w": None, "car_w": None, "heat_pump_c": None, "valid_s": 0}
 
 
 class Bridge:
-    """The devices' side: publishes, and keeps every message on a topic that ends with `set`."""
+    """The devices' side: publishes, and keeps every message on a topic that ends with `set` or `start`."""
 
     def __init__(self, port):
         self.heard, self.is_listening = [], False
         self._client = client = Client(CallbackAPIVersion.VERSION2)
-        client.on_connect = lambda *_: client.subscribe("wattloom/+/set")
+        client.on_connect = lambda *_: client.subscribe([("wattloom/+/set", 0), ("wattloom/+/start", 0)])
         client.on_subscribe = lambda *_: setattr(self, "is_listening", True)
         client.on_disconnect = lambda *_: setattr(self, "is_listening", False)
         client.on_message = lambda _, __, each: self.heard.append((each.topic, json.loads(each.payload)))

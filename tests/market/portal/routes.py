@@ -67,6 +67,7 @@ TABLE = {
         GET /market/community[.json]
         GET /home[.json]
         GET /home/agent[.json]
+        GET /home/appliances[.json]
         GET /home/devices[.json]
         GET /home/erasure[.json]
         GET /home/keys[.json]
@@ -113,6 +114,8 @@ TABLE = {
         POST /home/agent-admit
         POST /home/agent-back
         POST /home/agent-code
+        POST /home/appliances/<name>
+        POST /home/appliances/<name>/run
         POST /home/away
         POST /home/consent
         POST /home/balance

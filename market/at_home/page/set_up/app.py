@@ -31,7 +31,10 @@ def create_addon_page(home: AddonHome, supervisor: str) -> Flask:
 
     @app.before_request
     def require_agent() -> ResponseReturnValue | None:
-        if request.blueprint in {"today", "private_trades", "desk"} and source_of_request() is None:
+        if (
+            request.blueprint in {"today", "private_trades", "desk", "appliances"}
+            and source_of_request() is None
+        ):
             return redirect(url_for("set_up.show"), code=303)
         return None
 

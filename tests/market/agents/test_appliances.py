@@ -1,0 +1,218 @@
+"""Appliances: the choice of a start, one start for each press, and their part in the joint plan."""
+
+from contextlib import closing
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from market.agents.agent import Agent
+from market.agents.appliance_starts import read_runs, start_due
+from market.agents.batch import begin_slot, plan_slot, step
+from market.agents.forecast.outlook import day_problems
+from market.agents.ledger import Exchange
+from market.agents.ports import AlreadyOn, DeviceError
+from market.agents.simulated import SimulatedDevices
+from market.agents.store import MemoryStore
+from market.at_home.store import HomeStore
+from market.homes.flows import FlowSolver
+from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind, ApplianceRun, RunStage
+from market.households.household import Household
+from market.households.readings import Reading, Source
+from market.tariffs.tariff import TariffError
+from market.town.records import Records
+from tests.market.agents.support import AROUND, BATTERY, HOUR_S, at, ledger, store_of
+
+__all__ = ["ledger"]
+
+WASHER = Appliance(kind=ApplianceKind.WASHING_MACHINE, minutes=120, energy_kwh=2, started_by=OVER_MQTT)
+DRYER = replace(WASHER, kind=ApplianceKind.DRYER)
+HOME = Household(home="ann", meter="AT1", appliances=(WASHER, DRYER))
+
+
+class Killed(BaseException):
+    """Nothing in the agent handles this."""
+
+
+class Link(SimulatedDevices):
+    """Counts the starts; `refusal` is raised before one is sent, and `failure` after it."""
+
+    refusal = failure = None
+    starts = 0
+
+    def check_start(self, _appliance):
+        if self.refusal:
+            raise self.refusal
+
+    def start(self, _appliance):
+        self.starts += 1
+        if self.failure:
+            raise self.failure
+
+
+def press(store, hour, ready_by, appliance=WASHER):
+    run = ApplianceRun(appliance=appliance, pressed_s=at(hour), ready_by_s=at(ready_by))
+    assert store.swap_appliance_run("ann", None, run)
+    return run
+
+
+def run_of(store):
+    return store.appliance_runs(["ann"])["ann"][0]
+
+
+def pressed(ledger, hour, ready_by, appliance=WASHER, home=HOME):
+    store = store_of(home)
+    press(store, hour, ready_by, appliance)
+    return Agent(home, ledger, store, Link(home, AROUND, at_s=at(hour)))
+
+
+async def live(agent, first, last):
+    for minute in range(round(60 * first), round(60 * last), 30):
+        await step([agent], at(minute / 60))
+
+
+@pytest.mark.parametrize(
+    ("hour", "ready_by", "best"),
+    [(6, 20, 9), (17, 31, 21), (17, 22, 20), (22, 30, 22), (17.5, 20, 17.5)],
+    ids=["own sun", "after the peak price", "partly in it", "at once if all is equal", "within a slot"],
+)
+async def test_the_cheapest_start_is_chosen_and_sent_once(ledger, hour, ready_by, best):
+    agent = pressed(ledger, hour, ready_by)
+    await live(agent, hour, ready_by + 1)
+    run = run_of(agent.store)
+    assert (agent.devices.starts, run.stage, agent.faults) == (1, RunStage.STARTED, [])
+    assert at(best) <= run.start_s <= at(best + 0.5)  # a start that is planned for now waits for a tick
+    assert run.end_s <= at(ready_by)
+
+
+async def test_two_appliances_do_not_count_on_the_same_sun_and_the_plan_has_their_energy(ledger):
+    agent = pressed(ledger, 6, 20)
+    press(agent.store, 6, 21, DRYER)
+    await step([agent], at(6))
+    assert [each.start_s for each in agent.runs] == [at(11), at(9)]
+    assert agent.plan.net_wh[2:9] == [500, -500, -500, -500, -500, -1_500, -1_500]
+
+
+def test_the_start_follows_the_energy_that_the_joint_plan_expects_from_neighbours(ledger):
+    agent, planned_wh = pressed(ledger, 22, 31), np.zeros((1, 24), dtype=np.int64)
+    planned_wh[0, 4:6] = 1_500
+    read_runs([agent], at(22))
+    plan_slot([agent], at(22), Exchange(0 * planned_wh, planned_wh))
+    assert run_of(agent.store).start_s == at(26)
+
+
+async def test_a_suggestion_stays_as_it_is_and_nothing_is_sent(ledger):
+    agent = pressed(ledger, 6, 20, replace(WASHER, started_by=""))
+    await live(agent, 6, 21)
+    assert (run_of(agent.store).start_s, agent.devices.starts, agent.faults) == (at(9), 0, [])
+
+
+async def test_without_prices_and_telemetry_it_still_starts_in_time(ledger, monkeypatch):
+    def fail(error):
+        def raising(*_):
+            raise error
+
+        return raising
+
+    agent = pressed(ledger, 6, 12)
+    monkeypatch.setattr(type(ledger), "tariffs", fail(TariffError("the tariff has ended")))
+    monkeypatch.setattr(Link, "read", fail(DeviceError("the meter is away")))
+    await live(agent, 6, 13)
+    assert (agent.devices.starts, run_of(agent.store).start_s) == (1, at(10))
+
+
+@pytest.mark.parametrize("failure", [Killed(), DeviceError("no answer in time")])
+async def test_a_start_that_may_have_arrived_is_not_repeated_and_the_family_is_told(ledger, failure):
+    agent = pressed(ledger, 10, 12)
+    agent.devices.failure = failure
+    read_runs([agent], at(10))
+    try:
+        start_due([agent], at(10))
+    except Killed:
+        agent = Agent(HOME, ledger, agent.store, agent.devices)
+    await live(agent, 10.5, 13)
+    assert (agent.devices.starts, run_of(agent.store).stage) == (1, RunStage.UNKNOWN)
+    assert "unknown whether the washing machine has started" in agent.plan.faults[0].sentence
+
+
+@pytest.mark.parametrize(("back_at", "starts", "told"), [(11, 1, ""), (12, 0, "not started in time (away)")])
+async def test_an_unreachable_appliance_is_tried_until_its_time_and_never_later(
+    ledger, back_at, starts, told
+):
+    agent = pressed(ledger, 10, 12)
+    agent.devices.refusal = DeviceError("away")
+    await live(agent, 10, back_at)
+    assert "cannot be started yet (away)" in agent.faults[0].sentence
+    agent.devices.refusal = None
+    await live(agent, back_at, 14)
+    assert (agent.devices.starts, len(agent.faults)) == (starts, bool(told))
+    assert all(told in each.sentence for each in agent.faults)
+    await step([agent], at(36))
+    assert (agent.runs, agent.faults) == ((), [])
+
+
+async def test_a_switch_that_somebody_has_turned_on_gets_no_start_when_it_is_off_again(ledger):
+    agent = pressed(ledger, 10, 12)
+    agent.devices.refusal = AlreadyOn("on")
+    await live(agent, 10, 10.5)
+    agent.devices.refusal = None
+    await live(agent, 10.5, 12)
+    assert (agent.devices.starts, run_of(agent.store).stage) == (0, RunStage.ALREADY_ON)
+
+
+def test_a_run_that_is_cancelled_during_a_tick_is_not_started(ledger):
+    agent = pressed(ledger, 10, 12)
+    read_runs([agent], at(10))
+    assert agent.store.swap_appliance_run("ann", run_of(agent.store), None)
+    start_due([agent], at(10))
+    assert (agent.devices.starts, agent.runs) == (0, ())
+
+
+async def test_a_hosted_home_without_a_link_gets_a_suggestion_and_is_told_that_nothing_starts(ledger):
+    agent = Agent(HOME, ledger, store_of(HOME))
+    press(agent.store, 9, 20)
+    press(agent.store, 9, 20, replace(DRYER, energy_kwh=0.5, started_by=""))
+    await begin_slot([agent], at(9))
+    assert [(each.start_s, each.problem) for each in agent.runs] == [
+        (at(9), ""),
+        (at(9), "the agent has no link to your devices"),
+    ]
+
+
+async def test_a_home_without_appliances_never_asks_for_runs(ledger, monkeypatch):
+    home = Household(home="ann", meter="AT1", battery=BATTERY)
+    monkeypatch.delattr(MemoryStore, "appliance_runs")
+    agent = Agent(home, ledger, store_of(home), SimulatedDevices(home, AROUND, at_s=at(0)))
+    await step([agent], at(0))
+    assert agent.plan.stored_wh
+
+
+def test_the_joint_plan_moves_an_appliance_into_a_neighbours_sun(ledger):
+    store, sunny = store_of(HOME), Household(home="bob", meter="AT2")
+    days = {
+        "ann": Reading(net_wh=[0] * 24, load_wh=[0] * 24, sun_wh=[0] * 24),
+        "bob": Reading(
+            net_wh=[0] * 24, load_wh=[0] * 24, sun_wh=[1_000 * (each in (9, 10)) for each in range(24)]
+        ),
+    }
+    store.put_readings(at(-24), days, source=Source.LIVE)
+    press(store, 15, 38)
+    suggested = press(store, 15, 30, replace(DRYER, started_by=""))
+    store.swap_appliance_run("ann", suggested, replace(suggested, start_s=at(23)))
+    agents = [Agent(each, ledger, store) for each in (HOME, sunny)]
+    problems = day_problems(agents, range(at(24), at(48), HOUR_S), at_s=at(15))
+    drawn_kwh = FlowSolver(problems).schedules_together()[0].net_demand_kwh
+    assert drawn_kwh["washing_machine"] == pytest.approx(
+        [1.0 * (each in (9, 10)) for each in range(24)], abs=0.01
+    )
+    assert drawn_kwh["must_run"] == pytest.approx([1] + [0] * 23, abs=0.01)
+
+
+def test_both_databases_refuse_to_change_a_run_that_is_no_longer_there(tmp_path):
+    with closing(Records(f"sqlite:///{tmp_path / 'records.db'}")) as records:
+        for store in (records, HomeStore(tmp_path / "home.db", HOME)):
+            run, other = press(store, 10, 12), press(store, 10, 14, DRYER)
+            starting = replace(run, stage=RunStage.STARTING)
+            attempts = (run, starting), (run, starting), (run, None), (None, run)
+            assert [store.swap_appliance_run("ann", *each) for each in attempts] == [True] + [False] * 3
+            assert store.appliance_runs(["ann", "bob"]) == {"ann": (other, starting)}
