@@ -28,6 +28,7 @@ from market.homes.isolation import HOME_FAULTS, reason_for
 from market.households.appliances import ApplianceRun
 from market.households.consent import Purpose
 from market.households.devices import DeviceState, Outlook
+from market.households.house import HouseFit
 from market.households.household import Household
 from market.households.kinds import CAR, KINDS, LOADS, without
 from market.units import WH_PER_KWH
@@ -62,6 +63,7 @@ class Agent:
     weather, weather_fault : the home's own solar and weather forecast, and why it is not used
     open_slots : the energy so far of each slot that is not closed yet, by its start
     habit : the day on which it last learned what its battery does alone, and that
+    house, house_day : what it has learned of the house, and on which day; None unless the family wants that
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     override : the family's last button, which may have ended
     runs : the last run of each appliance, as the store had them at the last step
@@ -90,6 +92,8 @@ class Agent:
         self.open_slots: dict[int, SlotEnergy] = {}
         self.learned: CachedForecast | None = None
         self.habit: tuple[date | None, Habit | None] = None, None
+        self.house: HouseFit | None = None
+        self.house_day: date | None = None
         self.planned_for: tuple[object, ...] = ()
         self.override: Override | None = None
         self.runs: tuple[ApplianceRun, ...] = ()
@@ -197,7 +201,7 @@ class Agent:
 
     def forget_forecast(self) -> None:
         """Forecast and plan anew at the next step, because the store has got earlier days."""
-        self.learned, self.planned_for = None, ()
+        self.learned, self.house_day, self.planned_for = None, None, ()
 
     def stop(self) -> None:
         """Return the devices to their normal mode, and end the link to them."""

@@ -6,6 +6,9 @@ The simulation uses the real home's load, sun and forecasts. Its devices start f
 from collections.abc import Sequence
 from datetime import date, timedelta
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.forecast.forecasts import HISTORY_DAYS
@@ -38,7 +41,8 @@ def _relive(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, 
     lived = {each.home: reading for each in homes if (reading := day_of(each, store, slots, Source.LIVE))}
     if not lived:
         return
-    memory = MemoryStore(each for each in homes if each.home in lived)
+    # The simulated house is the average one, so a model learned of the real house would not fit it.
+    memory = MemoryStore(replace(each, learns_house=UNSET) for each in homes if each.home in lived)
     first_s = calendar.slots_of(day - timedelta(days=HISTORY_DAYS)).start
     for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER):
         for start_s, known in store.readings(first_s, slots.start, source=source, homes=list(lived)).items():

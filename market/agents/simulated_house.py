@@ -9,7 +9,8 @@ from typing import Final, NamedTuple, Protocol
 import numpy as np
 
 from market.homes.checks import FloatArray
-from market.households.devices import HEAT_PER_KWH, HOUSE_K_PER_KW, HOUSE_KWH_PER_K
+from market.households.devices import HEAT_PER_KWH
+from market.households.house import HOUSE_K_PER_KW, HOUSE_KWH_PER_K
 from market.units import WH_PER_KWH
 
 ROOM_SHARE: Final = 0.2

@@ -10,6 +10,7 @@ from market.agents.grid.promises import AgentPromise
 from market.agents.plan.reasons import Action
 from market.households.appliances import ApplianceRun, swapped
 from market.households.devices import DeviceState
+from market.households.house import HouseFit
 from market.households.household import Household
 from market.households.readings import Reading, Source
 
@@ -56,6 +57,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     faults : why it is only a safe plan; empty if nothing was wrong
     pledges : its promises for the grid operator's events that are not over
     basis : what it assumes; None: it is not kept beyond its first slot
+    house : what the agent has learned of the house; None unless the family has turned that on
     """
 
     from_s: int
@@ -71,6 +73,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     faults: list[AgentFault] = []
     pledges: list[AgentPromise] = []
     basis: PlanBasis | None = None
+    house: HouseFit | None = None
     is_cooling: bool = False
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:

@@ -26,7 +26,7 @@ from market.at_home.page.server import Serve, serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.settings import HomeSettings
 from market.at_home.status import LastStep, check_advice
-from market.at_home.store import APPLIANCES, OVERRIDE, HomeStore
+from market.at_home.store import APPLIANCES, LEARNS_HOUSE, OVERRIDE, HomeStore
 from market.devices.check import DeviceCheck
 from market.devices.links import SET_POINT_OF
 from market.devices.opening import HomeDevices, open_devices
@@ -352,6 +352,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             bills=list,
             set_wish=set_wish,
             set_override=set_override,
+            set_learning=partial(link.store.put_note, LEARNS_HOUSE),
             car_wh=car_wh,
             check=self.check,
             link="" if link.settings.devices is None else link.settings.devices.link,

@@ -37,8 +37,8 @@ HANDED_OVER, HAS_LEFT = "handed_over_s", "has_left"
 FAST_CLOCK, CALENDAR = "fast_clock", "calendar"
 """Keys of notes: the clock of a test ledger, and the time zone and slot length of the stored readings."""
 
-OVERRIDE: Final = "override"
-"""Key of the note that holds the family's last button."""
+OVERRIDE, LEARNS_HOUSE = "override", "learns_house"
+"""Keys of notes: the family's last button, and whether it lets its agent learn the house."""
 
 APPLIANCES, APPLIANCE_RUNS = "appliances", "appliance_runs"
 """Keys of notes: the appliances that the family has entered on its page, and the last run of each."""
@@ -58,7 +58,7 @@ class HomeStore:
 
     Attributes
     ----------
-    known : the household by its settings and its utility; only its wish and appliances are stored here
+    known : the household by its settings and its utility; only what its page changes is stored here
     """
 
     def __init__(self, path: Path, known: Household) -> None:
@@ -67,11 +67,15 @@ class HomeStore:
         HOME_STORE.open(path).close()
 
     def household(self, home: str) -> Household | None:
-        """Return the household with its charging request and appliances; None for another home's name."""
+        """Return the household with what the family has set on its page; None for another home's name."""
         if home != self.known.home:
             return None
-        appliances = self.note(APPLIANCES, tuple[Appliance, ...]) or msgspec.UNSET
-        return replace(self.known, car_wish=self.note("wish", CarWish), appliances=appliances)
+        return replace(
+            self.known,
+            car_wish=self.note("wish", CarWish),
+            appliances=self.note(APPLIANCES, tuple[Appliance, ...]) or msgspec.UNSET,
+            learns_house=self.note(LEARNS_HOUSE, bool) or msgspec.UNSET,
+        )
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
         """Return the household by its name, with its car charging request, if `homes` includes it."""

@@ -14,6 +14,7 @@ from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
 from market.homes.devices.hvac import Hvac
 from market.households.cooling import Cooling
+from market.households.house import HOUSE_K_PER_KW, HOUSE_KWH_PER_K, HouseModel
 from market.local_time import Ints, local_time
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
@@ -23,21 +24,26 @@ SATURDAY: Final = 5
 
 MOST_WISH_WH: Final = 400_000
 
-HOUSE_KWH_PER_K: Final = 8.0
-HOUSE_K_PER_KW: Final = 7.0
-"""Thermal resistance assumed for every house: it needs 3 kW of heat at 0 °C, and unheated cools 0.4 K/h."""
-
 HEAT_PER_KWH: Final = 3.0
 """The coefficient of performance (COP) that is assumed of every heat pump."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Outlook:
-    """The T planned slots: their starts, the time zone, and the outdoor temperature if known."""
+    """The T planned slots: their starts, the time zone, and the outdoor temperature if known.
+
+    Attributes
+    ----------
+    house, gain_kw : the learned model of the house, and the heat that sun and household give it, (T,)
+    wall_c : the temperature of that model's walls at the start; None: as warm as the rooms
+    """
 
     starts: range
     zone: tzinfo
     outdoor_c: FloatArray | None = None
+    house: HouseModel | None = None
+    gain_kw: FloatArray | float = 0.0
+    wall_c: float | None = None
 
 
 class DeviceState(msgspec.Struct, frozen=True, kw_only=True):

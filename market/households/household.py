@@ -90,6 +90,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         move-in was taken back has its last day before its first
     trades_from : its agent makes no trades for days before this one; its surplus is still shared
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
+    learns_house : its plans use a model learned from its readings; left out of JSON if unset
     own_agent : public key of its agent, hexadecimal, if that runs at home; the utility then knows no devices
     """
 
@@ -113,6 +114,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     own_agent: str = ""
     export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
     appliances: tuple[Appliance, ...] | UnsetType = UNSET
+    learns_house: bool | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:
@@ -169,6 +171,11 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     def is_flexible(self) -> bool:
         """Whether the home has a battery, car or heat pump to steer."""
         return any(each.is_in(self) for each in KINDS)
+
+    @property
+    def has_house_to_learn(self) -> bool:
+        """Whether the family has turned learning on, has a heat pump, and lets its agent read the devices."""
+        return self.learns_house is True and self.heat_pump is not None and self.allows(Purpose.DEVICES)
 
     @property
     def could_join_balance(self) -> bool:

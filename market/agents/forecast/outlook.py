@@ -9,6 +9,8 @@ from market.agents.agent import Agent, CachedForecast
 from market.agents.appliance_starts import read_runs
 from market.agents.forecast.forecasts import ForecastProfile, with_surprise
 from market.agents.forecast.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
+from market.agents.forecast.house import learn_houses
+from market.agents.forecast.house_fit import wall_before
 from market.agents.forecast.weather import outdoor_with, sun_with
 from market.agents.grid.promises import obligation_of
 from market.agents.home_problem import build_home_problem
@@ -18,6 +20,7 @@ from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.homes.isolation import HOME_FAULTS, reason_for
 from market.households.devices import DeviceState, Outlook
+from market.households.house import sunshine_of
 from market.households.household import Household
 from market.households.kinds import KINDS, LOADS, without
 from market.units import WH_PER_KWH
@@ -72,7 +75,10 @@ def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
             agent.state(state_before(days, starts.start, slot_s, agent.household.battery), starts.start)
             for agent, days in zip(agents, known, strict=True)
         ],
-        outlooks=[_outlook(agent, days, starts) for agent, days in zip(agents, known, strict=True)],
+        outlooks=[
+            _outlook(agent, known[row], starts, load_kwh[row, 1:], sun_kwh[row, 1:])
+            for row, agent in enumerate(agents)
+        ],
         load_kwh=load_kwh[:, 1:],
         sun_kwh=sun_kwh[:, 1:],
     )
@@ -101,8 +107,8 @@ def day_problems(
             home = _unanswered(learned[row])
         state = DeviceState() if plan is None else plan.state_at(slots.start, slots.step)
         sun = _sun(agent, learned[row], sun_kwh[row], slots, seen_s=at_s)
+        outlook = _outlook(agent, known[row], slots, load_kwh[row], sun)
         load, sun = home.boldness.counted_on(load_kwh[row], sun)
-        outlook = _outlook(agent, known[row], slots)
         movable, fixed_kwh = in_joint_plan(agent.runs, slots)
         load = load + fixed_kwh
         obligation = None
@@ -137,6 +143,7 @@ def _learn(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
     """Return each agent's forecast for the day of `at_s`. History is read once a day, then cached."""
     if not agents:
         return []
+    learn_houses(agents, at_s)
     calendar = agents[0].ledger.calendar
     day = calendar.day(at_s)
     stale = [
@@ -194,11 +201,16 @@ def _unanswered(learned: CachedForecast) -> Household:
     return without(home, KINDS if is_silent else LOADS)
 
 
-def _outlook(agent: Agent, days: Days, starts: range) -> Outlook:
+def _outlook(agent: Agent, days: Days, starts: range, load_kwh: FloatArray, sun_kwh: FloatArray) -> Outlook:
     now_c = None if agent.telemetry is None else agent.telemetry.outdoor_c
     outdoor_c = None
     if any(each.needs_weather and each.is_in(agent.household) for each in KINDS):
         outdoor_c = outdoor_over(days, starts, now_c=now_c)
         if agent.weather is not None:
             outdoor_c = outdoor_with(agent.weather, outdoor_c, starts)
-    return Outlook(starts, agent.ledger.calendar.zone, outdoor_c)
+    zone, slot_h = agent.ledger.calendar.zone, starts.step / 3600
+    if agent.house is None or (house := agent.house.model) is None:
+        return Outlook(starts, zone, outdoor_c)
+    sunshine = sunshine_of(sun_kwh / slot_h, house.full_sun_kw, starts, zone)
+    gain_kw = house.gain_kw(load_kwh / slot_h, sunshine)
+    return Outlook(starts, zone, outdoor_c, house, gain_kw, wall_before(days, starts, house))

@@ -11,9 +11,11 @@ from market.agents.kinds.planner import KindPlanner, ModelSetting, SolvedDay
 from market.agents.plan.reasons import Action, ActionReason
 from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.devices.hvac import Hvac
+from market.homes.devices.walled_hvac import WalledHvac
 from market.homes.home import Schedule
 from market.households.cooling import Cooling
-from market.households.devices import DeviceState
+from market.households.devices import DeviceState, Outlook
+from market.households.house import HouseModel
 from market.households.household import Household
 from market.households.kinds import HEAT_PUMP
 from market.units import to_wh
@@ -34,6 +36,8 @@ class HeatPumpPlanner(KindPlanner):
         if pump is None or outdoor_c is None:
             return None
         model = pump.over(outdoor_c, indoor_c=setting.state.indoor_c, dearest_per_kwh=setting.dearest_per_kwh)
+        if (house := setting.outlook.house) is not None:
+            model = _in_house(model, house, setting.outlook)
         if setting.state.is_cooling:
             return _for_cooling(model, pump.cooling, setting) if pump.cooling else None
         return model
@@ -70,6 +74,20 @@ class HeatPumpPlanner(KindPlanner):
         return bool(
             (np.minimum(other.indoor_c, household.heat_pump.low_c) - planned.indoor_c <= SAME_K).all()
         )
+
+
+def _in_house(average: Hvac, house: HouseModel, outlook: Outlook) -> Hvac:
+    """Return the model of the same heat pump in a learned house, whose gains act like warmer weather."""
+    heavier = max(house.whole_kwh_per_k / average.capacity_kwh_per_k, 1.0)
+    fields = {each.name: getattr(average, each.name) for each in dataclasses.fields(average)} | {
+        "outdoor_c": average.outdoor_c + house.resistance_k_per_kw * outlook.gain_kw,
+        "capacity_kwh_per_k": house.capacity_kwh_per_k,
+        "resistance_k_per_kw": house.resistance_k_per_kw,
+        "penalty_per_k_h": average.penalty_per_k_h * heavier,  # comfort must still outweigh any price
+    }
+    return WalledHvac(
+        **fields, wall_kw_per_k=house.wall_kw_per_k, wall_lag_h=house.wall_lag_h, wall_c=outlook.wall_c
+    )
 
 
 def _cooling(household: Household, state: DeviceState) -> Cooling | None:

@@ -154,6 +154,7 @@ def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
             ],
             order_wh=0 if slot.faults else plan.order_wh,
             pledges=promises,
+            house=agent.house,
         )
         for agent, plan, planned, targets, promises in zip(
             agents, plans, found, all_targets, slot.promises, strict=True

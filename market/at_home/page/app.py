@@ -19,6 +19,7 @@ from market.portal.answers import PageResponse, show
 from market.portal.form_fields import FormError
 from market.portal.formats import EXTENSION, the_place
 from market.portal.home import appliances
+from market.portal.home.house_card import read_learning
 from market.portal.today.car import read_wish
 from market.portal.today.pledges import named_pledge, skip_problem
 from market.portal.today.wording import speak
@@ -113,6 +114,22 @@ def override() -> ResponseReturnValue:
     return render_template(
         "at_home.html", figures=figures, refusal=refusal, needs_confirmation=code == 409
     ), code
+
+
+@bp.post("/today/house")
+def house() -> ResponseReturnValue:
+    """Have the agent learn the house, or plan with the average house again."""
+    figures = agent_day(_source(), _household())
+    if figures.house is None:
+        abort(404)
+    try:
+        _source().set_learning(read_learning())
+    except FormError as error:
+        if _is_program():
+            return jsonify(error=str(error)), 422
+        return render_template("at_home.html", figures=figures, house_problem=str(error)), 422
+    _source().wake()
+    return redirect(url_for("today.show", _anchor="learns_house"), code=303)
 
 
 @bp.post("/today/skip")

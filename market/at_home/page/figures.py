@@ -17,6 +17,7 @@ from market.at_home.alone.saving import OwnSavings
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.households.consent import Purpose
 from market.households.household import Household
+from market.portal.home.house_card import HouseCard, house_card
 from market.portal.today.ahead import prices_ahead
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
@@ -73,6 +74,7 @@ class AgentDay(TodayPage, frozen=True, kw_only=True):
     rebates: Rebates | None
     alone: OwnSavings | None = None
     has_battery: bool = False
+    house: HouseCard | None = None
 
 
 def agent_day(source: PageBackend, household: Household) -> AgentDay:
@@ -113,6 +115,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
         rebates=_rebates(bills),
         alone=source.own_savings(),
         has_battery=household.battery is not None and "battery" not in status.read_only,
+        house=house_card(household, source.store),
     )
 
 

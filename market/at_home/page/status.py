@@ -78,6 +78,7 @@ class PageBackend:
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
     skip : skips an event and has the agent plan again. This call blocks, and raises `ClientError`
     set_override : keeps the family's button, and has the agent follow it at once; None ends it
+    set_learning : keeps whether the agent learns the house
     traded_slots : the starts of the slots ahead that have a firm trade. This call blocks, too
     handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
     check : the check of the running agent's devices; None without devices
@@ -101,6 +102,7 @@ class PageBackend:
     portal_url: str = ""
     skip: Callable[[EventRef], None] = lambda _ref: None
     set_override: Callable[[Override | None], None] = lambda _override: None
+    set_learning: Callable[[bool], None] = lambda _is_on: None
     traded_slots: Callable[[], Sequence[int]] = tuple
     handed_over_s: int = 0
     check: DeviceCheck | None = None

@@ -21,11 +21,15 @@ from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
 from market.portal.home.appliances import ApplianceSite
+from market.portal.home.house_card import HouseCard, house_card, read_learning
 from market.portal.language import gettext
 
 bp = Blueprint("devices", __name__)
 
 USUAL_BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
+
+CHOICES: Final = ("boldness", "learns_house")
+"""The settings that can be changed, but not removed."""
 
 
 class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,6 +61,7 @@ class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
     offers_balance: bool = False
     balance_worth: BalanceWorth | None = None
     cooling: Cooling | None = None
+    house: HouseCard | None = None
 
 
 @bp.get("/home/devices", endpoint="show")
@@ -73,7 +78,7 @@ def change(name: str) -> ResponseReturnValue:
     if not household.is_hosted:
         return render_template("devices.html", figures=_devices(), refused=name), 409
     try:
-        changed = None if "remove" in request.form and name != "boldness" else read(household)
+        changed = None if "remove" in request.form and name not in CHOICES else read(household)
     except FormError as error:
         return render_template("devices.html", figures=_devices(), refused=name, problem=str(error)), 422
     changes = {name: changed}
@@ -169,6 +174,7 @@ READERS: Final[dict[str, Callable[[Household], object]]] = {
     "heat_pump": _heat_pump,
     "cooling": _cooling,
     "boldness": _boldness,
+    "learns_house": lambda _: read_learning() or msgspec.UNSET,
 }
 """The household fields that can be changed here, each with the function that reads its form."""
 
@@ -207,4 +213,5 @@ def _devices() -> DevicesPage:
         follows_balance=follows,
         offers_balance=household.could_join_balance if household.is_hosted else not follows,
         balance_worth=portal.records.balance_worth(int(portal.now_s())),
+        house=house_card(household, portal.records),
     )

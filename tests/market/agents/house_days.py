@@ -1,0 +1,31 @@
+"""Days of readings from a simulated house whose thermostat follows a clock."""
+
+from benchmarks.learned_house import surroundings
+from market.agents.agent import Agent
+from market.agents.batch import close_slots
+from market.agents.ledger import StandaloneLedger
+from market.agents.ports import SetPoints
+from market.agents.simulated import SimulatedDevices
+from market.agents.store import MemoryStore
+from market.households.cooling import Cooling
+from market.households.devices import HeatPump
+from market.households.household import Household
+from market.households.readings import Source
+from tests.market.agents.support import CALENDAR, HOUR_S, at
+
+TWO_WEEKS = range(at(-14 * 24), at(0), HOUR_S)
+
+
+def days_in(house, *, mean_c=3.0, cools=False, seed=0):
+    """Return the readings of `TWO_WEEKS` by midnight. The target is 2 degrees higher for six hours a day."""
+    pump = HeatPump(power_kw=3, cooling=Cooling()) if cools else HeatPump(power_kw=3)
+    home, store = Household(home="ann", meter="AT1", heat_pump=pump), MemoryStore()
+    around = surroundings(CALENDAR, TWO_WEEKS, mean_c, seed=seed)
+    devices = SimulatedDevices(home, around, at_s=TWO_WEEKS.start, house=house)
+    agent = Agent(home, StandaloneLedger(CALENDAR, None), store, devices)
+    for hour, start_s in enumerate(TWO_WEEKS):
+        target_c = pump.usual_c(is_cooling=cools) + 2 * (hour % 24 < 6)
+        devices.apply(SetPoints(until_s=start_s + HOUR_S, heat_pump_c=target_c))
+        agent.observe(start_s + HOUR_S)
+        close_slots([agent], start_s + HOUR_S)
+    return {midnight: day["ann"] for midnight, day in store.readings(0, at(0), source=Source.LIVE).items()}
