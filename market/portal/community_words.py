@@ -131,7 +131,7 @@ CHECKS: Final = {
     servers.SERVICE.affects: "The treasurer: nothing can be billed or booked. Nothing is lost.",
     servers.PORTAL.affects: "All members: no pages and no notices.",
 }
-"""Whom a failed health check affects; checks stay in English."""
+"""Whom a failed health check affects, in a community's words."""
 
 
 def member_sentences(translated: Collection[str]) -> dict[str, str]:

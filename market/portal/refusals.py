@@ -2,11 +2,13 @@
 
 A message falls into clauses at line ends, "; " and ": ". Each is matched against the templates of
 `refusals.de.po`, where `{0}` is a value that stays as it is, and `{0:clause}` one that is translated in turn.
+`console/checks.de.po` has those of health checks.
 A clause without a template stays English. The result is plain text, which templates escape as usual.
 """
 
 import re
 from functools import cache
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from market.portal.language import PORTAL, catalogue, language
@@ -66,8 +68,9 @@ def translate_message(message: str, to: str) -> str:
 @cache
 def clause_templates(of: str) -> dict[int, list[ClauseTemplate]]:
     """Return a language's templates by their number of colons, the most specific first."""
-    file, found = PORTAL / f"refusals.{of}.po", dict[int, list[ClauseTemplate]]()
-    entries = read_entries(file) if file.exists() else {}
+    entries, found = dict[str, str](), dict[int, list[ClauseTemplate]]()
+    for file in filter(Path.exists, (PORTAL / "console" / f"checks.{of}.po", PORTAL / f"refusals.{of}.po")):
+        entries |= read_entries(file)
     for english in sorted(entries, key=lambda each: -len(VALUE.sub("", each))):
         texts = VALUE.split(english)[::3]
         template = ClauseTemplate(texts, entries[english], len(" ".join(texts).split()) <= FEW_WORDS)

@@ -278,7 +278,16 @@ explorer_times = Table(
     Column("position", BigInteger, nullable=False),  # its first entry
 )
 
+explorer_blocks = Table(
+    "explorer_blocks",
+    metadata,
+    Column("hash_head", BigInteger, primary_key=True, autoincrement=False),  # see `search.block_head_of`
+    Column("height", BigInteger, primary_key=True, autoincrement=False),
+    sqlite_with_rowid=False,
+)
+
 EXPLORER: Final = (
+    explorer_blocks,
     explorer_state,
     explorer_names,
     explorer_signers,

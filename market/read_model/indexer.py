@@ -17,7 +17,15 @@ from chaincode.registry.records import Client
 from market.read_model import database as tables
 from market.read_model.blocks import NOT_KEPT, BlockTransaction, ReadBlock, Reader
 from market.read_model.database import ViewDatabase, explorer_names, explorer_state, explorer_times
-from market.read_model.search import HEAD_BYTES, QUARTER_S, IndexEntry, Search, head_of, term_of
+from market.read_model.search import (
+    HEAD_BYTES,
+    QUARTER_S,
+    IndexEntry,
+    Search,
+    block_head_of,
+    head_of,
+    term_of,
+)
 from network.client import Description, Event, Refused
 
 MOST_BLOCKS: Final = 1_000
@@ -76,12 +84,17 @@ class Indexer:
         used = {call.client_id for block in blocks for call in block.calls}
         known = Search(self._database).signers(used | new.keys())
         listed = [each for block in blocks for each in _listed(block, new | known)]
+        hashes = [
+            {"hash_head": block_head_of(each.block.header.hash.hex()), "height": each.height}
+            for each in blocks
+        ]
         with self._database.writing() as connection:
             state = connection.execute(select(explorer_state)).first()
             if (0 if state is None else state.height) != after:
                 return
             signers = [{"client_id": key, "party_id": new[key]} for key in new.keys() - known.keys()]
             _insert(connection, tables.explorer_signers, signers)
+            _insert(connection, tables.explorer_blocks, hashes)
             _add(connection, listed)
             follows = state is not None and blocks[0].height == after + 1
             reached = {

@@ -5,10 +5,11 @@ from itertools import islice
 from typing import Any, Final
 
 import msgspec
-from sqlalchemy import Row, bindparam, select
+from sqlalchemy import ColumnElement, Row, bindparam, func, select
 
 from market.read_model.database import (
     ViewDatabase,
+    explorer_blocks,
     explorer_entries,
     explorer_names,
     explorer_signers,
@@ -22,6 +23,9 @@ PLACE_BITS: Final = 20
 
 END: Final = 1 << 62
 HEAD_BYTES: Final = 4
+BLOCK_HEAD_DIGITS: Final = 15
+"""Hexadecimal digits of a block's hash that are indexed; they fit a signed 64-bit column."""
+
 QUARTER_S: Final = 900
 REFUSED: Final = "refused"
 _AT_ONCE: Final = 500
@@ -69,6 +73,11 @@ def position_of(height: int, place: int | None) -> int:
 def head_of(tx_id: bytes) -> int:
     """Return the first four bytes of a transaction id as an integer: the part that is indexed."""
     return int.from_bytes(tx_id[:HEAD_BYTES], signed=True)
+
+
+def block_head_of(beginning: str, filler: str = "0") -> int:
+    """Return the indexed part of a block's hash as an integer; missing digits become `filler`."""
+    return int(beginning[:BLOCK_HEAD_DIGITS].ljust(BLOCK_HEAD_DIGITS, filler), 16)
 
 
 def term_of(party_id: str, *, refused: bool) -> str:
@@ -134,6 +143,33 @@ class Search:
         found = [each for each in map(_entry, rows) if each.tx_id.startswith(beginning)]
         return sorted(found, key=lambda each: -each.position)
 
+    def heights_by_hash(self, beginning: str) -> list[int]:
+        """Return the blocks whose hash begins with these hexadecimal digits, as far as they are indexed."""
+        is_match = explorer_blocks.c.hash_head.between(
+            block_head_of(beginning), block_head_of(beginning, "f")
+        )
+        return [row.height for row in self._database.rows(select(explorer_blocks.c.height).where(is_match))]
+
+    def heights_with(self, contract: str, *, first: int, last: int, most: int) -> list[int]:
+        """Return the newest blocks of a range that call a contract, or whose first timer event is its own."""
+        heights, end = list[int](), position_of(last + 1, None)
+        newest = select(_entries.position).where(_is_of(contract)).order_by(_entries.position.desc()).limit(1)
+        newest = newest.where(_entries.position >= position_of(first, None))
+        while len(heights) < most and (rows := self._database.rows(newest.where(_entries.position < end))):
+            heights.append(rows[0].position >> PLACE_BITS)
+            end = position_of(heights[-1], None)
+        return heights
+
+    def transactions_by_quarter(self, starts_s: range, contract: str = "") -> list[int]:
+        """Count the transactions of consecutive quarter hours, or those that call one contract."""
+        quarter_s = (_entries.time_s - _entries.time_s % QUARTER_S).label("quarter_s")
+        asked = select(quarter_s, func.count().label("calls")).group_by("quarter_s")
+        asked = asked.where(
+            _entries.position >= self._position_at(starts_s.start), _entries.id_head.is_not(None)
+        )
+        counts = dict(map(tuple, self._database.rows(asked.where(_is_of(contract)) if contract else asked)))
+        return [counts.get(each, 0) for each in starts_s]
+
     def entries(
         self,
         *,
@@ -182,6 +218,13 @@ class Search:
     def _position_at(self, at_s: int) -> int:
         rows = self._database.rows(_FROM_TIME, at_s=at_s)
         return int(rows[0].position) if rows else END
+
+
+def _is_of(contract: str) -> ColumnElement[bool]:
+    names = explorer_names.c
+    return _entries.function.in_(
+        select(names.number).where(names.name.startswith(f"{contract}:", autoescape=True))
+    )
 
 
 def _entry(row: Row[Any]) -> IndexEntry:

@@ -2,10 +2,12 @@
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 import msgspec
 from flask import Blueprint, request
+from sqlalchemy.exc import SQLAlchemyError
 
 from chaincode.api.context import MarketClock
 from market.portal.answers import PageResponse, show
@@ -16,11 +18,15 @@ from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.read_model.blocks import NOT_KEPT, ReadBlock, Reader
 from market.read_model.indexer import entry_of
+from market.read_model.search import QUARTER_S
 from network.client import Activity, ClientError, Description, Refused
+from wattloom import DAY_S
 
 bp = Blueprint("block_list", __name__)
 
 PAGE: Final = 25
+SEARCHED: Final = 20_000
+"""How many blocks one page searches for a contract's calls; the index has to scan their transactions."""
 
 
 class BlockRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +50,15 @@ class BlockRow(msgspec.Struct, frozen=True, kw_only=True):
     timer_events: int
 
 
+class Throughput(msgspec.Struct, frozen=True, kw_only=True):
+    """The transactions in each quarter hour of the last day that the explorer has indexed."""
+
+    start_s: int
+    slot_s: int
+    slots: int
+    transactions: list[int]
+
+
 class BlockList(msgspec.Struct, frozen=True, kw_only=True):
     """Blocks, newest first; without an answer of the ledger, only `problem` is set.
 
@@ -54,6 +69,8 @@ class BlockList(msgspec.Struct, frozen=True, kw_only=True):
     node, activity : the gateway that has answered, and its measurements; None from an earlier release
     older : the value of `before` for the next page; None on the last
     oldest_kept : set on the last page if all gateways have pruned the blocks before this one
+    contract, contracts : the contract whose blocks are listed, if one is chosen; and all that may be chosen
+    throughput : of that contract, or of all; None without an index, and on older pages
     """
 
     engine: str = ""
@@ -65,34 +82,43 @@ class BlockList(msgspec.Struct, frozen=True, kw_only=True):
     older: int | None = None
     oldest_kept: int | None = None
     problem: str = ""
+    contract: str = ""
+    contracts: list[str] = []
+    throughput: Throughput | None = None
 
 
 @bp.get("/console/blocks", endpoint="show")
 @bp.get("/console/blocks.json", endpoint="as_json")
 def block_list() -> PageResponse[BlockList]:
-    """List the newest blocks, or those below the height `before`."""
+    """List the newest blocks, or those below the height `before`; with `contract`, those that call it."""
     before = request.args.get("before", type=int)
     if "before" in request.args and (before is None or before < 1):
         raise ConsoleError(gettext("Give “before” as the height of a block, such as 4711."))
     try:
         with read_ledger() as reader:
-            figures = _read_page(reader, before)
+            figures = _read_page(reader, before, request.args.get("contract", ""))
     except ClientError as error:
         figures = BlockList(problem=unanswered(error))
     return show("block_list.html", figures)
 
 
-def _read_page(reader: Reader, before: int | None) -> BlockList:
+def _read_page(reader: Reader, before: int | None, contract: str) -> BlockList:
     ledger, node = reader.client.describe(), reader.client.describe_node()
     last = ledger.height if before is None else min(before - 1, ledger.height)
-    first, oldest_kept = max(1, last - PAGE + 1), None
+    contracts = sorted(each["contract"] for each in ledger.contracts)
+    if contract and contract not in contracts:
+        raise ConsoleError(gettext("Choose one of these contracts: %(names)s.", names=", ".join(contracts)))
+    first, spans = _spans(last, contract)
+    names, oldest_kept = validator_names(reader.client, ledger), None
     try:
-        rows = _rows(reader, ledger, first, last)
+        rows = _rows(reader, ledger, spans, names)
     except Refused as refusal:
         if refusal.code != NOT_KEPT:
             raise
         oldest_kept = reader.oldest_kept(ledger, pruned=first)
-        rows = _rows(reader, ledger, oldest_kept, last)
+        rows = _rows(
+            reader, ledger, [range(max(each.start, oldest_kept), each.stop) for each in spans], names
+        )
     return BlockList(
         engine=ledger.engine,
         height=ledger.height,
@@ -102,14 +128,46 @@ def _read_page(reader: Reader, before: int | None) -> BlockList:
         blocks=rows[::-1],
         older=first if first > 1 and oldest_kept is None else None,
         oldest_kept=oldest_kept,
+        contract=contract,
+        contracts=contracts,
+        throughput=_throughput(contract) if before is None else None,
     )
 
 
-def _rows(reader: Reader, ledger: Description, first: int, last: int) -> list[BlockRow]:
-    names, rows = validator_names(reader.client, ledger), list[BlockRow]()
-    while (height := first + len(rows)) <= last:  # a read ends early when the blocks are large
-        rows += [_row(each, names, ledger.market_clock) for each in reader.blocks(ledger, height, last)]
+def _spans(last: int, contract: str) -> tuple[int, list[range]]:
+    """Return the lowest height that a page covers, and the heights that it lists, in ascending order."""
+    first = max(1, last - (SEARCHED if contract else PAGE) + 1)
+    if not contract:
+        return first, [range(first, last + 1)]
+    heights = the_portal().views.search.heights_with(contract, first=first, last=last, most=PAGE)
+    return heights[-1] if len(heights) == PAGE else first, [range(each, each + 1) for each in heights[::-1]]
+
+
+def _rows(
+    reader: Reader, ledger: Description, spans: list[range], names: Callable[[bytes], str]
+) -> list[BlockRow]:
+    rows = list[BlockRow]()
+    for span in spans:
+        height = span.start
+        while height in span:  # a read ends early when the blocks are large
+            rows += [
+                _row(each, names, ledger.market_clock) for each in reader.blocks(ledger, height, span[-1])
+            ]
+            height = rows[-1].height + 1
     return rows
+
+
+def _throughput(contract: str) -> Throughput | None:
+    search = the_portal().views.search
+    with suppress(SQLAlchemyError):  # the list of all blocks needs only the ledger
+        if indexed := search.indexed():
+            end_s = indexed.time_s - indexed.time_s % QUARTER_S + QUARTER_S
+            starts_s = range(end_s - DAY_S, end_s, QUARTER_S)
+            counts = search.transactions_by_quarter(starts_s, contract)
+            return Throughput(
+                start_s=starts_s.start, slot_s=QUARTER_S, slots=len(counts), transactions=counts
+            )
+    return None
 
 
 def _row(block: ReadBlock, names: Callable[[bytes], str], clock: MarketClock | None) -> BlockRow:

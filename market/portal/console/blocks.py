@@ -106,6 +106,11 @@ def block_page(reader: Reader, height: int) -> BlockPage:
     )
 
 
+def block_hash(reader: Reader, height: int) -> str:
+    """Return a block's hash in hexadecimal."""
+    return _block(reader, reader.client.describe(), height).block.header.hash.hex()
+
+
 def transaction_page(reader: Reader, height: int, place: int) -> TransactionPage:
     """Read the transaction at a place of a block."""
     ledger = reader.client.describe()

@@ -11,13 +11,21 @@ from msgspec.structs import replace
 from market.households.consent import Purpose
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
-from market.portal.console.blocks import BlockPage, TransactionPage, block_page, transaction_page
+from market.portal.console.blocks import BlockPage, TransactionPage, block_hash, block_page, transaction_page
 from market.portal.console.ledger import read_ledger
 from market.portal.console.words import ConsoleError, day_of_text, is_party
 from market.portal.context import the_portal
 from market.portal.home.visits import LEDGER, note_visit
 from market.portal.language import gettext
-from market.read_model.search import END, HEAD_BYTES, PLACE_BITS, Indexed, IndexEntry, position_of
+from market.read_model.search import (
+    BLOCK_HEAD_DIGITS,
+    END,
+    HEAD_BYTES,
+    PLACE_BITS,
+    Indexed,
+    IndexEntry,
+    position_of,
+)
 
 bp = Blueprint("explorer", __name__)
 
@@ -64,7 +72,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/console/explorer", endpoint="show")
 @bp.get("/console/explorer.json", endpoint="as_json")
 def search() -> PageResponse[Found]:
-    """Search transactions by `q`: an id, home, party, height or day. `day` and `refused` narrow a list."""
+    """Search by `q`: an id, home, party, day, or block's height or hash. `day` and `refused` narrow it."""
     portal = the_portal()
     indexed = portal.views.search.indexed()
     is_behind = indexed is None or indexed.time_s < portal.now_s() - BEHIND_S
@@ -149,6 +157,8 @@ def _understood(typed: Query) -> Query:
     if DAY.fullmatch(text):
         return replace(query, day=day_of_text(text))
     tx_id, height = text if ID.fullmatch(text) else "", int(text) if HEIGHT.fullmatch(text) else 0
+    if tx_id and not portal.views.search.by_id(tx_id) and (found := _block_with_hash(tx_id)):
+        return replace(query, height=found)
     if tx_id or height:  # eight digits may be either
         return replace(query, tx_id=tx_id, height=height)
     raise ConsoleError(
@@ -156,6 +166,15 @@ def _understood(typed: Query) -> Query:
             "This is no home, height or day, nor 8 or more digits of a transaction's id. Check the spelling."
         )
     )
+
+
+def _block_with_hash(beginning: str) -> int:
+    """Return the height of the block whose hash begins so, or 0; the ledger confirms what is not indexed."""
+    heights = the_portal().views.search.heights_by_hash(beginning)
+    if heights and len(beginning) > BLOCK_HEAD_DIGITS:
+        with read_ledger() as reader:
+            heights = [each for each in heights if block_hash(reader, each).startswith(beginning)]
+    return max(heights, default=0)
 
 
 def _entries(query: Query, *, most: int) -> list[IndexEntry]:

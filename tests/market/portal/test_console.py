@@ -8,6 +8,7 @@ import time
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import timedelta
+from itertools import pairwise
 from types import SimpleNamespace
 from typing import get_args
 
@@ -20,7 +21,7 @@ from chaincode.governance.messages import Action
 from chaincode.transactive.circle_records import Fate
 from market.households.readings import Source
 from market.portal.app import create_app
-from market.portal.console import explorer, market_day
+from market.portal.console import block_list, explorer, market_day
 from market.portal.console.blocks import verdict_on
 from market.portal.console.ledger import index_blocks, read_ledger
 from market.portal.console.proposals import effect_of
@@ -192,6 +193,85 @@ def test_a_refusal_is_found_and_explained(console):
     assert figures["meaning"]
     assert "1,000,000.00 EUR" in console.auditor.get(path).text
     assert console.auditor.get("/console/explorer.json?q=home0001&refused=1").json["entries"] == []
+
+
+def test_a_block_is_found_by_its_hash_and_by_the_digits_that_the_list_shows(console):
+    page = f"/console/blocks/{console.paid.height}"
+    whole = console.auditor.get(f"{page}.json").json["hash"]
+    for typed in (whole, whole.upper(), whole[:10]):
+        assert console.auditor.get(f"/console/explorer?q={typed}").location == page
+    other = whole[:-1] + ("0" if whole[-1] != "0" else "1")
+    assert "Nothing was found" in console.auditor.get(f"/console/explorer?q={other}").text
+    assert "this solo ledger has signed" in console.auditor.get(page).text
+
+
+def test_blocks_are_filtered_by_contract_page_by_page(console, monkeypatch):
+    entries = console.portal.views.search.entries(most=100_000)
+    heights = sorted({each.height for each in entries if each.function.startswith("governance:")})
+    monkeypatch.setattr(block_list, "PAGE", 2)
+    monkeypatch.setattr(block_list, "SEARCHED", 40)
+    listed, found = [], {"older": entries[0].height + 1}
+    while found["older"]:
+        found = console.auditor.get(f"/console/blocks.json?contract=governance&before={found['older']}").json
+        listed += [each["height"] for each in found["blocks"]]
+    assert listed == heights[::-1]
+    assert len(listed) > 2
+    refused = console.auditor.get("/console/blocks?contract=%25")
+    assert (refused.status_code, "accounts, auction" in refused.text) == (400, True)
+
+
+@pytest.mark.parametrize("contract", ["", "governance"])
+def test_the_chart_of_throughput_counts_the_transactions_of_each_quarter_hour(console, contract):
+    load = console.auditor.get(f"/console/blocks.json?contract={contract}").json["throughput"]
+    entries = console.portal.views.search.entries(most=100_000)
+    calls = [each for each in entries if each.tx_id and each.function.startswith(contract)]
+    starts_s = range(load["start_s"], load["start_s"] + 86_400, 900)
+    assert load["transactions"] == [sum(0 <= each.time_s - at_s < 900 for each in calls) for at_s in starts_s]
+    assert load["transactions"][-1] > 0
+
+
+def test_empty_blocks_are_folded_away(console, monkeypatch):
+    row = block_list._row
+    without = {"transactions": 0, "timer_events": 0}
+    monkeypatch.setattr(
+        block_list,
+        "_row",
+        lambda *a: msgspec.structs.replace(row(*a), **(without if a[0].height % 2 else {"transactions": 1})),
+    )
+    page = console.auditor.get("/console/blocks?before=7").text.partition('id="blocks"')[2]
+    shown, folded = (re.findall(r'href="/console/blocks/(\d+)"', each) for each in page.split('id="empty"'))
+    assert (shown, folded) == (["6", "4", "2"], ["5", "3", "1"])
+
+
+def test_a_tls_certificate_counts_real_days_in_a_simulation(console):
+    certificates = console.auditor.get("/console/network.json").json["certificates"]
+    tls = [each for each in certificates if "TLS" in each["name"]]
+    assert len(tls) == 2
+    for each in tls:
+        assert each["days_left"] == pytest.approx((each["ends_s"] - time.time()) / 86_400, abs=2)
+
+
+def test_the_console_says_its_checks_certificates_and_contracts_in_german(console):
+    def text(path):
+        return html.unescape(console.auditor.get(path, headers={"Accept-Language": "de"}).text)
+
+    overview = text("/console")
+    for check in console.auditor.get("/console.json").json["checks"]:
+        assert f"{check['part'].capitalize()}: {check['name'].replace('_', ' ')}" not in overview
+    assert "Markt: Aufzeichnungen" in overview
+    assert "die Datenbank antwortet" in overview
+    network = text("/console/network")
+    assert "das TLS-Zertifikat von" in network
+    assert not re.search("the (TLS|certificate|authority)", network)
+    contracts = text("/console/contracts")
+    for contract in console.auditor.get("/console/contracts.json").json["contracts"]:
+        assert contract["summary"] not in contracts
+
+
+@pytest.mark.parametrize("page", ["", "/session", "/contracts", "/blocks", "/network"])
+def test_no_heading_skips_a_level(console, page):
+    levels = [int(each) for each in re.findall(r"<h(\d)", console.auditor.get(f"/console{page}").text)]
+    assert all(after <= before + 1 for before, after in pairwise([0, *levels]))
 
 
 def test_pages_of_a_search_follow_each_other_and_the_export_has_all(console, monkeypatch):

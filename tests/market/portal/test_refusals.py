@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from market.portal import community_words
 from market.portal.language import PORTAL
 from market.portal.refusals import LONGEST_LINE, VALUE, translate_message
 from market.translation import read_entries
 
 ROOT = Path(__file__).parents[3]
 CATALOGUE = read_entries(PORTAL / "refusals.de.po")
+CHECKS = read_entries(PORTAL / "console" / "checks.de.po")
 
 COVERED = (
     "market/billing/bank/*.py",
@@ -100,6 +102,25 @@ def test_every_raised_clause_has_its_german():
     assert not lacking, "add to market/portal/refusals.de.po:\n" + "\n".join(map(": ".join, lacking))
 
 
+def test_every_health_check_has_its_german():
+    texts = {*community_words.CHECKS.values()}
+    for file in [*ROOT.glob("market/**/*.py"), *ROOT.glob("identity/service/*.py")]:
+        if "at_home" in file.parts or not re.search(r"\b(Concern|Task)\(", source := file.read_text()):
+            continue
+        for node in ast.walk(ast.parse(source)):
+            if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("Concern", "Task"):
+                part, *fixed = node.args
+                name, *sentences = (getattr(each, "value", "") for each in fixed)
+                texts |= {*sentences, *(each.value.value for each in node.keywords if each.arg == "does")}
+                if name and isinstance(part, ast.Attribute):
+                    texts.add(f"{part.attr.capitalize()}: {name.replace('_', ' ')}")
+    clauses = {each for text in texts if text for each in text.split("; ")}
+    assert len(clauses) > 150
+    ends = {each: translate_message(each, "de").rpartition(": ")[2] for each in clauses}
+    lacking = sorted(english for english, end in ends.items() if english.endswith(end))
+    assert not lacking, "add to market/portal/console/checks.de.po:\n" + "\n".join(lacking)
+
+
 def test_no_translation_is_left_over():
     strings = {
         node.value
@@ -122,7 +143,7 @@ def test_no_translation_is_left_over():
 
 
 def test_each_template_gives_its_own_translation_with_all_values():
-    for english, german in CATALOGUE.items():
+    for english, german in (CHECKS | CATALOGUE).items():
         numbers = [number for number, _ in VALUE.findall(english)]
         assert numbers == [str(each) for each in range(len(numbers))], english
         assert {number for number, _ in VALUE.findall(german)} == set(numbers), english
