@@ -48,6 +48,11 @@ class HouseModel(msgspec.Struct, frozen=True, kw_only=True):
         """The heat capacity of rooms and walls together."""
         return self.capacity_kwh_per_k + self.wall_kw_per_k * self.wall_lag_h
 
+    @property
+    def base_gain_k(self) -> float:
+        """How much warmer than outdoors the base gain keeps the house."""
+        return self.base_gain_kw * self.resistance_k_per_kw
+
     def wall_c(self, past_c: FloatArray, slot_h: float) -> FloatArray:
         """Estimate W, which no sensor measures, from past room temperatures (..., P); NaN is a gap."""
         weights = np.exp(np.arange(-past_c.shape[-1], 0) * slot_h / self.wall_lag_h)

@@ -40,7 +40,11 @@ MOST_ERROR_SHARE, MOST_ERROR_K = 0.8, 1.0
 OUTLIER_K: Final = 0.5
 """Errors beyond this count only linearly, because open windows and hot water are in no reading."""
 
-PLAUSIBLE: Final = {"whole_kwh_per_k": (1.5, 60.0), "resistance_k_per_kw": (1.0, 40.0)}
+PLAUSIBLE: Final = {
+    "whole_kwh_per_k": (1.5, 60.0),
+    "resistance_k_per_kw": (1.0, 40.0),
+    "base_gain_k": (-15.0, 30.0),
+}
 
 
 class _Parameter(NamedTuple):

@@ -14,7 +14,7 @@ from market.agents.simulated_house import OneMassHouse, TwoMassHouse
 from market.agents.store import MemoryStore
 from market.data.curves.quality import Quality
 from market.households.devices import HeatPump
-from market.households.house import FitVerdict
+from market.households.house import FitVerdict, HouseFit
 from market.households.household import Household
 from market.households.readings import Source
 from tests.market.agents.house_days import TWO_WEEKS, days_in
@@ -100,6 +100,17 @@ def test_plans_and_sessions_use_the_learned_house_only_while_the_family_wants_th
     assert learned[1:] == pytest.approx((2 * average[1], 3.5), rel=0.05)
     assert planned(started(ledger, store, 0), True)[0] == learned[0]  # after a restart
     assert planned(agent, UNSET)[::2] == (None, 7)
+
+
+@pytest.mark.filterwarnings("ignore::RuntimeWarning")
+def test_readings_on_which_the_fit_fails_leave_a_session_with_the_average_house(ledger, leaky):
+    store = MemoryStore([Household(home="ann", meter="AT1", heat_pump=HeatPump(), learns_house=True)])
+    for midnight, day in leaky.items():
+        wild = replace(day, indoor_c=[1e308, -1e308] * 12) if midnight < at(-48) else day
+        store.put_readings(midnight, {"ann": wild}, source=Source.LIVE)
+    agent = started(ledger, store, 0)
+    assert day_problems([agent], range(at(24), at(48), HOUR_S), at_s=at(0))
+    assert agent.house == HouseFit(verdict=FitVerdict.IMPLAUSIBLE)
 
 
 def test_a_plan_warms_the_rooms_exactly_as_the_learned_model_predicts(ledger):
