@@ -91,6 +91,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     trades_from : its agent makes no trades for days before this one; its surplus is still shared
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
     learns_house : its plans use a model learned from its readings; left out of JSON if unset
+    agent_answers : its agent may answer neighbours' requests with offers; left out of JSON if unset
     own_agent : public key of its agent, hexadecimal, if that runs at home; the utility then knows no devices
     """
 
@@ -110,6 +111,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     leaves_by: date | UnsetType = UNSET
     trades_from: date | None = None
     agent_orders: bool = False
+    agent_answers: bool | UnsetType = UNSET
     consents: tuple[Consent, ...] = ON_JOINING
     own_agent: str = ""
     export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET

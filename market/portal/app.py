@@ -40,7 +40,7 @@ from market.portal.people.passwords import WrongPassword
 from market.portal.tariff_changes import follow_tariff
 from market.portal.today import page as today
 from market.portal.today import wording
-from market.portal.trading import book_page, desk_pages, orders, private_trades
+from market.portal.trading import book_page, desk_pages, orders, private_trades, requests
 from market.portal.trading import page as trading
 from market.town.folder import Town
 from wattloom.errors import WattloomError
@@ -49,6 +49,7 @@ PAGES: Final = (
     today.bp,
     trading.bp,
     orders.bp,
+    requests.bp,
     book_page.bp,
     private_trades.bp,
     desk_pages.bp,

@@ -96,6 +96,8 @@ class TradeSource(StrEnum):
     ORDERS = "orders"
     PREPAID = "prepaid"
     """The part of `ORDERS` that a home pays to its own utility, for the utility's energy and fees."""
+    REQUESTS = "requests"
+    """The part of `ORDERS` that comes from requests and their offers."""
 
 
 class Trades(Record, frozen=True, kw_only=True):

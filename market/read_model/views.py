@@ -123,6 +123,7 @@ _TOTALS: Final = _rows(tables.periods, start=tables.periods.c.slot_start_s).add_
 )
 _STANDING: Final = select(generations).order_by(generations.c.is_served.desc(), generations.c.height.desc())
 
+_BILLED_SOURCES: Final = TradeSource.SESSION, TradeSource.ORDERS, TradeSource.PREPAID
 _NO_TRADES: Final[Values] = {"energy_wh": (), "paid_nano": ()}
 
 
@@ -195,12 +196,14 @@ class Views:
         found = self._trades(party_id, slots)
         return TradesBySource(session=found[TradeSource.SESSION], orders=found[TradeSource.ORDERS])
 
+    def request_trades(self, party_id: str, slots: range) -> Trades:
+        """Return the part of a home's trades by orders that comes from requests and their offers."""
+        return self._trades(party_id, slots, [TradeSource.REQUESTS])[TradeSource.REQUESTS]
+
     def firm_trades(self, party_id: str, slots: range) -> metering.Trades:
         """Return all firm trades of a home in slots, as its bills count them."""
         found = self._trades(party_id, slots)
-        session, orders, prepaid = (
-            found[each] for each in (TradeSource.SESSION, TradeSource.ORDERS, TradeSource.PREPAID)
-        )
+        session, orders, prepaid = (found[each] for each in _BILLED_SOURCES)
         return metering.Trades(
             energy_wh=Int64Array(map(add, session.energy_wh, orders.energy_wh)),
             paid_nano=Int64Array(map(add, session.paid_nano, orders.paid_nano)),
@@ -208,7 +211,9 @@ class Views:
             prepaid_nano=Int64Array(prepaid.paid_nano),
         )
 
-    def _trades(self, party_id: str, slots: range) -> dict[TradeSource, Trades]:
+    def _trades(
+        self, party_id: str, slots: range, sources: Sequence[TradeSource] = _BILLED_SOURCES
+    ) -> dict[TradeSource, Trades]:
         days = days_of(slots)
         rows = {(row["source"], row["day"]): row for row in self._ask(_TRADES, party_id=party_id, days=days)}
 
@@ -219,7 +224,7 @@ class Views:
                 energy_wh=tuple(flows(energy, days, slots)), paid_nano=tuple(flows(paid, days, slots))
             )
 
-        return {source: trades(source) for source in TradeSource}
+        return {source: trades(source) for source in sources}
 
     def bills(self, party_id: str, from_s: int, until_s: int) -> list[BillRecord]:
         """Return a home's bills, each in its latest version, for periods that begin in a time range."""

@@ -272,6 +272,9 @@ def _requests_closed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
             asked, *offers = found
             market_id = event.read(RequestClosed).market_id
             _add_orders(writer, event, market_id, of_request(asked, offers))
+            for trade in of_request(asked, offers):
+                if writer.is_own(trade.party_id):
+                    writer.trades.add(TradeSource.REQUESTS, trade)
             if writer.rows.find(tables.markets, tables.markets.c.market_id == market_id):
                 _add_prepaid(writer, [prepaid_in_request(asked, offers)])
 

@@ -416,7 +416,9 @@ def _agreed_in(day: date) -> list[tuple[int | None, Fact]]:
     portal = the_portal()
     slots = portal.slots_of(day)
     trades = portal.views.trades(portal.town.party(own_household().home), slots)
-    ordered = {start_s for start_s, wh in zip(slots, trades.orders.energy_wh, strict=True) if wh}
+    by_request = portal.views.request_trades(portal.town.party(own_household().home), slots)
+    rows = zip(slots, trades.orders.energy_wh, by_request.energy_wh, strict=True)
+    ordered = {start_s for start_s, wh, requested_wh in rows if wh != requested_wh}
     sessions = portal.views.sessions(slots.start, slots.stop) if any(trades.session.energy_wh) else []
     books = portal.views.books(slots.start, slots.stop)
     return [

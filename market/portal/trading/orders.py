@@ -1,27 +1,23 @@
 """The Orders page, where people buy and sell energy by hand, signing with their agent's or their own key."""
 
-from decimal import Decimal
-from typing import Final
-
 import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
-from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.form_fields import KWH, read_number, read_price
-from market.portal.formats import cent_name, cent_price, clock
-from market.portal.home.custody import custody_of
+from market.portal.form_fields import read_price
+from market.portal.formats import cent_price, clock
 from market.portal.language import gettext
-from market.portal.ledger_refusals import refusal_in_words
 from market.portal.money.page import exact_energy
 from market.portal.signing import FormRefused
+from market.portal.trading import order_forms
 from market.portal.trading.books import (
+    SHOWN_S,
     OpenBooks,
     SuggestedPrice,
     Untraded,
@@ -31,28 +27,13 @@ from market.portal.trading.books import (
     open_slots,
     suggest,
 )
+from market.portal.trading.order_forms import Draft
 from market.portal.trading.placed import Placed
-from market.portal.trading.sharing import sharing_estimates
 from market.town.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 
 bp = Blueprint("orders", __name__)
-
-MOST_KWH: Final = 1_000
-MOST_PRICE: Final = 100_000
-CENT_NANO: Final = NANO // 100
-
-
-class Draft(msgspec.Struct, frozen=True, kw_only=True):
-    """An order that is not placed yet; `worst_nano` is the most that it can cost, in whole cents."""
-
-    slot_start_s: int
-    side: Side
-    energy_wh: int
-    price_nano_per_wh: int
-    worst_nano: int
-    sharing: SharingEstimate | None
 
 
 @bp.get("/market/orders", endpoint="show")
@@ -71,18 +52,10 @@ def place() -> ResponseReturnValue:
     draft = _read_draft(portal, household)
     terms = OrderTerms(side=draft.side, energy_wh=draft.energy_wh, price_nano_per_wh=draft.price_nano_per_wh)
     order = PlaceOrder(market_id=portal.town.settings.market_id, slot_start_s=draft.slot_start_s, terms=terms)
-    call, key = signing.ContractCall("auction:place_order", order), custody_of(portal, household.home).browser
+    call = signing.ContractCall("auction:place_order", order)
     if "confirmed" not in request.form:
-        price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}"  # a suggestion may move meanwhile
-        return render_template(
-            "order.html", draft=draft, typed_price=price, ticket=signing.ticket_for(call, key)
-        )
-    if key is not None and request.form.get("signature"):
-        transaction = signing.signed_by_browser(call, key)
-    else:
-        transaction = signing.signed_by_portal(call, portal.town.agent(household.home))
-    with signing.client_of() as client:
-        placed = client.send(transaction.raw, Order).result
+        return order_forms.ask_to_confirm("order.html", call, draft)
+    placed = order_forms.send_confirmed(call, Order)
     portal.accounts.orders.add(household.home, draft.slot_start_s, placed)
     return redirect(url_for("orders.show", done="placed"), code=303)
 
@@ -102,17 +75,13 @@ def withdraw() -> ResponseReturnValue:
         )
     except ValueError:
         abort(404)
-    call, custody = signing.ContractCall("auction:cancel_order", order), custody_of(portal, household.home)
-    if custody.hosted is not None:
-        signing.submit(call, portal.town.agent(household.home))
-    elif custody.browser is None:  # a revoked agent has left the order behind
-        signing.submit(call, portal.town.member(household.home))
-    elif "confirmed" in request.form:
-        signing.send(signing.signed_by_browser(call, custody.browser))
-    else:
-        title = gettext("Withdraw the order for %(time)s", time=clock(order.slot_start_s))
-        fields = {name: request.form[name] for name in ("slot", "order")}
-        return signing.ask_to_confirm(call, custody.browser, title, [], **fields)
+    if abs(order.slot_start_s - portal.now_s()) > SHOWN_S:  # the time may lie beyond any calendar
+        abort(404)
+    title = gettext("Withdraw the order for %(time)s", time=clock(order.slot_start_s))
+    if question := order_forms.withdraw(
+        signing.ContractCall("auction:cancel_order", order), title, ("slot", "order")
+    ):
+        return question
     portal.accounts.orders.mark_withdrawn(household.home, order.order_id)
     return redirect(url_for("orders.show", done="withdrawn"), code=303)
 
@@ -161,28 +130,9 @@ def untraded_sentence(side: Side, untraded: Untraded) -> str:
 @bp.errorhandler(FormRefused)
 def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
     """Say why an order was not placed or withdrawn."""
-    return _refuse(_reason(error.code) if isinstance(error, Refused) else signing.problem_of(error))
-
-
-def _reason(code: str) -> str:
-    """Say in words why the ledger refuses an order."""
-    if code == "CLIENT_REVOKED" and not own_household().is_hosted:
-        return gettext(
-            "Your agent runs at home, so the portal has no key that trades. To place orders, keep your "
-            "home's key in this browser, under Home, Keys."
-        )
-    reasons = {
-        "BOOK_CLOSED": gettext("This time takes no more orders. Choose a later one."),
-        "PRICE_OUT_OF_BOUNDS": gettext("Choose a price between what your utility pays and what it asks."),
-        "OTHER_SIDE": gettext("Your home has orders the other way round at this time. Withdraw them first."),
-        "BEYOND_CAPACITY": gettext("This is more than your connection carries, or your agent may trade."),
-        "INSUFFICIENT_FUNDS": gettext("Your account does not cover this order."),
-        "BEYOND_MANDATE": gettext("This price is beyond your agent's limits. Change them under Home, Keys."),
-        "CLIENT_REVOKED": gettext("Your agent's key is revoked. Let it trade again under Home, Keys."),
-        "NO_TARIFF": gettext("The market is not open on this day. Try again tomorrow."),
-        "NOT_FOUND": gettext("This order is not there any more."),
-    }
-    return reasons.get(code) or refusal_in_words(code)
+    return _refuse(
+        order_forms.reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
+    )
 
 
 def _refuse(problem: str) -> ResponseReturnValue:
@@ -193,41 +143,17 @@ def _refuse(problem: str) -> ResponseReturnValue:
 def _read_draft(portal: Portal, household: Household) -> Draft:
     """Parse and validate the form's order; raise `FormRefused` if the ledger would refuse it."""
     slot, side = request.form.get("slot", ""), request.form.get("side", "")
-    energy, price = read_number("energy_kwh", KWH), read_price("price")
-    settings = portal.town.settings
+    settings, price = portal.town.settings, read_price("price")
     with signing.client_of(portal.town.member("auditor")) as client:
         starts = open_slots(portal, household, ledger_now_s(portal, client))
         if side not in list(Side) or slot not in map(str, starts):
-            raise FormRefused(_reason("BOOK_CLOSED"))
+            raise FormRefused(order_forms.reason("BOOK_CLOSED"))
         if find_misfit(client, settings, int(slot)):
-            raise FormRefused(_reason("NO_TARIFF"))
-        sharing = sharing_estimates(portal, [int(slot)]).get(int(slot))
+            raise FormRefused(order_forms.reason("NO_TARIFF"))
         if "suggested" in request.form:
+            sharing = order_forms.sharing_in(portal, int(slot))
             price = _suggested_price(suggest(portal, client, int(slot), sharing), Side(side))
-    if energy is None or not 1 / WH_PER_KWH <= energy <= MOST_KWH:
-        raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
-    if price is None or abs(price) > MOST_PRICE:
-        raise FormRefused(gettext("Give the price of a kWh in %(cents)s, such as 20.", cents=cent_name()))
-    if energy > household.connection_kw * settings.slot_s / 3600:
-        raise FormRefused(_reason("BEYOND_CAPACITY"))
-    if portal.local(int(slot)).date() in portal.town.spot_prices.waiting_days():
-        raise FormRefused(
-            gettext("This day's prices are not known yet. They come at about 13:00 the day before.")
-        )
-    wh, nano_per_wh = round(energy * WH_PER_KWH), round(price * NANO / WH_PER_KWH)
-    prices = portal.tariff.prices([int(slot)])
-    lowest, highest = int(prices.feed_in[0]), int(prices.utility[0])
-    _check_price(nano_per_wh, lowest, highest)
-    # At worst the energy is bought and not used, or sold and not there.
-    worst = nano_per_wh - min(lowest, 0) if side == Side.BUY else max(highest, 0) - nano_per_wh
-    return Draft(
-        slot_start_s=int(slot),
-        side=Side(side),
-        energy_wh=wh,
-        price_nano_per_wh=nano_per_wh,
-        worst_nano=-(-wh * worst // CENT_NANO) * CENT_NANO,
-        sharing=sharing,
-    )
+    return order_forms.read_draft(portal, household, int(slot), Side(side), price)
 
 
 def _suggested_price(found: SuggestedPrice | None, side: Side) -> float:
@@ -235,19 +161,3 @@ def _suggested_price(found: SuggestedPrice | None, side: Side) -> float:
     if found is None:
         raise FormRefused(gettext("There is no suggested price for this time. Give your own."))
     return (found.buy_nano_per_wh if side is Side.BUY else found.sell_nano_per_wh) * WH_PER_KWH / NANO
-
-
-def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:
-    if lowest > highest:
-        raise FormRefused(gettext("At this time your utility pays more than it asks, so no order can gain."))
-    if lowest <= nano_per_wh <= highest:
-        return
-    problem = gettext(
-        "Choose a price between %(lowest)s and %(highest)s.",
-        lowest=cent_price(lowest),
-        highest=cent_price(highest),
-    )
-    in_other_unit = nano_per_wh * 100 if "price_ct" in request.form else nano_per_wh // 100
-    if lowest <= in_other_unit <= highest:
-        problem += " " + gettext("Did you mean %(price)s?", price=cent_price(in_other_unit))
-    raise FormRefused(problem)

@@ -1,5 +1,6 @@
-"""Each slot: hosted agents plan again, and place orders if their homes have chosen that."""
+"""Each slot: hosted agents plan again, and place orders and offers if their homes have chosen that."""
 
+from market.service.duties.answers import answer_requests
 from market.service.duties.grid_services import keep_baselines
 from market.service.duties.joint_session import pause_live_balance
 from market.service.duties.orders import place_orders
@@ -19,6 +20,7 @@ async def live_slot(market: Market, event: Event) -> DutyResult:
         for each in agents
         if each.plan is not None and each.plan.from_s == event.at_s
     }
-    if not (market.settings.trading.market and any(wanted_wh.values())):
-        return DutyResult()
-    return await place_orders(market, event.at_s + market.settings.slot_s, wanted_wh, due_s=event.at_s)
+    ordered = DutyResult()
+    if market.settings.trading.market and any(wanted_wh.values()):
+        ordered = await place_orders(market, event.at_s + market.settings.slot_s, wanted_wh, due_s=event.at_s)
+    return DutyResult.join([ordered, await answer_requests(market, event.at_s)])

@@ -80,6 +80,7 @@ TABLE = {
         GET /market/private[.json]
         GET /market/private/new[.json]
         GET /market/private/trades/<trade_id>[.json]
+        GET /market/requests[.json]
         GET /money[.json]
         GET /money/account[.json]
         GET /money/day/<day>[.json]
@@ -135,6 +136,10 @@ TABLE = {
         POST /market/private/purse
         POST /market/private/take-out
         POST /market/private/trades/<trade_id>
+        POST /market/requests
+        POST /market/requests/agent
+        POST /market/requests/offer
+        POST /market/requests/withdraw
         POST /money/shared/prices
         POST /today/car
     """,

@@ -16,6 +16,7 @@ PAGES = [
     "/market/community",
     "/market/orders",
     "/market/private",
+    "/market/requests",
     "/money",
     "/money/savings",
     "/money/account",

@@ -1,0 +1,45 @@
+"""Estimate the surplus that a home can still sell in the next slots."""
+
+from collections.abc import Sequence
+
+from market.agents.forecast.history import expected_of
+from market.agents.private.trade import DeskTrade, most_sold_w
+from market.agents.store import Store
+from market.households.household import Household
+from market.local_time import SlotCalendar
+from market.units import WH_PER_KWH
+
+
+def unsold_surplus_wh(
+    home: Household,
+    store: Store,
+    calendar: SlotCalendar,
+    slots: range,
+    *,
+    trades: Sequence[DeskTrade],
+    now_s: int,
+) -> dict[int, int]:
+    """Return the expected export by slot start, less the sales among the home's private `trades`."""
+    still_open, surplus_wh = [each for each in trades if not each.is_closed], {}
+    for start_s, net_wh in _expected_net_wh(home, store, calendar, slots, now_s).items():
+        sold_wh = most_sold_w(still_open, range(start_s, start_s + slots.step)) * slots.step / 3_600
+        surplus_wh[start_s] = max(round(-net_wh - sold_wh), 0)
+    return surplus_wh
+
+
+def _expected_net_wh(
+    home: Household, store: Store, calendar: SlotCalendar, slots: range, now_s: int
+) -> dict[int, float]:
+    """Return the expected import minus export by slot start, leaving out slots without a forecast.
+
+    The agent's plan counts where it reaches. Elsewhere the forecast of load and generation counts, unless it
+    lacks the devices that the agent steers: a battery may take all of the sun.
+    """
+    net_wh = dict[int, float]()
+    forecast = expected_of(calendar, store, [home], calendar.day(now_s))
+    if forecast.profile is not None and (not home.is_flexible or home.home in forecast.silent):
+        load_kwh, sun_kwh = forecast.profile.at(slots)
+        net_wh.update(zip(slots, (WH_PER_KWH * (load_kwh[0] - sun_kwh[0])).tolist(), strict=True))
+    if (plan := store.plans(home.home).get(home.home)) is not None:
+        net_wh.update((plan.from_s + place * slots.step, wh) for place, wh in enumerate(plan.net_wh))
+    return {start_s: net_wh[start_s] for start_s in slots if start_s in net_wh}

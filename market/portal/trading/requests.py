@@ -1,0 +1,187 @@
+"""The page of requests, where a family asks its neighbours for energy, and answers their requests."""
+
+from datetime import date
+from typing import TypeVar
+
+import msgspec
+from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from chaincode.api import Record
+from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef
+from chaincode.auction.records import Offer, Request, RequestStatus, Side
+from market.agents.private.surplus import unsold_surplus_wh
+from market.portal import signing
+from market.portal.answers import PageResponse, show
+from market.portal.context import own_household, the_portal
+from market.portal.form_fields import read_price
+from market.portal.formats import cent_price
+from market.portal.language import gettext
+from market.portal.money.page import exact_energy
+from market.portal.signing import FormRefused
+from market.portal.trading import order_forms
+from market.portal.trading.books import ledger_now_s, open_slots
+from market.portal.trading.request_board import RequestBoard, offers_s, request_board
+from market.service.private_trading import desk_of
+from market.town.order_books import find_misfit
+from market.units import NANO, WH_PER_KWH
+from network.client import ClientError, Refused
+
+bp = Blueprint("requests", __name__)
+
+RecordT = TypeVar("RecordT", bound=Record)
+
+
+@bp.get("/market/requests", endpoint="show")
+@bp.get("/market/requests.json", endpoint="as_json")
+def board() -> PageResponse[RequestBoard]:
+    """Show the home's requests with their offers and results, and its neighbours' open requests."""
+    household = own_household()
+    return show("requests.html", request_board(the_portal(), household), household=household)
+
+
+@bp.post("/market/requests")
+def publish() -> ResponseReturnValue:
+    """Show what a request can cost, and publish it once the user confirms."""
+    portal, household = the_portal(), own_household()
+    settings, start_s = portal.town.settings, request.form.get("slot", 0, type=int)
+    with signing.client_of(portal.town.member("auditor")) as client:
+        if start_s not in open_slots(portal, household, ledger_now_s(portal, client) + offers_s(portal)):
+            raise FormRefused(_reason("TOO_LATE_TO_BID"))
+        if find_misfit(client, settings, start_s):
+            raise FormRefused(_reason("NO_TARIFF"))
+    sharing, price = order_forms.sharing_in(portal, start_s), read_price("price")
+    if "suggested" in request.form and sharing is not None:
+        price = sharing.buy_nano_per_wh * WH_PER_KWH / NANO
+    draft = order_forms.read_draft(portal, household, start_s, Side.BUY, price)
+    prices = portal.tariff.prices([start_s])
+    if draft.price_nano_per_wh < (lowest := int(prices.feed_in[0] + prices.neighbours[0])):
+        raise FormRefused(
+            gettext(
+                "No neighbour may offer at this price. With the grid fee, the lowest is %(price)s.",
+                price=cent_price(lowest),
+            )
+        )
+    need = RequestEnergy(
+        market_id=settings.market_id,
+        start_s=start_s,
+        duration_s=settings.slot_s,
+        need_wh=draft.energy_wh,
+        offers_s=offers_s(portal),
+        max_price_nano_per_wh=draft.price_nano_per_wh,
+    )
+    call = signing.ContractCall("auction:request_energy", need)
+    if "confirmed" not in request.form:
+        period, grid = portal.views.period(settings.calendar.place(start_s)[0]), int(prices.utility[0])
+        return order_forms.ask_to_confirm(
+            "request.html",
+            call,
+            draft,
+            need=need,
+            grid_nano_per_wh=grid,
+            buys_rest=settings.market_id == settings.organisation and grid >= 0,
+            is_billed_by_meter=period is not None and bool(period.by_meter),
+        )
+    order_forms.send_confirmed(call, Request)
+    return redirect(url_for("requests.show", done="published"), code=303)
+
+
+@bp.post("/market/requests/offer")
+def offer() -> ResponseReturnValue:
+    """Show what an offer for a neighbour's request can cost, and place it once the user confirms."""
+    portal, household = the_portal(), own_household()
+    ref, settings = _read_reference(RequestRef), portal.town.settings
+    with signing.client_of(portal.town.member("auditor")) as client:
+        asked, now_s = client.evaluate("auction:read_request", ref, Request), ledger_now_s(portal, client)
+    if asked.party_id == portal.town.party(household.home):
+        raise FormRefused(_reason("OWN_REQUEST"))
+    if asked.status is not RequestStatus.BIDDING or asked.until_s < now_s:
+        raise FormRefused(_reason("BIDDING_CLOSED"))
+    if not household.takes_part(settings.calendar.day(asked.start_s)):
+        raise FormRefused(gettext("Your home does not take part on that day."))
+    draft = order_forms.read_draft(portal, household, asked.slot_start_s, Side.SELL, read_price("price"))
+    if draft.price_nano_per_wh > (highest := asked.max_price_nano_per_wh - asked.fee_nano_per_wh):
+        raise FormRefused(gettext("Your neighbour pays at most %(price)s.", price=cent_price(highest)))
+    if draft.energy_wh > asked.need_wh:
+        raise FormRefused(
+            gettext("Your neighbour needs only %(energy)s.", energy=exact_energy(asked.need_wh))
+        )
+    terms = PlaceOffer(
+        **msgspec.structs.asdict(ref), energy_wh=draft.energy_wh, price_nano_per_wh=draft.price_nano_per_wh
+    )
+    call = signing.ContractCall("auction:place_offer", terms)
+    if "confirmed" not in request.form:
+        slot = range(asked.slot_start_s, asked.slot_start_s + settings.slot_s, settings.slot_s)
+        trades = desk_of(portal.town, household.home).trades()
+        surplus = unsold_surplus_wh(
+            household, portal.records, settings.calendar, slot, trades=trades, now_s=now_s
+        )
+        return order_forms.ask_to_confirm(
+            "request_offer.html", call, draft, surplus_wh=surplus.get(slot.start)
+        )
+    order_forms.send_confirmed(call, Offer)
+    return redirect(url_for("requests.show", done="offered"), code=303)
+
+
+@bp.post("/market/requests/withdraw")
+def withdraw() -> ResponseReturnValue:
+    """Withdraw one of the home's offers."""
+    ref = _read_reference(OfferRef, offer_id=request.form.get("offer", ""))
+    title = gettext("Withdraw your offer")
+    call = signing.ContractCall("auction:withdraw_offer", ref)
+    question = order_forms.withdraw(call, title, ("slot", "request", "offer"))
+    return question or redirect(url_for("requests.show", done="withdrawn"), code=303)
+
+
+@bp.post("/market/requests/agent")
+def choose_answers() -> ResponseReturnValue:
+    """Let the agent answer requests if the box is ticked, and else none."""
+    answers = "agent_answers" in request.form or msgspec.UNSET
+    the_portal().records.change_household(own_household().home, agent_answers=answers)
+    return redirect(url_for("requests.show", done="saved"), code=303)
+
+
+@bp.app_template_global()
+def has_traded_by_request(day: date) -> bool:
+    """Tell whether a request or an offer for one has traded energy for the home on a day."""
+    portal = the_portal()
+    return any(
+        portal.views.request_trades(portal.town.party(own_household().home), portal.slots_of(day)).energy_wh
+    )
+
+
+@bp.errorhandler(ClientError)
+@bp.errorhandler(FormRefused)
+def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
+    """Say why a request or an offer was not made."""
+    problem = _reason(error.code) if isinstance(error, Refused) else signing.problem_of(error)
+    household = own_household()
+    figures = request_board(the_portal(), household)
+    return render_template("requests.html", figures=figures, household=household, problem=problem), 422
+
+
+def _reason(code: str) -> str:
+    """Say in words why the ledger refuses a request or an offer."""
+    closed = gettext("This request takes no more offers.")
+    reasons = {
+        "TOO_LATE_TO_BID": gettext("This time is too near for neighbours to answer. Choose a later one."),
+        "OWN_REQUEST": gettext("This is your own request."),
+        "BIDDING_CLOSED": closed,
+        "SLOT_DROPPED": closed,
+        "NOT_FOUND": gettext("This request or offer is not there any more."),
+        "INSUFFICIENT_FUNDS": gettext("Your account does not cover this."),
+    }
+    return reasons.get(code) or order_forms.reason(code)
+
+
+def _read_reference(kind: type[RecordT], **more: str) -> RecordT:
+    """Read the form's reference to a request or an offer; one that is malformed gives a 404."""
+    fields = {
+        "market_id": the_portal().town.settings.market_id,
+        "slot_start_s": request.form.get("slot", type=int),
+        "request_id": request.form.get("request", ""),
+    }
+    try:
+        return msgspec.convert(fields | more, kind)
+    except msgspec.ValidationError:
+        abort(404)

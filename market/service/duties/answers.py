@@ -1,0 +1,162 @@
+"""Let hosted agents answer their neighbours' requests for energy, if their families have turned that on.
+
+An agent answers in the last slot before a request closes, when its forecast is best. It offers only surplus
+that it expects and has not promised elsewhere, at a price above what sharing would probably pay.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import Sequence
+from datetime import date
+from hashlib import sha256
+from itertools import count
+from typing import Final
+
+from chaincode.auction.messages import ExposureRef, PageOfOffers, PageOfSlot, PlaceOffer, RequestSummary
+from chaincode.auction.records import Exposure, Offer, RequestStatus
+from chaincode.metering.records import Sums, SumsRef
+from chaincode.registry.records import AgentIds, Mandates
+from identity.errors import KeyFileError
+from market.agents.forecast.community import GONE
+from market.agents.forecast.sharing_prices import (
+    STEP_NANO_PER_WH,
+    SharingEstimate,
+    compared_days,
+    estimate_sharing,
+)
+from market.agents.private.surplus import unsold_surplus_wh
+from market.households.household import Household
+from market.service.duties.orders import ORDER_WITHIN_S, SMALLEST_ORDER_WH
+from market.service.market import Market
+from market.service.private_trading import desk_of
+from market.town.agenda import DutyResult
+from market.town.key_faults import UNREADABLE_KEY
+from network.client import Refused, list_all_async
+
+AHEAD_SLOTS: Final = 10
+"""Agents look at the requests of so many slots beyond the gate closure, which covers the portal's choices."""
+
+
+def asking_price(asked: RequestSummary, sharing: SharingEstimate) -> int | None:
+    """Return the price halfway between sharing and a request's limit; None unless it beats sharing."""
+    lowest = max(sharing.sell_nano_per_wh, asked.lowest_nano_per_wh)
+    gain = (asked.highest_nano_per_wh - lowest) // 2 // STEP_NANO_PER_WH * STEP_NANO_PER_WH
+    return lowest + gain if gain > 0 else None
+
+
+async def answer_requests(market: Market, at_s: int) -> DutyResult:
+    """Answer the requests that close in the slot from `at_s`; the note names the offers that failed."""
+    homes = [each for each in market.homes if each.is_hosted and each.agent_answers]
+    if not homes:
+        return DutyResult()
+    settings = market.settings
+    end_s = at_s + (AHEAD_SLOTS + 1) * settings.slot_s + 60 * settings.trading.gate_closure_minutes
+    answers = _Answers(market, range(at_s + settings.slot_s, end_s, settings.slot_s))
+    # The margin leaves the next slot's duty no request that closes before its offers could arrive.
+    closing = range(int(market.clock.seconds()), at_s + settings.slot_s + ORDER_WITHIN_S)
+    for start_s in answers.slots:
+        page = PageOfSlot(market_id=settings.market_id, slot_start_s=start_s)
+        async for asked in list_all_async(market.utility, "auction:list_requests", page, RequestSummary):
+            if asked.status is RequestStatus.BIDDING and asked.until_s in closing:
+                await answers.answer(asked, homes)
+    failures = sorted(answers.failures.items())
+    return DutyResult("; ".join(f"{number} offers not made: {reason}" for reason, number in failures))
+
+
+class _Answers:
+    """Makes the offers of one slot's duty, and computes each home's surplus and each day's prices once."""
+
+    def __init__(self, market: Market, slots: range) -> None:
+        self.slots, self.failures = slots, Counter[str]()
+        self._market = market
+        self._sharing: dict[date, dict[int, SharingEstimate]] = {}
+        self._surplus_wh: dict[str, dict[int, int]] = {}
+
+    async def answer(self, asked: RequestSummary, homes: Sequence[Household]) -> None:
+        """Let one home after another offer, until the need is covered; each request has another order."""
+        market, day = self._market, self._market.day(asked.slot_start_s)
+        if day not in self._sharing:
+            self._sharing[day] = await _read_estimates(market, day)
+        sharing = self._sharing[day].get(asked.slot_start_s)
+        is_in_one_slot = asked.start_s + asked.duration_s <= asked.slot_start_s + self.slots.step
+        if sharing is None or not is_in_one_slot or (price := asking_price(asked, sharing)) is None:
+            return
+        page = PageOfOffers(market_id=asked.market_id, request_id=asked.request_id)
+        auditor = market.member("auditor")  # a utility may not list the offers in another utility's market
+        offers = [each async for each in list_all_async(auditor, "auction:list_offers", page, Offer)]
+        wanted_wh = asked.need_wh - sum(each.energy_wh for each in offers if each.price_nano_per_wh <= price)
+        have_offered = {each.party_id for each in offers}
+        # An agent that places orders sells its surplus there, one slot before delivery.
+        is_late = asked.until_s >= asked.slot_start_s - self.slots.step
+        for home in sorted(
+            homes, key=lambda each: sha256(f"{asked.request_id}/{each.home}".encode()).digest()
+        ):
+            if wanted_wh < SMALLEST_ORDER_WH:
+                return
+            is_taken = market.town.party(home.home) in have_offered or (is_late and home.agent_orders)
+            if home.trades_on(day) and not is_taken:
+                try:
+                    wanted_wh -= await self._offer(home, asked, wanted_wh, price)
+                except Refused as refusal:
+                    self.failures[refusal.code] += 1
+                except KeyFileError:
+                    self.failures[UNREADABLE_KEY] += 1
+
+    async def _offer(self, home: Household, asked: RequestSummary, wanted_wh: int, price: int) -> int:
+        """Place a home's offer within its surplus and its agent's mandate; return the energy offered."""
+        market = self._market
+        if home.home not in self._surplus_wh:
+            self._surplus_wh[home.home] = await asyncio.to_thread(self._expected_surplus_wh, home)
+        surplus_wh = home.boldness.share * self._surplus_wh[home.home].get(asked.slot_start_s, 0)
+        if surplus_wh < SMALLEST_ORDER_WH:
+            return 0
+        key = AgentIds(client_ids=[market.agent_key(home.home).client_id])
+        [mandate] = (await market.utility.evaluate("registry:read_mandates", key, Mandates)).mandates
+        own = ExposureRef(
+            market_id=asked.market_id, slot_start_s=asked.slot_start_s, party_id=market.town.party(home.home)
+        )
+        promised = await market.member("auditor").evaluate("auction:read_exposure", own, Exposure)
+        if mandate is None or mandate.lowest_nano_per_wh > asked.highest_nano_per_wh or promised.buying_wh:
+            return 0
+        # A plan may already allow for the sales that are firm. Counting them twice errs on the safe side.
+        left_wh = min(surplus_wh, mandate.limit_wh * self.slots.step / 3_600) - promised.selling_wh
+        energy_wh = min(int(left_wh * asked.duration_s / self.slots.step), wanted_wh)
+        if energy_wh < SMALLEST_ORDER_WH:
+            return 0
+        offer = PlaceOffer(
+            market_id=asked.market_id,
+            slot_start_s=asked.slot_start_s,
+            request_id=asked.request_id,
+            energy_wh=energy_wh,
+            price_nano_per_wh=max(price, mandate.lowest_nano_per_wh),
+        )
+        await market.agent(home.home).submit("auction:place_offer", offer)
+        return energy_wh if offer.price_nano_per_wh == price else 0  # a neighbour may still offer for less
+
+    def _expected_surplus_wh(self, home: Household) -> dict[int, int]:
+        market = self._market
+        trades, now_s = desk_of(market.town, home.home).trades(), int(market.clock.seconds())
+        calendar = market.settings.calendar
+        return unsold_surplus_wh(home, market.records, calendar, self.slots, trades=trades, now_s=now_s)
+
+
+async def _read_estimates(market: Market, day: date) -> dict[int, SharingEstimate]:
+    """Return the same estimates as the portal shows, from the ledger; none for a day that is not open."""
+    if (period := await market.period(day)) is None:
+        return {}
+    days = compared_days(market.day(int(market.clock.seconds())))
+    earlier = [sums for each in days if (sums := await _latest_sums(market, each)) is not None]
+    return estimate_sharing(period, earlier, market.settings.calendar)
+
+
+async def _latest_sums(market: Market, day: date) -> Sums | None:
+    latest, start_s = None, market.slots_of(day).start
+    for version in count(1):
+        ref = SumsRef(organisation=market.settings.organisation, slot_start_s=start_s, version=version)
+        try:
+            latest = await market.utility.evaluate("metering:read_sums", ref, Sums)
+        except Refused as refusal:
+            if refusal.code not in GONE:
+                raise
+            break
+    return latest

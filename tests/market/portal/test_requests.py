@@ -1,0 +1,196 @@
+"""Families trade by requests and offers; their bills and invoices match amounts worked out by hand."""
+
+import re
+from datetime import date
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+
+from market.households.household import Boldness
+from tests.market.portal.browsers import PHONE, running_chromium, running_portal
+from tests.market.portal.conftest import PASSWORD, hidden_fields
+from tests.market.portal.key_forms import KNOWN, confirm, revoke, take_over
+from tests.market.portal.request_street import DAY, NAMES, NOON_S, request_street
+from tests.market.service.duties.invoiced_month import invoices_of
+
+CENT_NANO, CENT_NANO_PER_WH = 10**7, 10**4
+
+
+@pytest.fixture
+def street(tmp_path):
+    with request_street(tmp_path / "town") as street:
+        yield street
+
+
+def board(browser):
+    return browser.get("/market/requests.json").json
+
+
+def ask(browser, kwh, cents, slot=NOON_S, **how):
+    """Publish a request, and return the fields by which an offer refers to it."""
+    form = {"slot": slot, "energy_kwh": kwh, "price_ct": cents}
+    assert confirm(browser, "/market/requests", form, **how).status_code == 303
+    return {"slot": slot, "request": max(each["request"]["request_id"] for each in board(browser)["own"])}
+
+
+def offer(browser, asked, kwh, cents, **how):
+    return confirm(browser, "/market/requests/offer", asked | {"energy_kwh": kwh, "price_ct": cents}, **how)
+
+
+def offers_by_request(browser):
+    """Return (Wh, cents, Wh taken) of the offers for each own request, the first request first."""
+    return [
+        [
+            (it["energy_wh"], it["price_nano_per_wh"] / CENT_NANO_PER_WH, it["accepted_wh"])
+            for it in each["offers"]
+        ]
+        for each in reversed(board(browser)["own"])
+    ]
+
+
+def problem(answer):
+    assert answer.status_code == 422
+    return re.search(r'role="alert">(.*?)</p>', answer.text)[1]
+
+
+def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the_meter(street):
+    ann, bob, cid = map(street.browser, NAMES)
+    bob.post("/market/requests/agent", data={"agent_answers": "1"})
+    confirm(bob, "/home/keys/limits", {"limit_kwh": "2", "highest": "0.30", "lowest": "0.05"}, **KNOWN)
+    street.go_on_until(9)
+    asked = ask(ann, "4", "18")
+    assert offer(cid, asked, "1", "9").status_code == 303
+    assert "ann" not in cid.get("/market/requests.json").text
+    street.go_on_until(11)
+    # Halfway between the 6 ct of sharing and the limit of 18 ct less the fee, and no more than the mandate.
+    assert offers_by_request(ann) == [[(1_000, 9, 1_000), (2_000, 10, 2_000)]]
+    [own] = board(ann)["own"]
+    assert own["request"]["amount_nano"] == (1 * (9 + 4) + 2 * (10 + 4) + 1 * 20) * CENT_NANO
+
+    street.bill(DAY, ann=3.5, bob=-2, cid=-1)  # Ann uses only half of the kWh that she has paid the grid for
+    by_hand_cents = {"ann": 1 * (9 + 4) + 2 * (10 + 4) + 0.5 * 20, "bob": -2 * 10, "cid": -1 * 9}
+    for name, browser in zip(NAMES, (ann, bob, cid), strict=True):
+        assert browser.get(f"/money/day/{DAY}.json").json["total_nano"] == by_hand_cents[name] * CENT_NANO
+        assert "The amount is right." in browser.get(f"/money/day/{DAY}/check").text
+    page = bob.get(f"/money/day/{DAY}").text
+    assert "€0.08 better for you than your tariff alone" in page
+    assert 'id="agreed">This bill includes what was paid in advance for requests' in page
+    assert 'Taken in full</b></span><b class="good">you get €0.20' in bob.get("/market/requests").text
+
+    _, issued = street.wait(invoices_of(street.market, date(2024, 7, 5)))
+    totals = {each.home: each.invoice.total_cents for each in issued}
+    assert totals == {"ann": round(51 * 1.2), "bob": -20 - 4 * 6, "cid": -9}
+    assert "The amount is right." in ann.get(f"/money/month/{DAY:%Y-%m}/check").text
+
+
+def test_an_agent_offers_only_if_allowed_and_only_expected_surplus_above_the_price_of_sharing(street):
+    ann, bob, cid = map(street.browser, NAMES)
+    cid.post("/market/requests/agent", data={"agent_answers": "1"})  # has no surplus
+    ask(ann, "1", "18")
+    street.go_on_until(10)
+    assert offers_by_request(ann) == [[]]
+
+    bob.post("/market/requests/agent", data={"agent_answers": "1"})
+    street.portal.records.change_household("bob", boldness=Boldness.CAREFUL)  # counts on 2 of his 4 kWh
+    confirm(bob, "/home/keys/limits", {"limit_kwh": "9", "highest": "0.30", "lowest": "0.085"}, **KNOWN)
+    for kwh, cents in (("1", "10"), ("1", "12"), ("0.5", "14"), ("3", "20"), ("1", "20")):
+        ask(ann, kwh, cents)
+    ask(ann, "1", "20", slot=NOON_S + 3_600)
+    street.go_on_until(12)
+    no_better_than_sharing, below_mandate, at_mandate, rest, sold_out, no_surplus = offers_by_request(ann)[1:]
+    assert (at_mandate, rest) == ([(500, 8.5, 500)], [(1_500, 11, 1_500)])
+    assert no_better_than_sharing == below_mandate == sold_out == no_surplus == []
+    bob.post("/market/requests/agent")
+    assert "agent_answers" not in bob.get("/home.json").json["household"]
+
+
+def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street):
+    ann, bob, cid = map(street.browser, NAMES)
+    form = {"slot": NOON_S, "energy_kwh": "2", "price_ct": "18"}
+    for wrong, sentence in (
+        ({"slot": NOON_S - 3 * 3_600}, "too near"),
+        ({"slot": "noon"}, "too near"),
+        ({"energy_kwh": "0"}, "Give the energy"),
+        ({"energy_kwh": "900"}, "more than your connection carries"),
+        ({"price_ct": "21"}, "Choose a price between"),
+        ({"price_ct": "9"}, "the lowest is 10 ct/kWh"),
+    ):
+        assert sentence in problem(ann.post("/market/requests", data=form | wrong))
+    shown = ann.post("/market/requests", data=form)
+    assert "You buy the rest firmly from your utility at 20 ct/kWh." in shown.text
+    assert "pseudonym, ann." in shown.text
+    assert "is 6.75 ct/kWh worse for you" in shown.text, "with so much sun, sharing would cost 11.25 ct"
+    for _ in range(2):
+        assert ann.post("/market/requests", data=hidden_fields(shown)).status_code == 303
+    [own] = board(ann)["own"]
+    asked = {"slot": NOON_S, "request": own["request"]["request_id"]}
+
+    for browser, wrong, sentence in (
+        (ann, {}, "your own request"),
+        (bob, {"price_ct": "15"}, "pays at most 14 ct/kWh"),
+        (bob, {"energy_kwh": "3"}, "needs only 2.00 kWh"),
+        (bob, {"request": "0000000001.000000"}, "not there any more"),
+    ):
+        terms = asked | {"energy_kwh": "1", "price_ct": "9"} | wrong
+        assert sentence in problem(browser.post("/market/requests/offer", data=terms))
+    assert bob.post("/market/requests/offer", data={"slot": 10**30, "request": "x"}).status_code == 404
+    without_surplus = cid.post("/market/requests/offer", data=asked | {"energy_kwh": "1", "price_ct": "9"})
+    assert 'class="problem">You expect to have 0.00 kWh to spare' in without_surplus.text
+
+    key = take_over(bob)
+    revoke(bob, key=key)  # from here on, only his browser can sign
+    for kwh, cents in (("1", "13"), ("1.5", "11"), ("1", "8"), ("2", "7")):
+        assert offer(bob, asked, kwh, cents, key=key).status_code == 303
+    mistaken = asked | {"offer": board(bob)["neighbours"][0]["offers"][0]["offer_id"]}
+    assert cid.post("/market/requests/withdraw", data=mistaken).status_code == 422
+    assert confirm(bob, "/market/requests/withdraw", mistaken, key=key).status_code == 303
+    street.go_on_until(10)
+    assert offers_by_request(ann) == [[(1_000, 8, 1_000), (1_500, 11, 1_000), (1_000, 13, 0)]]
+    assert "takes no more offers" in problem(cid.post("/market/requests/offer", data=asked))
+    assert board(cid)["neighbours"] == []
+
+
+@pytest.mark.long
+def test_a_trade_by_request_is_made_in_a_browser_and_followed_to_the_bill(street):
+    with running_chromium() as chromium, running_portal(street.portal, lambda: 0) as address:
+
+        def signed_in(name):
+            page = chromium.new_page(**PHONE, base_url=address)
+            page.set_default_timeout(60_000)
+            page.goto("/market")
+            page.get_by_label("Name").fill(name)
+            page.get_by_label("Password").fill(PASSWORD)
+            page.get_by_role("button", name="Sign in", exact=True).click()
+            page.get_by_role("link", name="Request energy").click()
+            return page
+
+        ann = signed_in("ann")
+        ann.locator("select[name=slot]").select_option(str(NOON_S))
+        ann.get_by_label("Energy, kWh").fill("3")
+        ann.get_by_role("button", name="Take the suggested price").click()
+        ann.get_by_role("button", name="Publish the request").click()
+        ann.get_by_text("No offers so far").wait_for()
+
+        bob = signed_in("bob")
+        bob.locator("#open").get_by_label("Energy, kWh").fill("2")
+        bob.get_by_role("button", name="Make an offer").click()
+        bob.get_by_text("sharing would probably pay you 6 ct/kWh").wait_for()
+        bob.get_by_role("button", name="Place the offer").click()
+        bob.get_by_role("button", name="Withdraw").wait_for()
+
+        street.go_on_until(10)
+        ann.goto("/market/requests")
+        result = ann.locator(".own-request").inner_text()
+        assert re.search(r"2.00 kWh at 6.62 ct/kWh\s+Taken in full", result)
+        assert "1.00 kWh from your utility" in result
+        for page in (ann, bob):
+            found = Axe().run(page)
+            assert found.violations_count == 0, found.generate_report()
+            assert page.evaluate("document.documentElement.scrollWidth") == 390
+
+        street.bill(DAY, ann=3, bob=-2)
+        ann.goto(f"/money/day/{DAY}")
+        line = ann.locator("#lines li", has_text="from neighbours, agreed before").inner_text()
+        assert ("2.00 kWh" in line, "€0.21" in line) == (True, True)  # at 6.62 ct and the fee of 4 ct
+        ann.get_by_role("link", name="Check this bill").click()
+        ann.get_by_text("The amount is right.").wait_for()
