@@ -1,11 +1,13 @@
 """The clerk of a demo, who enters made-up customers and books a payment with the office's own functions."""
 
+import io
 from collections.abc import Sequence
 from datetime import date, timedelta
 from decimal import Decimal
 from typing import Final
 
 import yaml
+from PIL import Image, ImageDraw
 
 from identity import files
 from market.billing.invoicing.documents import read_issued
@@ -22,9 +24,14 @@ PAYMENT_DAYS: Final = 14
 ACCOUNTS_PER_UTILITY: Final = 100
 """The size of each utility's range of made-up account numbers; the first is its own."""
 
+LOGO: Final = "logo.png"
+ROOF_COLOURS: Final = ("#0a6e4f", "#3b5bdb")
 
-def write_customers(town: Town, homes: Sequence[str], *, first_name: str, place: int, since: date) -> None:
-    """Write a town's `customers.yaml`. Customers pay by direct debit and by transfer in turn.
+
+def write_customers(
+    town: Town, homes: Sequence[str], *, first_name: str, place: int, since: date, portal_url: str
+) -> None:
+    """Write a town's `customers.yaml` and its logo. Customers pay by direct debit and by transfer in turn.
 
     Parameters
     ----------
@@ -49,9 +56,25 @@ def write_customers(town: Town, homes: Sequence[str], *, first_name: str, place:
         "iban": iban_of(first_account),
         "pay_within_days": PAYMENT_DAYS,
         "notice_days": PAYMENT_DAYS,
+        "invoice_prefix": "INV",
+        "credit_note_prefix": "CN",
+        "logo": LOGO,
+        "portal_url": portal_url,
     }
+    files.replace(town.path / LOGO, _draw_logo(ROOF_COLOURS[place]), mode=files.PRIVATE)
     text = yaml.safe_dump({"utility": utility, "homes": customers}, sort_keys=False, allow_unicode=True)
     files.replace(town.path / CUSTOMERS, text.encode(), mode=files.PRIVATE)
+
+
+def _draw_logo(colour: str) -> bytes:
+    """Return a PNG picture of two houses in front of the sun."""
+    picture, png = Image.new("RGB", (800, 520), "white"), io.BytesIO()
+    draw = ImageDraw.Draw(picture)
+    draw.ellipse((240, 0, 600, 360), fill="#ffc04d")
+    draw.polygon([(0, 520), (0, 300), (200, 120), (400, 300), (400, 520)], fill=colour)
+    draw.polygon([(440, 520), (440, 360), (620, 200), (800, 360), (800, 520)], fill=colour)
+    picture.save(png, "PNG")
+    return png.getvalue()
 
 
 async def book_first_payment(market: Market, today: date) -> None:

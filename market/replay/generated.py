@@ -2,6 +2,7 @@
 
 import csv
 import math
+from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from pathlib import Path
 from typing import Final
@@ -22,11 +23,17 @@ FIRST: Final = date(2026, 5, 4)
 
 
 def generated_homes(
-    town: Path, *, homes: int, days: int, traded_from: date | None = None, is_lopsided: bool = False
+    town: Path,
+    *,
+    homes: int,
+    days: int,
+    traded_from: date | None = None,
+    is_lopsided: bool = False,
+    sunshine: Callable[[date], float] = lambda _: 1,
 ) -> Path:
     """Return a file of generated homes beside a town's folder, long enough to trade for `days` days.
 
-    `traded_from` is the first of those days, if it matters. `is_lopsided` is that of `write_generated`.
+    `traded_from` is the first of those days, if it matters. See `write_generated` for the other options.
     Raises `SettingsError` if the file exists already, with fewer homes or with other days.
     """
     first = FIRST if traded_from is None else traded_from - timedelta(days=LOAD_DAYS + 1)
@@ -42,19 +49,28 @@ def generated_homes(
             raise SettingsError(f"{file}: has fewer homes or days; name a new folder with --to")
     else:
         file.parent.mkdir(parents=True, exist_ok=True)
-        _write_weather(weather_beside(file), first=first, days=LOAD_DAYS + 1 + days)
-        write_generated(file, homes=homes, first=first, days=LOAD_DAYS + 1 + days, is_lopsided=is_lopsided)
+        days += LOAD_DAYS + 1
+        _write_weather(weather_beside(file), first=first, days=days)
+        write_generated(file, homes=homes, first=first, days=days, is_lopsided=is_lopsided, sunshine=sunshine)
     return file
 
 
 def write_generated(
-    file: Path, *, homes: int, first: date, days: int, slot_s: int = SLOT_S, is_lopsided: bool = False
+    file: Path,
+    *,
+    homes: int,
+    first: date,
+    days: int,
+    slot_s: int = SLOT_S,
+    is_lopsided: bool = False,
+    sunshine: Callable[[date], float] = lambda _: 1,
 ) -> None:
     """Write a CSV file of synthetic homes' load and PV from the day `first` on, at a fixed UTC+2.
 
     Use and sun are those of `market.communities.synthetic`: late spring, a home uses about 18 kWh a day.
     If `is_lopsided`, the first half of the homes have larger roofs, and the others have no panels. Nor has
-    the second home, so that somebody in the first half owes money.
+    the second home, so that somebody in the first half owes money. `sunshine` returns the factor by which a
+    day's solar power is multiplied.
     """
     community = synthetic_community(homes=homes, slots=days * 86_400 // slot_s, slot_s=slot_s)
     midnight = datetime.combine(first, time())
@@ -66,9 +82,8 @@ def write_generated(
             roof = LARGE_ROOF * has_panels if is_lopsided else 1
             for slot, (load, sun) in enumerate(_energy(home)):
                 start = midnight + timedelta(seconds=slot * slot_s)
-                rows.writerow(
-                    (f"{start:%Y-%m-%dT%H:%M}+02:00", home.home_id, f"{load:.4f}", f"{roof * sun:.4f}")
-                )
+                pv = roof * sun * sunshine(start.date())
+                rows.writerow((f"{start:%Y-%m-%dT%H:%M}+02:00", home.home_id, f"{load:.4f}", f"{pv:.4f}"))
 
 
 def _write_weather(file: Path, *, first: date, days: int) -> None:

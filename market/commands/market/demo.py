@@ -100,13 +100,23 @@ def demo(
 
         path = to or Path(scratch) / "town"
         network = None if engine == "solo" else path / NETWORK
-        examples, state = _open(path, network, homes=homes, data=data, speed=speed, past_days=past_days)
-        _run(examples, network, state, address, shown, on_open=starting.close)
+        addresses = [address] if network is None else [address, _beside(address)]
+        examples, state = _open(
+            path, network, _urls(addresses), homes=homes, data=data, speed=speed, past_days=past_days
+        )
+        _run(examples, network, state, addresses, shown, on_open=starting.close)
         tell("the example's last day is billed, so the demo ends")
 
 
 def _open(
-    path: Path, network: Path | None, *, homes: int, data: Path | None, speed: float, past_days: int | None
+    path: Path,
+    network: Path | None,
+    urls: list[str],
+    *,
+    homes: int,
+    data: Path | None,
+    speed: float,
+    past_days: int | None,
 ) -> "tuple[list[Replayed], DemoState]":
     """Make or resume the demo's markets; return them, and the state with which the demo starts."""
     from market.commands.market import example
@@ -124,7 +134,7 @@ def _open(
         if days > (most := (examples[0].days + 1) // 2):
             tell(f"{data} has few days, so the past is shortened to {most} of them")
             days = most
-        examples = example.prepare_for_visit(examples, days)
+        examples = example.prepare_for_visit(examples, days, urls)
     month = None if network is None else examples[0].first.replace(day=1)
     return example.connect(examples), DemoState(speed, days, statement_month=month)
 
@@ -133,7 +143,7 @@ def _run(
     examples: "list[Replayed]",
     network: Path | None,
     state: "DemoState",
-    address: str,
+    addresses: list[str],
     shown: ProgressLine,
     *,
     on_open: Callable[[], None],
@@ -147,7 +157,6 @@ def _run(
     from market.replay.utilities import found_community
     from market.town.agenda import Duty
 
-    addresses = [address, *(_beside(address) for _ in examples[1:])]
     ledgers: list[Future[Endpoint]] = [Future() for _ in examples]
 
     def progress(event: "Event", note: str) -> None:

@@ -27,7 +27,7 @@ from market.households.readings import Reading, Source
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay.clerk import write_customers
-from market.replay.generated import SLOT_S, generated_homes
+from market.replay.generated import LARGE_ROOF, SLOT_S, generated_homes
 from market.replay.grid import GridScript, HomeOptIn, ScriptStep
 from market.replay.holds import prepare_private_trades
 from market.replay.network import fitting_speed
@@ -51,6 +51,14 @@ WATCHED_DAYS: Final = 13
 
 PRESENT: Final = date(2026, 6, 2)
 """The day on which a generated past of several days ends. It is the earliest day for May's invoices."""
+
+SUNNY_FROM: Final = PRESENT - timedelta(days=2)
+CLOUDY, SUNNY = 0.45, 1.2
+"""The sun before and from `SUNNY_FROM`, relative to a usual day.
+
+A session starts from the previous day's prices, so they move only while the forecasts change. After the
+cloudy weeks, each day's forecast has more surplus than the last.
+"""
 
 SHOWN_FROM_H: Final = 11
 """By then the previous day is billed, and the sun is up."""
@@ -138,9 +146,15 @@ def open_two_examples(
 
 def _generated(path: Path, homes: int, past_days: int, *, is_lopsided: bool = False) -> Path:
     """Return a file of generated homes. With more than one past day, the past ends at `PRESENT`."""
-    first = PRESENT - timedelta(days=past_days) if past_days > 1 else None
-    return generated_homes(
-        path, homes=homes, days=past_days + WATCHED_DAYS, traded_from=first, is_lopsided=is_lopsided
+    generate = partial(
+        generated_homes, path, homes=homes, days=past_days + WATCHED_DAYS, is_lopsided=is_lopsided
+    )
+    if past_days == 1:
+        return generate()
+    roof = 1 if is_lopsided else LARGE_ROOF  # a lopsided community has large roofs already
+    return generate(
+        traded_from=PRESENT - timedelta(days=past_days),
+        sunshine=lambda day: roof * (CLOUDY if day < SUNNY_FROM else SUNNY),
     )
 
 
@@ -183,12 +197,17 @@ def _equip(example: Replayed) -> None:
     records.close()
 
 
-def prepare_for_visit(examples: Sequence[Replayed], past_days: int) -> list[Replayed]:
-    """Give new examples their customers and the settings of a demo, and record the length of their past."""
-    for place, (each, name) in enumerate(zip(examples, NAMES, strict=False)):
+def prepare_for_visit(examples: Sequence[Replayed], past_days: int, urls: Sequence[str]) -> list[Replayed]:
+    """Give new examples their customers and the settings of a demo, and record the length of their past.
+
+    `urls` are the addresses of their portals, to which the invoices link.
+    """
+    for place, (each, name, url) in enumerate(zip(examples, NAMES, urls, strict=False)):
         with closing(each.town.records()) as records:
             homes = _sunny_first(each, records)
-        write_customers(each.town, homes, first_name=name.capitalize(), place=place, since=each.first)
+        write_customers(
+            each.town, homes, first_name=name.capitalize(), place=place, since=each.first, portal_url=url
+        )
         text = (each.town.path / SETTINGS).read_text(encoding="utf-8")
         for usual, own in DEMO_SETTINGS.items():
             text = text.replace(usual, own.ljust(len(usual)))

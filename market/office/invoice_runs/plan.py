@@ -245,7 +245,9 @@ class _Planner:
             run.notes.append(
                 f"{first:%Y-%m}: the ledger lacks days of {len(lost)} invoices, which stay as they are"
             )
-        run.notes.extend(_left_out(office, self._issuer, found, is_by_hand=first in run.by_hand))
+        run.notes.extend(
+            _left_out(office, self._customers, self._issuer, found, is_by_hand=first in run.by_hand)
+        )
         run.warnings.extend(found.warnings)
         if due := [day for day in days_of(first) if day in found.month.due]:
             run.warnings.append(
@@ -357,13 +359,20 @@ def _months_by_hand(
     return sorted(found.union(last.by_hand if last else ()).intersection(months))
 
 
-def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: bool) -> Iterator[str]:
+def _left_out(
+    office: Office, customers: Customers, issuer: Issuer, found: TownMonth, *, is_by_hand: bool
+) -> Iterator[str]:
     """Yield a note for the days that no invoice covers, with the reason."""
     month, homes = found.month, office.records.households()
     standings = [before for sent in issuer.sent.values() if (before := standing_of(sent, month.first))]
     invoiced = {each.day for before in standings for each in before.days}
     days = [day for day in found.never_opened if day in month.left_out and day not in invoiced]
-    days = [day for day in days if any(each.takes_part(day) for each in homes)]
+    since = {home: each.since or date.min for home, each in customers.homes.items()}
+    days = [
+        day
+        for day in days
+        if any(each.takes_part(day) and since.get(each.home, day) <= day for each in homes)
+    ]
     from_day = first_closed_day(office.town)
     if is_by_hand and (closed := [day for day in days if day >= from_day]):
         yield f"{', '.join(name_days(closed))}: left out: an earlier release had them billed by hand"

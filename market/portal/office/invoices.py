@@ -10,6 +10,8 @@ import msgspec
 from flask import Blueprint, Response, redirect, request, send_file, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.bank.claims import OpenItem
+from market.billing.bank.items import open_items
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
@@ -38,6 +40,7 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
+from market.portal.people.access import may_open
 from market.portal.refusals import translated
 from market.town.on_demand import is_asked, read_rounds
 
@@ -61,6 +64,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     ------
     waiting_days, is_billing, billing_notes : of a market that bills on demand: the days with new readings,
         whether the service is billing them, and what it has left undone the last time
+    payments : the payment status of the listed invoices by number, for staff who may see the bank's pages
     year_end : last year's 31 December, while new documents may bear that date
     """
 
@@ -74,6 +78,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     is_billing: bool = False
     billing_notes: list[str] = []
     year_end: date | None = None
+    payments: dict[int, OpenItem] = {}
 
 
 @bp.get("/office/invoices", endpoint="show")
@@ -83,6 +88,7 @@ def invoices() -> PageResponse[InvoicesPage]:
     town, found = the_portal().town, find_invoices(the_portal().town, the_portal().records, _query())
     pages = max(-(-len(found) // PAGE), 1)
     page = min(max(request.args.get("page", 1, type=int), 1), pages)
+    listed = read_listed(town, found[(page - 1) * PAGE : page * PAGE])
     figures = InvoicesPage(
         is_billing=is_asked(town.path),
         waiting_days=waiting_days(town, the_portal().records, the_portal().today()),
@@ -93,7 +99,8 @@ def invoices() -> PageResponse[InvoicesPage]:
         found=len(found),
         page=page,
         pages=pages,
-        listed=read_listed(town, found[(page - 1) * PAGE : page * PAGE]),
+        listed=listed,
+        payments=_payments(listed),
     )
     answer = answers.show(
         "invoices.html", figures, reason_of=_reason, left_of=_left_of, most_packed=MOST_PACKED
@@ -196,6 +203,17 @@ def _job() -> Job | None:
         return job
     is_today = job.preview.today >= portal.today()
     return job if is_today and job.after_number == last_number(portal.town.invoices) else None
+
+
+def _payments(listed: list[Listed]) -> dict[int, OpenItem]:
+    if not listed or not may_open("office.bank.show"):
+        return {}
+    try:
+        items = open_items(the_portal().town.invoices)
+    except BillingError:  # the page Bank says why; invoices can still be found
+        return {}
+    numbers = {each.number for each in listed}
+    return {each.number: each for each in items if each.number in numbers}
 
 
 def _left_of(run: RunReport) -> tuple[list[str], int]:

@@ -71,7 +71,9 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
     assert balances(office) == [0, 0]
     keep_run(office.town, RunReport(today=FIRST, through=date(2024, 4, 1), bank_files=["debits-1-2.xml"]))
     assert "debits-1-2.xml" in staff.get("/office/invoices").text
+    assert staff.get("/office/invoices").text.count(">Being collected<") == 2
     confirmed(staff, "statement", file=upload(COLLECTED))
+    assert staff.get("/office/invoices").text.count(">Paid<") == 2
     assert "debits-1-2.xml" not in staff.get("/office/invoices").text  # nobody is to hand it in twice
     assert (balances(office), ann.get("/money.json").json["invoices"][0]["payment"]["state"]) == (
         [20, 10],
