@@ -4,17 +4,30 @@ from dataclasses import dataclass
 from datetime import date
 from enum import StrEnum
 from ipaddress import ip_address
-from typing import Final, cast
+from typing import Final, NamedTuple, cast
 
 import msgspec
-from flask import Blueprint, Flask, current_app, g, redirect, request, url_for
+from flask import (
+    Blueprint,
+    Flask,
+    abort,
+    current_app,
+    g,
+    redirect,
+    render_template,
+    request,
+    session,
+    url_for,
+)
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
-from market.portal.people.access import current_account, public
+from market.portal.people.access import current_account, public, start_session
 from market.portal.people.accounts import Role
-from market.portal.tour_steps import TourStep, tour_steps
+from market.portal.people.sign_in import wanted_page
+from market.portal.tour_steps import TourLink, TourStep, tour_steps
+from market.town.agenda import Duty, Event, agenda
 
 bp = Blueprint("tour", __name__)
 
@@ -54,6 +67,8 @@ class DemoState:
     shared_day : a day whose bills include the energy that the two utilities' homes have shared
     statement_month : the first day of the month whose statement between the utilities the tour shows
     neighbour_code : the trading code of the simulated neighbour, once that home answers offers
+    ends_s : the time of the last bill, with which the demo ends
+    skips_to : the duty to which a visitor has asked to skip; a portal sets it, and the run then clears it
     """
 
     speed: float
@@ -64,6 +79,8 @@ class DemoState:
     statement_month: date | None = None
     neighbour_code: str = ""
     shared_day: date | None = None
+    ends_s: int = 0
+    skips_to: Event | None = None
 
     @property
     def offer_path(self) -> str:
@@ -131,7 +148,7 @@ class TourPage(msgspec.Struct, frozen=True, kw_only=True):
 @public
 def tour() -> PageResponse[TourPage]:
     """Show the demo's progress and clock, how to sign in, and the tour."""
-    demo = cast("Demo", current_app.extensions[EXTENSION])
+    demo = _the_demo()
     state, is_local = demo.state, _is_local(demo.address)
     other_portal = demo.other_url if is_local else ""
     figures = TourPage(
@@ -142,14 +159,105 @@ def tour() -> PageResponse[TourPage]:
         speed=state.speed,
         sign_ins=demo.sign_ins if is_local else [],
         other_portal=other_portal,
-        steps=tour_steps(
-            signed_day=state.signed_day,
-            shared_day=state.shared_day,
-            statement_month=state.statement_month,
-            offer_path=state.offer_path if is_local or g.account else "",
-        ),
+        steps=_steps(),
     )
     return show("tour.html", figures)
+
+
+class Banner(NamedTuple):
+    """What the banner of a demo shows.
+
+    Attributes
+    ----------
+    skips_to : the duty to which the demo is skipping now
+    next_stop : the tour's page after the last one that the visitor has seen; None at the end
+    skip : the next session or bill, if the visitor may skip to it
+    """
+
+    now_s: int
+    skips_to: Event | None
+    next_stop: TourLink | None
+    skip: Event | None
+
+
+@bp.app_template_global()
+def demo_banner() -> Banner:
+    """Return the content of the banner, and remember the page if it is a stop of the tour."""
+    now_s, stops = int(the_portal().now_s()), _stops()
+    if request.path in stops and session.get("tour") != request.path:
+        session["tour"] = request.path
+    following = dict(zip([None, *stops], stops.values(), strict=False))
+    skips_to = _the_demo().state.skips_to
+    skip = _next_duty(now_s) if _may_skip() and skips_to is None else None
+    return Banner(now_s, skips_to, following.get(session.get("tour")), skip)
+
+
+@bp.get("/demo/banner")
+@public
+def banner() -> str:
+    """Return only the banner, with which the page `next` keeps its clock running."""
+    return render_template("demo_banner.html", page_path=wanted_page() or url_for("tour.show"))
+
+
+@bp.post("/demo/open")
+@public
+def open_stop() -> ResponseReturnValue:
+    """Open the tour's page `path`; on the demo's own machine, first sign in with the account for it."""
+    demo, stop = _the_demo(), _stops().get(request.args.get("path", "")) or abort(404)
+    if g.account and g.account.role is stop.role:
+        return redirect(stop.path, code=303)
+    for each in demo.sign_ins if _is_local(demo.address) else ():
+        account = the_portal().accounts.sign_in(each.name, each.password) if each.role is stop.role else None
+        if account is not None and not account.needs_code:
+            start_session(account)
+            return redirect(stop.path, code=303)
+    return redirect(url_for("tour.show", _anchor="sign-ins"), code=303)
+
+
+@bp.post("/demo/skip")
+@public
+def skip() -> ResponseReturnValue:
+    """Skip to the next session or bill, if that is due at `to_s`, and return to the page `next`."""
+    if not _may_skip():
+        abort(403)
+    # A second click, or one on an old page, must not skip further than the button has said.
+    if (duty := _next_duty(int(the_portal().now_s()))) and duty.at_s == request.args.get("to_s", type=int):
+        _the_demo().state.skips_to = _the_demo().state.skips_to or duty
+    return redirect(wanted_page() or url_for("tour.show"), code=303)
+
+
+def _the_demo() -> Demo:
+    return cast("Demo", current_app.extensions[EXTENSION])
+
+
+def _steps() -> list[TourStep]:
+    state, is_trusted = _the_demo().state, g.get("account") or _is_local(_the_demo().address)
+    return tour_steps(
+        signed_day=state.signed_day,
+        shared_day=state.shared_day,
+        statement_month=state.statement_month,
+        offer_path=state.offer_path if is_trusted else "",
+    )
+
+
+def _stops() -> dict[str, TourLink]:
+    """Return the tour's pages in order by their path without a query; each page counts only once."""
+    stops: dict[str, TourLink] = {}
+    for link in (link for step in _steps() for link in step.links):
+        stops.setdefault(link.path.partition("?")[0], link)
+    return stops
+
+
+def _may_skip() -> bool:
+    account = g.get("account")
+    return account.role in (Role.HOME, Role.STAFF) if account else _is_local(_the_demo().address)
+
+
+def _next_duty(now_s: int) -> Event | None:
+    """Return the next session or bill of a running demo, unless the demo would end with it."""
+    events = agenda(the_portal().town.settings, after=(now_s, max(Duty)))
+    duty, state = next(each for each in events if each.duty in (Duty.SESSION, Duty.BILL)), _the_demo().state
+    return duty if state.phase is Phase.RUNNING and duty.at_s < state.ends_s else None
 
 
 def _lead_to_tour() -> ResponseReturnValue | None:

@@ -9,14 +9,15 @@ from typing import Final
 
 from chaincode.api.context import MarketClock
 from chaincode.governance.clock import MoveClock
-from market.town.clock import LedgerClock
+from market.town.clock import NOTICE_SKIP_S, LedgerClock
 from market.town.folder import SIMULATED
-from network.client import AsyncClient
+from network.client import AsyncClient, ClientError
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
+from wattloom.logs import log
 
 MEMBERS: Final = ["town", "east", "south", "west"]
 """The town that is replayed, and others that only run a validator."""
@@ -89,7 +90,7 @@ class JumpingClock(LedgerClock):
         self._admin, self._slot_s, self._slot_start_s = admin, slot_s, clock.start_s
         self._jumps, self._markets, self._wanted_s = True, 0, list[int]()
         self._moved = asyncio.Condition()
-        self.hurries_until_s = 0
+        self.hurries_until_s = self._skips_to_s = 0
 
     @asynccontextmanager
     async def working(self) -> AsyncIterator[None]:
@@ -105,22 +106,44 @@ class JumpingClock(LedgerClock):
 
     async def wait_until(self, time_s: int) -> None:
         """Return once it is `time_s`; jump to the earliest time that a market waits for."""
-        if not self._jumps or time_s <= self.seconds():
-            await super().wait_until(time_s)
+        if time_s <= self.seconds():
             return
         self._wanted_s.append(time_s)
         try:
-            async with self._moved:
-                self._moved.notify_all()  # if this is the last to wait, another may now go on
-                while self.seconds() < time_s:
-                    if len(self._wanted_s) < self._markets or time_s > min(self._wanted_s):
-                        await self._moved.wait()
-                    else:
-                        to_s = max(time_s, min(time_s + LONG_JUMP_S, self.hurries_until_s))
-                        await self._move(to_s + (self._slot_start_s - to_s) % self._slot_s, speed=1)
-                self._moved.notify_all()
+            await (self._jump_until if self._jumps else self._run_until)(time_s)
         finally:
             self._wanted_s.remove(time_s)
+
+    def skip_to(self, time_s: int) -> None:
+        """After `run_at`, jump again up to `time_s`; between the jumps, the clock keeps its speed."""
+        self._skips_to_s = time_s
+
+    async def _jump_until(self, time_s: int) -> None:
+        async with self._moved:
+            self._moved.notify_all()  # if this is the last to wait, another may now go on
+            while self.seconds() < time_s:
+                if self._is_next(time_s):
+                    await self._jump(max(time_s, min(time_s + LONG_JUMP_S, self.hurries_until_s)))
+                else:
+                    await self._moved.wait()
+            self._moved.notify_all()
+
+    async def _run_until(self, time_s: int) -> None:
+        while self.seconds() < time_s:
+            async with self._moved:
+                if self.seconds() < time_s <= self._skips_to_s and self._is_next(time_s):
+                    try:
+                        await self._jump(time_s)
+                    except ClientError as error:  # the visitor may have stopped validators
+                        log.warning("the clock's jump is tried again", reason=str(error))
+            await asyncio.sleep(NOTICE_SKIP_S)
+
+    def _is_next(self, time_s: int) -> bool:
+        """Tell whether all markets wait, and none of them for an earlier time."""
+        return len(self._wanted_s) >= self._markets and time_s <= min(self._wanted_s)
+
+    async def _jump(self, to_s: int) -> None:
+        await self._move(to_s + (self._slot_start_s - to_s) % self._slot_s, speed=self.pace)
 
     async def run_at(self, speed: int) -> None:
         """Stop jumping, and run at a multiple of real time. Call this only while no market is waiting."""

@@ -10,6 +10,9 @@ from network.solo.sequencer import SoloEngine
 NS = 1_000_000_000
 POLL_S, ASK_AGAIN_S = 0.002, 0.1
 
+NOTICE_SKIP_S = 0.1
+"""A simulated clock that waits notices a request to skip within this real time, s."""
+
 
 class Clock(Protocol):
     """Tells the time, and lets the service wait for it.
@@ -88,7 +91,7 @@ class ReplayClock:
 
     def __init__(self, start_s: int, *, speed: float = 0.0, slow_from_s: int = 0, rest_s: int = 0) -> None:
         self._now_ns = start_s * NS
-        self._slow_from_s = slow_from_s
+        self._slow_from_s = self._followed_from_s = slow_from_s
         self._speed = speed
         self._rest_s = rest_s
         self._engine: SoloEngine | None = None
@@ -115,15 +118,20 @@ class ReplayClock:
         """Return `time_s` unchanged, because the ledger uses this same clock."""
         return time_s
 
+    def skip_to(self, time_s: int) -> None:
+        """Run as fast as possible up to `time_s`, and at the usual speed afterwards."""
+        self._slow_from_s = max(self._slow_from_s, time_s)
+
     async def wait_until(self, time_s: int) -> None:
         """Advance the clock to `time_s`, never back, and wait until the ledger has run its due timers."""
         ahead_s = time_s - self.seconds()
         if ahead_s > 0:
-            if self._speed and time_s > self._slow_from_s:
-                await asyncio.sleep(ahead_s / self._speed)
+            due_s = time.monotonic() + (ahead_s / self._speed if self._speed else 0)
+            while time_s > self._slow_from_s and (left_s := due_s - time.monotonic()) > 0:
+                await asyncio.sleep(min(left_s, NOTICE_SKIP_S))
             self._now_ns = time_s * NS
         engine, again_s = self._engine, 0.0
-        rest_s = 0 if self._speed and time_s >= self._slow_from_s else self._rest_s
+        rest_s = 0 if self._speed and time_s >= self._followed_from_s else self._rest_s
         # The ledger's time follows a jump only if it rests, and no timer is due on the way.
         if engine is None or (engine.time_s() >= time_s and engine.latest()[1] >= time_s - rest_s):
             await asyncio.sleep(0)

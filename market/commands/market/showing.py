@@ -7,10 +7,11 @@ from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, NoReturn
 
 from chaincode.accounts.debts import DebtStatement
 from chaincode.accounts.records import Debt, PageOfOrganisations
+from market.agents.private.desk import TradeDesk
 from market.commands.market import example
 from market.endpoint import Endpoint
 from market.office.utilities import balance_cents, statement_days
@@ -18,11 +19,13 @@ from market.portal.tour import NEIGHBOUR_NAME, DemoState, Phase
 from market.replay.clerk import book_first_payment
 from market.replay.families import AHEAD_S, OrderingFamilies, sell_in_private, trade_by_orders
 from market.replay.holds import give_money, play_neighbour
+from market.replay.skipping import skip_to
 from market.replay.town import Replayed
 from market.replay.utilities import replaying_together, serving_hold_nodes
 from market.service.market import Market
 from market.service.private_trading import desk_of, offers_private_trades
 from market.town.agenda import Duty, Event
+from market.town.clock import NOTICE_SKIP_S
 from market.town.meter_enrolment import has_identity_service
 from market.units import NANO, money
 from network.client import list_all_async
@@ -110,9 +113,21 @@ async def show(
         notes = [*_to_try(state, markets), *await _debts(markets[0])]
         if together.clock is not None:
             await together.clock.run_at(round(state.speed))
+        desks = [desk_of(each.town, example.cast_of(each)[0]) for each in examples]
+        await stack.enter_async_context(running(_keep_skipping(state, markets[0], desks)))
+        state.ends_s = first.end_s
         state.phase, state.percent = Phase.RUNNING, 100
         is_open(notes)
         await together.run_until(first.end_s)
+
+
+async def _keep_skipping(state: DemoState, market: Market, desks: Sequence[TradeDesk]) -> NoReturn:
+    """Skip to each duty that a visitor asks for, until cancelled."""
+    while True:
+        if state.skips_to is not None:
+            await skip_to(state.skips_to, market, desks)
+            state.skips_to = None
+        await asyncio.sleep(NOTICE_SKIP_S)
 
 
 def _neighbour(shown: Replayed) -> str:

@@ -8,8 +8,10 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from contextlib import closing, contextmanager
 from datetime import date
+from html import unescape
 from pathlib import Path
 from typing import NamedTuple
 
@@ -91,7 +93,9 @@ def follow_tour(url):
                 page.get_by_role("button", name="Preview").click()
                 preview = page.inner_text("#preview")
                 assert ("up to May 2026" in preview, "No invoice is due." in preview) == (True, True), preview
-            assert "times as fast as real time" in page.inner_text("#demo-banner")
+            assert re.search(
+                r"Jun, \d\d:\d\d Demo, 60\N{MULTIPLICATION SIGN}", page.inner_text("#demo-banner")
+            )
             with page.expect_navigation():
                 page.get_by_role("link", name="Back to the tour").click()
     return [step["name"] for step in steps]
@@ -120,6 +124,17 @@ def check_past(url, family_name, *, homes, past_days):
     [payment] = staff("/office/bank/movements.json")["lines"]
     [(number, cents)] = payment["shares"].items()
     assert (payment["name"], cents) == (invoices[int(number)]["name"], invoices[int(number)]["due_cents"])
+    listed = staff("/office/invoices.json")
+    assert (listed["payments"][number]["state"], listed["last_run"]["notes"]) == ("paid", [])
+    assert invoices[int(number)]["printed"].startswith("INV-2026-")
+    assert not [each for each in listed["last_run"]["warnings"] if "logo" in each]
+
+
+def skip_ahead(visit):
+    """Press the banner's button, and wait until the demo has reached the duty."""
+    action = unescape(re.search(r'id="demo-skip" formaction="(.+?)"', visit("/demo/banner"))[1])
+    visit(action, pressed="yes")
+    wait_for(lambda: time.sleep(0.5) or "Skipping" not in visit("/demo/banner"), "the skip ends")
 
 
 @pytest.mark.timeout(1_200)
@@ -190,7 +205,9 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
 
 
 def opened(path, *, past_days=None, data=None):
-    [made], state = _open(path, None, homes=2, data=data, speed=60, past_days=past_days)
+    [made], state = _open(
+        path, None, ["http://localhost:8470"], homes=2, data=data, speed=60, past_days=past_days
+    )
     return made, state.past_days
 
 

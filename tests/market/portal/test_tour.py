@@ -1,9 +1,14 @@
 """The start page of a demo, and the banner on its other pages."""
 
+import re
+from html import unescape
+
 import pytest
 
 from market.portal.people.accounts import Role
 from market.portal.tour import Demo, DemoSignIn, DemoState, Phase
+from market.town.agenda import Duty
+from tests.market.portal.conftest import PASSWORD
 
 SECRET = "words of the demo"
 DIRECT = {"base_url": "http://localhost:8470"}
@@ -80,3 +85,41 @@ def test_pages_tell_the_progress_and_then_the_speed(app, sign_in):
     for browser, path in pages:
         assert "Time runs 60 times as fast" in browser.get(path).text
         assert "Die Zeit läuft 60-mal so schnell" in browser.get(path, headers={"Accept-Language": "de"}).text
+
+
+def button(page, label):
+    """Return the address to which a button of the banner posts, or None."""
+    found = re.search(f'formaction="([^"]+)"[^>]*>{label}', page.text)
+    return found and unescape(found[1])
+
+
+def test_the_next_step_follows_the_last_stop_and_signs_in_only_a_local_visitor(app, sign_in):
+    accounts = [DemoSignIn(role=Role.STAFF, name="staff@", password=PASSWORD)]
+    Demo(DemoState(speed=60, past_days=7), "127.0.0.1:8470", accounts).attach(app)
+    sign_in("", Role.STAFF)
+    family = sign_in("home0001")
+    assert family.post(button(family.get("/today"), "Next step")).location == "/market/community"
+    family.get("/market/community")
+    to_session = button(family.get("/account"), "Next step")
+    assert family.post(to_session, base_url="http://localhost:8080").location == "/demo#sign-ins"
+    assert family.get("/homes.json").status_code == 404
+    assert family.post(to_session, **DIRECT).location == "/console/session"
+    assert family.get("/homes.json").status_code == 200
+    assert family.post("/demo/open?path=//elsewhere.example", **DIRECT).status_code == 404
+
+
+def test_a_visitor_skips_to_the_duty_that_the_button_names_and_no_further(app, browser, sign_in):
+    state = as_demo(app)
+    family, guest = sign_in("home0001"), sign_in("home0001", Role.GUEST)
+    state.ends_s = 2**40
+    assert button(family.get("/money"), "Skip") is None, "the past is still being replayed"
+    state.phase = Phase.RUNNING
+    skip = button(family.get("/money"), "Skip to the next session")
+    assert [each.post(skip).status_code for each in (guest, browser)] == [403, 403]
+    family.post("/demo/skip?to_s=1")
+    assert state.skips_to is None
+    assert (family.post(skip).location, state.skips_to.duty) == ("/money", Duty.SESSION)
+    banner = family.get("/demo/banner")
+    assert ("Skipping to 12:00" in banner.text, button(banner, "Skip")) == (True, None)
+    state.skips_to, state.ends_s = None, state.skips_to.at_s
+    assert button(family.get("/money"), "Skip") is None, "the demo would end"

@@ -1,0 +1,18 @@
+// Keeps the clock in a demo's banner running, and loads the page again when a skip has ended.
+const EVERY_MS = 2000;
+
+async function tick() {
+  const banner = document.getElementById("demo-banner");
+  if (document.hidden || !banner) return;
+  const answer = await fetch(`/demo/banner?next=${encodeURIComponent(location.pathname + location.search)}`);
+  const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("demo-banner");
+  if (!answer.ok || !banner.isConnected) return;
+  if ("skips" in banner.dataset && !("skips" in fresh.dataset)) return location.reload();
+  // Buttons that have not changed stay, so that they keep the focus and lose no click.
+  const [skip, freshSkip] = [banner, fresh].map((each) => each.querySelector("#demo-skip")?.getAttribute("formaction").split("&")[0]);
+  if (skip !== freshSkip) return banner.replaceWith(fresh);
+  banner.querySelector("#demo-clock").replaceWith(fresh.querySelector("#demo-clock"));
+}
+
+const tickLater = () => setTimeout(() => tick().catch(() => {}).finally(tickLater), EVERY_MS);
+tickLater();

@@ -1,0 +1,63 @@
+"""Skip a running demo ahead, one slot at a time, so that all duties and trades happen as usual."""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from market.agents.private.desk import TradeDesk
+from market.agents.private.trade import DeskTrade, TradeStage
+from market.replay.network import JumpingClock
+from market.service.market import Market
+from market.town.agenda import Duty, Event
+from market.town.clock import NOTICE_SKIP_S, ReplayClock
+
+PATIENCE_S: Final = 10
+"""Real time in each slot that the agents get for the next step of a private trade, s."""
+
+
+async def skip_to(duty: Event, market: Market, desks: Sequence[TradeDesk]) -> None:
+    """Move the clock of a running market to a duty, and return once the duty is done.
+
+    Agents trade privately in real time, so each slot first waits for the trades on `desks`.
+    """
+    clock, slot_s = market.clock, market.settings.slot_s
+    assert isinstance(clock, ReplayClock | JumpingClock)  # noqa: S101 - a demo has one of these
+    while (now_s := int(clock.seconds())) < duty.at_s:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PATIENCE_S):
+                await _until(
+                    lambda: (
+                        not any(
+                            awaits_agents(one, clock.seconds()) for desk in desks for one in desk.trades()
+                        )
+                    )
+                )
+        to_s = min(market.settings.calendar.start_of(now_s) + slot_s, duty.at_s)
+        clock.skip_to(to_s)
+        await _journal_reaches(market, (to_s, Duty.SLOT))
+    await _journal_reaches(market, (duty.at_s, duty.duty))
+
+
+async def _journal_reaches(market: Market, place: tuple[int, Duty]) -> None:
+    await _until(
+        lambda: (last := market.records.last_entry()) is not None and (last.at_s, last.duty) >= place
+    )
+
+
+async def _until(is_done: Callable[[], bool]) -> None:
+    while not is_done():
+        await asyncio.sleep(NOTICE_SKIP_S)
+
+
+def awaits_agents(trade: DeskTrade, now_s: float) -> bool:
+    """Tell whether a trade's next step is up to an agent, and not to the family or the clock."""
+    stage = trade.stage(int(now_s))
+    if stage in (TradeStage.THEIR_TURN, TradeStage.AGREED):
+        return True
+    is_over = trade.delivery.stop < now_s
+    return (
+        is_over
+        and not trade.is_declared
+        and stage in (TradeStage.HELD, TradeStage.DELIVERED, TradeStage.PAID)
+    )
