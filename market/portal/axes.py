@@ -3,7 +3,7 @@
 A template draws its paths to the `top` and `bottom` of a value axis, and passes the axis to `chart.html`.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import tzinfo
 from decimal import Decimal
 from functools import lru_cache
@@ -19,7 +19,11 @@ from market.units import NANO, WH_PER_KWH
 
 MOST_STEPS: Final = 5
 QUARTER_S: Final = 900
+HOURS_OF_DAY: Final = tuple(f"{hour:02d}:00" for hour in range(24))
 SUPERSCRIPTS: Final = str.maketrans("0123456789", "⁰¹²³⁴⁵⁶⁷⁸⁹")
+
+Series = tuple[str, Sequence[int | None], Callable[[int], str]]
+"""A chart's row of values, with its name and the function that formats a value."""
 
 
 class Tick(NamedTuple):
@@ -134,6 +138,21 @@ def hours(day: Day) -> Axis:
     """Return a horizontal axis with ticks at full local hours, for some hours or a few days."""
     end_s = day.start_s + day.slots * day.slot_s
     return Axis(_hours(day.start_s, end_s, the_place().zone, locale()), "", day.start_s, end_s)
+
+
+def slot_times(day: Day) -> list[str]:
+    """Return the time of day at which each slot begins."""
+    return [clock(day.start_s + place * day.slot_s) for place in range(day.slots)]
+
+
+def readings(labels: Iterable[str], series: Sequence[Series]) -> list[str]:
+    """Return the text that a pointer shows in each column of a chart: its label, and its known values."""
+    texts = []
+    for place, label in enumerate(labels):
+        known = ((name, row[place], shown) for name, row, shown in series if place < len(row))
+        parts = (f"{name} {shown(value)}".strip() for name, value, shown in known if value is not None)
+        texts.append(" · ".join([label, *parts]))
+    return texts
 
 
 def _round_steps() -> Iterator[int]:

@@ -6,7 +6,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final, Protocol, cast
 
-from babel.dates import format_date, format_time
+from babel.dates import format_date, format_skeleton, format_time
 from babel.numbers import format_currency, format_decimal, format_percent
 from flask import current_app
 
@@ -200,6 +200,11 @@ def weekday(day: date) -> str:
     return _weekday(day, gettext("EEEE, d MMMM"), locale())
 
 
+def short_day(day: date) -> str:
+    """Return a day such as Mon, 4 May."""
+    return str(format_skeleton("MMMEd", day, locale=locale()))
+
+
 WORDS: Final = (
     money,
     amount,
@@ -228,6 +233,7 @@ WORDS: Final = (
     date_of,
     day_of,
     weekday,
+    short_day,
 )
 """The functions available to templates."""
 

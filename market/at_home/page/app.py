@@ -21,6 +21,7 @@ from market.portal.formats import EXTENSION, the_place
 from market.portal.home import appliances
 from market.portal.home.house_card import read_learning
 from market.portal.today.car import read_wish
+from market.portal.today.period import with_period
 from market.portal.today.pledges import named_pledge, skip_problem
 from market.portal.today.wording import speak
 from market.portal.trading import desk_pages
@@ -72,7 +73,9 @@ def start() -> ResponseReturnValue:
 @bp.get("/today.json", endpoint="as_json")
 def today() -> PageResponse[AgentDay]:
     """Show the home's day, its devices and its agent."""
-    return show("at_home.html", agent_day(_source(), _household()))
+    source, household = _source(), _household()
+    figures = with_period(agent_day(source, household), household, source.store, source.calendar)
+    return show("at_home.html", figures)
 
 
 @bp.post("/today/car")

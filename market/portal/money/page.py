@@ -29,7 +29,7 @@ from market.office.yearly_statements import yearly_statements
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
-from market.portal.formats import exact_price, is_nothing, price
+from market.portal.formats import exact_price, is_nothing, price, short_day
 from market.portal.language import gettext, locale
 from market.portal.money.home_bills import (
     BillLine,
@@ -279,32 +279,35 @@ def month_name(month: date) -> str:
 
 
 @bp.app_template_global()
-def short_day(day: date) -> str:
-    """Return a day such as Mon, 4 May."""
-    return str(format_skeleton("MMMEd", day, locale=locale()))
-
-
-@bp.app_template_global()
 def shown_nano(billed: DayTotal | MonthBill) -> int:
     """Return the amount that a day or month adds to the invoice, or its bills' total if that is unknown."""
     return billed.total_nano if billed.on_invoice_nano is None else billed.on_invoice_nano
 
 
 @bp.app_template_global()
-def day_bars(month: MonthBill) -> list[tuple[str, int]]:
-    """Return a label and the cost of each day of a month; every fifth day has a label."""
+def day_bars(month: MonthBill) -> list[tuple[str, str, int | None]]:
+    """Return a label, the name and the cost of each day of a month; every fifth day has a label."""
     costs = {each.day.day: shown_nano(each) for each in month.days}
     days = range(1, (month_end(month.month) - month.month).days + 1)
-    return [(str(day) if day == 1 or day % 5 == 0 else "", costs.get(day, 0)) for day in days]
+    return [
+        (
+            str(day) if day == 1 or day % 5 == 0 else "",
+            short_day(month.month.replace(day=day)),
+            costs.get(day),
+        )
+        for day in days
+    ]
 
 
 @bp.app_template_global()
-def month_bars(months: Sequence[MonthBill]) -> list[tuple[str, int]]:
-    """Return a label and the cost of each of the twelve months that end with the first of `months`."""
+def month_bars(months: Sequence[MonthBill]) -> list[tuple[str, str, int | None]]:
+    """Return a label, the name and the cost of the twelve months that end with the first of `months`."""
     costs, last = {each.month: shown_nano(each) for each in months}, months[0].month
     counts = range(12 * last.year + last.month - 12, 12 * last.year + last.month)
     firsts = [date(count // 12, count % 12 + 1, 1) for count in counts]
-    return [(format_date(each, "LLLLL", locale=locale()), costs.get(each, 0)) for each in firsts]
+    return [
+        (format_date(each, "LLLLL", locale=locale()), month_name(each), costs.get(each)) for each in firsts
+    ]
 
 
 @bp.app_template_global()

@@ -39,7 +39,7 @@ async function renew() {
 }
 
 // Tells what is the same thing before and after an update, wherever it stands then.
-const nameOf = (element) => `${element.tagName} ${element.ariaLabel ?? element.textContent}`;
+const nameOf = (element) => `${element.tagName} ${element.ariaLabel ?? (element.querySelector("h2") ?? element).textContent}`;
 
 // Browsers give up for good when a proxy answers with an error, so the page connects again by itself.
 function listen() {
@@ -86,24 +86,42 @@ function showChosen() {
   }
 }
 
+const CHARTS = "[data-reads], [data-values]";
 main.addEventListener("pointermove", read);
 main.addEventListener("pointerdown", read);
-main.addEventListener("pointerout", ({ target }) => {
-  const reading = target.closest("[data-reads]")?.querySelector(".reading");
-  if (reading) reading.hidden = true;
-});
+main.addEventListener("pointercancel", hideReadings); // the finger scrolls the page
+// A lifted finger leaves too, but its reading stays until the next touch.
+main.addEventListener("pointerleave", ({ pointerType }) => pointerType === "touch" || hideReadings());
 
-// Shows the row of the chart's table that the finger is on.
-function read(event) {
-  const chart = event.target.closest("[data-reads]");
-  const table = chart && document.getElementById(chart.dataset.reads);
-  if (!table) return;
-  const { left, width } = chart.getBoundingClientRect();
-  const row = table.tBodies[0].rows[Math.floor((table.tBodies[0].rows.length * (event.clientX - left)) / width)];
-  if (!row) return;
-  const names = [...table.tHead.rows[0].cells].map((cell) => cell.textContent);
-  const values = [...row.cells].map((cell, place) => (place ? `${names[place]} ${cell.textContent}` : cell.textContent));
-  const reading = chart.querySelector(".reading");
-  reading.textContent = values.join(" · ");
-  reading.hidden = false;
+function hideReadings() {
+  for (const each of main.querySelectorAll(".chart > span:not([hidden])")) each.hidden = true;
 }
+
+// Marks the chart's column under the pointer, and shows its values.
+function read(event) {
+  hideReadings();
+  const chart = event.target.closest(CHARTS);
+  const texts = chart ? textsOf(chart) : [];
+  if (!texts.length) return;
+  const { left, width } = chart.getBoundingClientRect();
+  const place = Math.max(0, Math.min(texts.length - 1, Math.floor((texts.length * (event.clientX - left)) / width)));
+  const [cursor, reading] = chart.querySelectorAll(":scope > span");
+  Object.assign(cursor.style, { left: `${(100 * place) / texts.length}%`, width: `${100 / texts.length}%` });
+  reading.textContent = texts[place];
+  cursor.hidden = reading.hidden = false;
+}
+
+function textsOf(chart) {
+  if (chart.dataset.values) return JSON.parse(chart.dataset.values);
+  const table = document.getElementById(chart.dataset.reads);
+  if (!table) return [];
+  const [, ...names] = [...table.tHead.rows[0].cells].map((cell) => cell.textContent);
+  return [...table.tBodies[0].rows].map((row) => {
+    const [label, ...values] = [...row.cells].map((cell) => cell.textContent);
+    return [label, ...values.flatMap((value, place) => (value ? `${names[place]} ${value}` : []))].join(" · ");
+  });
+}
+
+// Folded cards keep a phone's page short. A wide screen has room for them, and a link's target must be seen.
+const isWide = matchMedia("(min-width: 860px)").matches;
+for (const card of main.querySelectorAll(".fold")) card.open ||= isWide || location.hash === `#${card.id}`;

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from market.portal.today.ahead import Ahead
 from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car
+from market.portal.today.energy import DayEnergy, EnergyTotals, Period
 from market.portal.today.why import Why
 from market.tariffs.invoice_share import InvoiceShare
 from market.tariffs.private_energy import PrivateTotals
@@ -129,6 +130,8 @@ class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     heard_s : until when readings have come
     sun_wh, kept_sun_wh : what its roof has made today, and what of that did not leave the home
     ahead : the next 24 hours
+    energy : of today so far, as its devices have reported it
+    period, days : the chart's period, and its days up to today if it is a week or a month
     """
 
     home: str
@@ -146,3 +149,6 @@ class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     kept_sun_wh: int
     saving: Saving | None
     ahead: Ahead
+    energy: EnergyTotals | None = None
+    period: Period = "day"
+    days: list[DayEnergy] = []

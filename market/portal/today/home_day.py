@@ -20,6 +20,7 @@ from market.local_time import SlotCalendar
 from market.portal.today.ahead import Ahead, with_plan
 from market.portal.today.battery import BatteryNow, battery_of
 from market.portal.today.car import car_of
+from market.portal.today.energy import totals_of
 from market.portal.today.figures import Curve, PowerNow, Saving, TodayPage
 from market.portal.today.why import why_of
 from market.units import WH_PER_KWH, to_wh
@@ -85,6 +86,7 @@ def home_day(
         kept_sun_wh=max(0, sum(today.sun_wh) + sum(min(wh, 0) for wh in today.net_wh)),
         saving=saving,
         ahead=ahead,
+        energy=totals_of(today),
     )
 
 

@@ -12,6 +12,7 @@ from market.portal.people.access import first_page
 from market.portal.today.car import read_wish
 from market.portal.today.figures import TodayPage
 from market.portal.today.hosted import hosted_day
+from market.portal.today.period import asked_period, with_period
 
 bp = Blueprint("today", __name__)
 
@@ -25,12 +26,21 @@ def start() -> ResponseReturnValue:
 @bp.get("/today", endpoint="show")
 @bp.get("/today.json", endpoint="as_json")
 def today() -> PageResponse[TodayPage]:
-    """Show the Today page; a busy portal may serve a copy up to a minute old, except with `no-cache`."""
+    """Show the Today page, with the chart of a `period`: `day`, `week` or `month`.
+
+    A busy portal may serve a copy up to a minute old, except with `no-cache`.
+    """
     portal, account = the_portal(), the_account()
+
+    def draw() -> bytes:
+        household, calendar = own_household(), portal.town.settings.calendar
+        figures = with_period(hosted_day(portal, household), household, portal.records, calendar)
+        return show("today.html", figures).get_data()
+
     page = portal.pages.page(
         account.home,
-        (request.path, account.role, language()),
-        lambda: show("today.html", hosted_day(portal, own_household())).get_data(),
+        (request.path, asked_period(), account.role, language()),
+        draw,
         fresh="no-cache" in request.headers.get("Cache-Control", ""),
     )
     return PageResponse(page, mimetype="application/json" if request.path.endswith(".json") else "text/html")

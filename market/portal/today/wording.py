@@ -19,6 +19,7 @@ from market.portal.today.ahead import cheap_periods
 from market.portal.today.battery import LEAST_W, BatteryNow, Does
 from market.portal.today.day_table import day_table, rest_of_use_w
 from market.portal.today.device_words import device_name
+from market.portal.today.energy import sum_of_days
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.why import action_because
 
@@ -37,6 +38,7 @@ def speak(app: Flask) -> None:
         cheap_periods,
         day_table,
         rest_of_use_w,
+        sum_of_days,
     )
     app.jinja_env.globals.update(
         {word.__name__: word for word in (*formats.WORDS, *pledges.WORDS, *sentences)}

@@ -12,11 +12,12 @@ from tests.market.portal.conftest import PASSWORD
 def test_on_a_phone_today_follows_the_market_and_a_finger_reads_its_curves(chromium, address, news):
     page = open_page(chromium, address, **PHONE)
     assert page.evaluate("document.documentElement.scrollWidth") == 390
-    page.locator(".chart").first.tap()
-    assert "Price" in page.locator(".reading").first.text_content()
-    sun_and_use = page.locator("section", has=page.get_by_role("heading", name="Sun and use"))
-    sun_and_use.locator(".chart").tap()
-    assert "Home" in sun_and_use.locator(".reading").text_content()
+    reading = page.locator(".reading:visible")
+    page.get_by_text("The next 24 hours", exact=True).tap()
+    page.locator("#ahead .chart").tap()
+    assert "Price" in reading.text_content(), "the reading stays after the finger is lifted"
+    page.locator("#energy .chart").tap()
+    assert "Home" in reading.text_content()
     with page.expect_response("**/today") as renewed:
         news.set()
     assert renewed.value.request.header_value("Cache-Control") == "no-cache"

@@ -47,6 +47,7 @@ def page(living):
 
 
 def test_a_changed_device_changes_what_today_explains(page, living):
+    page.get_by_text("What comes next, and why").click()
     page.get_by_role("link", name="Devices and tariff").click()
     page.get_by_label("Leaves on weekdays").fill("06:00")
     page.get_by_label("Is back by").fill("05:00")

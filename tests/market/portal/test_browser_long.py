@@ -90,10 +90,11 @@ def test_a_passkey_signs_in_without_a_password(chromium, address):  # noqa: F811
     page.get_by_text("That did not work").wait_for()
 
 
-def test_a_finger_on_a_chart_without_a_table_does_no_harm(chromium, address):  # noqa: F811
+def test_a_finger_reads_a_chart_without_a_table(chromium, address):  # noqa: F811
     page = open_page(chromium, address, **PHONE)
     page.goto(f"{address}/market")
     page.locator(".chart").first.tap()
+    assert "from your utility" in page.locator(".reading:visible").text_content()
     assert page.complaints == []
 
 
@@ -122,3 +123,6 @@ def test_pages_can_be_read_without_scripts(chromium, address):  # noqa: F811
     page = open_page(chromium, address, **PHONE, java_script_enabled=False)
     page.get_by_text("The day in numbers").click()
     assert page.locator("#hours tbody tr").count() == 24
+    page.get_by_role("link", name="Week").click()
+    page.get_by_text("The days in numbers").click()
+    assert page.locator("#days tbody tr:visible").count() == 7

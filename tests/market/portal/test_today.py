@@ -1,4 +1,5 @@
 # ruff: noqa: F811 - fixtures of other files
+import re
 from collections import Counter
 from contextlib import closing
 from dataclasses import replace
@@ -145,3 +146,31 @@ def test_of_a_home_with_its_own_agent_the_portal_shows_meter_and_bills_alone(sig
     assert "a usual day by your meter" in page
     assert "What comes next" not in page
     assert browser.post("/today/car", data={"wish": "none"}).status_code == 404
+
+
+def test_today_and_a_week_add_up_the_readings_and_prefer_the_meter(sign_in, own_portal):
+    records, midnight = own_portal.records, own_portal.slots_of(own_portal.today()).start
+    records.put_households([Household(home="sums", meter="sums")])
+    today = Reading(net_wh=[1_000, -2_000], load_wh=[1_000, 3_000], sun_wh=[0, 5_000])
+    whole = Reading(net_wh=[100] * 24, load_wh=[500] * 24, sun_wh=[400] * 24)
+    counted = Reading(net_wh=[250] * 24, quality=[Quality.MEASURED] * 24)
+    for days_ago, reading in ((0, today), (1, whole), (2, today), (7, whole)):
+        records.put_readings(midnight - days_ago * DAY_S, {"sums": reading}, source=Source.LIVE)
+    records.put_readings(midnight - DAY_S, {"sums": counted}, source=Source.METER)
+    browser = sign_in("sums")
+
+    def tiles(period):
+        page = (
+            browser.get(f"/today?period={period}").text.rpartition('class="totals"')[2].partition("</dl>")[0]
+        )
+        return re.findall("<dd[^>]*>(.+?)</dd>", page)
+
+    # Used, sun, self-sufficiency, drawn, fed in and sun kept. The unfinished day does not count.
+    assert tiles("day") == ["4.0 kWh", "5.0 kWh", "75%", "1.0 kWh", "2.0 kWh", "60%"]
+    assert tiles("week") == ["16 kWh", "15 kWh", "56%", "7.0 kWh", "2.0 kWh", "86%"]
+    assert tiles("month") == ["28 kWh", "24 kWh", "66%", "9.4 kWh", "2.0 kWh", "92%"]
+    assert "are left out: 5." in browser.get("/today?period=week").text
+    assert browser.get("/today?period=year").status_code == 404
+
+    records.change_household("sums", own_agent="ab")
+    assert tiles("week") == ["6.0 kWh"], "only the meter counts once the devices report elsewhere"

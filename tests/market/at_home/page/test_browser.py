@@ -59,7 +59,7 @@ def test_no_page_has_a_barrier_or_is_too_wide(chromium, tmp_path, family, screen
         check()
         page.locator("[name=code]").fill(served.code_file.read_text().strip())
         page.keyboard.press("Enter")
-        page.locator("details.card summary").click()
+        page.locator("details.numbers summary").click()
         check()
 
 
