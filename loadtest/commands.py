@@ -355,6 +355,7 @@ def _finish(report: Report, earlier: Report | None, tolerance: int, out: Path) -
     write_report(report, out)
     if report.runs:
         show_table(*tables.overview(report.runs))
+        tell(tables.verdict(report.runs[0]))
     if (derived := tables.validator_cpu(report.runs)).rows:
         typer.echo(f"{tables.VALIDATOR_CPU}:")
         show_table(*derived)

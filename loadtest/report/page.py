@@ -75,10 +75,10 @@ def _latency(axes: Axes, run: Run) -> None:
             "o-",
             ms=4,
             color=colour,
-            label=name,
+            label="median" if name == "p50" else f"{name[1:]} %",
         )
-    if run.at_median_per_s:
-        axes.axvline(run.at_median_per_s, color=INK, ls=":", label=tables.AT_MEDIAN)
+    if run.sustained_per_s:
+        axes.axvline(run.sustained_per_s, color=INK, ls=":", label="sustained")
     axes.set(xlabel="actions due in a second (0: one user)", ylabel="from due to done, ms", yscale="log")
     axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
     axes.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:,g}"))

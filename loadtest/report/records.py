@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from enum import StrEnum
+from itertools import takewhile
 from pathlib import Path
 from statistics import mean
 from typing import Annotated, Any
@@ -22,6 +23,9 @@ BUSY_AGENTS = 0.5
 
 MEDIAN_MS = 250.0
 """The median latency limit, ms. A report's headline figure is the highest rate that stays within it."""
+
+KEPT_UP = 0.95
+"""The share of the due rate that a step must complete, given `MEDIAN_MS` more for its last action."""
 
 
 class Kind(StrEnum):
@@ -101,6 +105,13 @@ class Step(Struct, frozen=True, kw_only=True):
     def per_s(self) -> float:
         """Successful actions per second, measured from the start until the last action ended."""
         return self.counts.actions.count / self.usage.seconds
+
+    @property
+    def kept_up(self) -> bool:
+        """Whether the actions were completed about as fast as they were due, within the median's limit."""
+        is_prompt = self.counts.is_served and self.counts.actions.p50_ms <= MEDIAN_MS
+        due = (self.due_per_s or 0.0) * (self.usage.seconds - MEDIAN_MS / 1e3)
+        return is_prompt and self.counts.actions.count >= KEPT_UP * due
 
     @property
     def generator_limit(self) -> str:
@@ -200,6 +211,18 @@ class Run(Struct, frozen=True, kw_only=True):
     def at_median_per_s(self) -> float | None:
         """The highest rate within a median latency of `MEDIAN_MS`, if there is one."""
         return self.at_median.per_s if self.at_median else None
+
+    @property
+    def sustained(self) -> Step | None:
+        """The fastest step of open arrivals that kept up, if all slower ones did too."""
+        return max(
+            takewhile(lambda step: step.kept_up, self.ladder), key=lambda step: step.per_s, default=None
+        )
+
+    @property
+    def sustained_per_s(self) -> int | None:
+        """The rate to plan for: what the step `sustained` has completed, rounded down."""
+        return None if self.sustained is None else int(min(self.sustained.per_s, self.full.per_s))
 
     @property
     def full(self) -> Step:

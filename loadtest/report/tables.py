@@ -1,5 +1,6 @@
 """The tables of a report, for the terminal and the page alike."""
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -14,7 +15,6 @@ from loadtest.report.validator_cpu import BLOCKS_PER_S, PAPER_MS, PAPER_PER_S
 PAPER_CPU_PERCENT, PAPER_MEMORY_MB, PAPER_BLOCK_BYTES = 1.2, 565, 157e6 / 33_846
 """Source: Q. Yang, H. Wang et al., ACM e-Energy 2021, sections 5 and A.1."""
 
-AT_MEDIAN = f"at p50 {MEDIAN_MS:g} ms"
 VALIDATOR_CPU = f"Derived: one validator's CPU for {PAPER_PER_S} transfers in {BLOCKS_PER_S} blocks a second"
 
 Cell = str | float | None
@@ -27,16 +27,26 @@ class Table(NamedTuple):
     rows: list[list[str]]
 
 
+def verdict(run: Run) -> str:
+    """Say in one sentence which rate a run has sustained."""
+    subject = f"The scenario {run.setup} sustained"
+    if (step := run.sustained) is None:
+        return f"{subject} none of the tested rates with half of its actions done within {MEDIAN_MS:g} ms."
+    rate = f"{run.sustained_per_s:,} actions" if run.sustained_per_s else "less than one action"
+    half_ms = math.ceil(step.counts.actions.p50_ms)
+    return f"{subject} {rate} a second, half of them done within {half_ms} ms, so plan for no more."
+
+
 def overview(runs: Sequence[Run]) -> Table:
     """Return a row for each run."""
     return _table(
         {
             "run": str(run.setup),
-            f"{AT_MEDIAN}, actions/s": run.at_median_per_s,
+            "sustained, actions/s": run.sustained_per_s,
             "one user, p50 ms": run.lone.counts.actions.p50_ms,
             "full load, actions/s": run.full.per_s,
             "p95 ms": run.full.counts.actions.p95_ms,
-            "CPU, units": run.verifications(),
+            "CPU, verifications": run.verifications(),
             "memory, MB": run.full.usage.memory_mb(),
             "chain, bytes": run.full.chain_bytes_each,
         }
@@ -95,7 +105,7 @@ def beside_paper(runs: Sequence[Run]) -> Table:
     ours: list[dict[str, Cell]] = [
         {
             "ledger": run.setup.ledger,
-            f"{AT_MEDIAN}, transactions/s": run.at_median_per_s,
+            "sustained, transactions/s": run.sustained_per_s,
             "full load, transactions/s": run.full.per_s,
             "one user, p50 ms": run.lone.counts.actions.p50_ms,
             "idle CPU, %": 100 * run.idle.cores(),

@@ -10,6 +10,7 @@ from loadtest.report.checks import check_targets, compare_runs
 from loadtest.report.page import write_report
 from loadtest.report.records import MEDIAN_MS, RateAtMedian, read_report
 from loadtest.report.sizing import costs_of, fit_costs, our_costs, size_for
+from loadtest.report.tables import verdict
 from loadtest.report.validator_cpu import derive_validator_cpu
 from loadtest.runs.matrix import make_report
 from loadtest.runs.scenario import Steps, find_rate, is_steady
@@ -156,6 +157,30 @@ def test_a_ledger_of_one_home_stores_its_heartbeats_and_two_blocks_for_each_orde
         round(365 * day_bytes / 1e9, 1),
         round(2 * 365 * day_bytes / 1e9, 1),
     )
+
+
+@pytest.mark.parametrize(
+    ("last", "advised"),
+    [
+        ({"seconds": 2.1}, 316),
+        ({"seconds": 2.48}, 200),
+        ({"seconds": 2.1, "ms": 251}, 200),
+        ({"seconds": 2.1, "failure": "late"}, 200),
+    ],
+)
+def test_the_page_begins_with_a_rate_that_a_step_has_sustained_and_its_chart(tmp_path, last, advised):
+    ladder = [step(200, due=200.0, seconds=1), step(664, due=332.0, **last)]
+    measured = replace(run(), ladder=ladder, at_median=RateAtMedian(median_ms=250, per_s=328.0))
+    write_report(make_report(0, [measured], []), tmp_path / "report.html")
+    text = (tmp_path / "report.html").read_text()
+    assert text.index(f"sustained {advised} actions a second") < text.index("<svg") < text.index("<table")
+    assert ">328<" not in text
+
+
+def test_no_rate_is_advised_beyond_a_step_that_fell_behind():
+    measured = replace(run(), ladder=[step(50, due=100.0, seconds=1), step(200, due=200.0, seconds=1)])
+    assert measured.sustained_per_s is None
+    assert "sustained none" in verdict(measured)
 
 
 def test_the_page_escapes_what_servers_said_and_its_json_reads_back(tmp_path):
