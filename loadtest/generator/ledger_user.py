@@ -6,8 +6,6 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, ClassVar, TypeVar, overload
 
-import gevent
-from grpc.experimental.gevent import init_gevent
 from locust import events
 from locust.env import Environment
 from locust.runners import MasterRunner
@@ -17,6 +15,7 @@ from identity.certificates import Authority
 from identity.credentials import load_pem, to_pem
 from identity.errors import KeyFileError
 from loadtest.generator.measured_user import MeasuredUser
+from loadtest.generator.waiters import init_grpc
 from loadtest.testbed.community import Community, Member
 from network.client import ClientError, connect
 
@@ -27,9 +26,6 @@ CALL = "ledger"
 
 ANSWER_S = 10.0
 """How long the first answer of a gateway may take."""
-
-MAX_CALLS = 10_000
-"""Size of gevent's thread pool. Each running call needs a thread, so the default of ten is too few."""
 
 
 class LedgerUser(MeasuredUser):
@@ -80,8 +76,7 @@ def _add_options(parser: ArgumentParser) -> None:
 
 def _check_settings(environment: Environment, **_: object) -> None:
     """Make gRPC work with gevent, and exit with a message if a folder or a gateway is unusable."""
-    gevent.get_hub().threadpool.maxsize = MAX_CALLS
-    init_gevent()  # here and not on import: Locust forks its workers in between, and gRPC does not survive it
+    init_grpc()  # here and not on import: Locust forks its workers in between, and gRPC does not survive it
     ca_pem, _authority = _read_folders(environment)
     for address in str(environment.host).split(","):
         try:

@@ -1,8 +1,9 @@
 """How the blocking clients send transactions to one gateway: by single calls, or over a shared stream."""
 
+import queue
 import threading
 from collections.abc import Iterator
-from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import count
 from math import inf
@@ -97,30 +98,33 @@ class ThreadedStream:
     def __init__(self, stub: GatewayStub, policy: StreamPolicy) -> None:
         self.is_open, self.failed_s = True, -inf
         self._policy = policy
-        self._changed = threading.Condition()
+        # A lock and queues take far less CPU time than a condition and futures, above all under gevent.
+        self._lock = threading.Lock()
+        self._news: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._numbers = count(1)
-        self._waiting: dict[int, Future[Answer | None]] = {}
+        self._waiting: dict[int, queue.SimpleQueue[Answer | None]] = {}
         self._unsent: list[wire.Submission] = []
         self._call = stub.SubmitStream(self._requests())
         threading.Thread(target=self._read, name="submissions", daemon=True).start()
 
     def submit(self, raw: bytes, timeout_s: float) -> Answer | None:
         """Return a transaction's answer as Submit would, or None if the gateway certainly did not take it."""
-        answer: Future[Answer | None] = Future()
-        with self._changed:
+        answer: queue.SimpleQueue[Answer | None] = queue.SimpleQueue()
+        with self._lock:
             if not self.is_open or len(self._waiting) >= self._policy.max_under_way:
                 return None
             number = next(self._numbers)
             self._waiting[number] = answer
             self._unsent.append(wire.Submission(number=number, transaction=raw))
-            self._changed.notify()
+            if len(self._unsent) == 1:
+                self._news.put(None)
         try:
-            return answer.result(timeout_s)
-        except TimeoutError:
+            return answer.get(timeout=max(timeout_s, 0.0))
+        except queue.Empty:
             self._fail()  # the gateway counts the transaction against this stream until the stream ends
             return LATE
         finally:
-            with self._changed:
+            with self._lock:
                 self._waiting.pop(number, None)
                 is_abandoned = not self._waiting and not self.is_open
             if is_abandoned:
@@ -128,22 +132,22 @@ class ThreadedStream:
 
     def _fail(self) -> None:
         """Take no more transactions; those under way may still be answered."""
-        with self._changed:
+        with self._lock:
             if self.is_open:
                 self.failed_s = monotonic()
                 self.is_open = False
-                self._changed.notify()
+                self._news.put(None)
 
     def _requests(self) -> Iterator[wire.SubmitStreamRequest]:
         """Run in a thread of gRPC; what has come while a message was sent goes into the next."""
-        while True:
-            with self._changed:
-                self._changed.wait_for(lambda: self._unsent or not self.is_open, self._policy.closes_after_s)
+        is_open = True
+        while is_open:
+            with suppress(queue.Empty):
+                self._news.get(timeout=self._policy.closes_after_s)
+            with self._lock:
                 if not self._unsent and not self._waiting and self._policy.closes_after_s is not None:
                     self.is_open = False
-                if not self._unsent and not self.is_open:
-                    return
-                unsent, self._unsent = self._unsent, []
+                unsent, self._unsent, is_open = self._unsent, [], self.is_open
             if unsent:
                 yield from split_submissions(unsent)
 
@@ -153,19 +157,19 @@ class ThreadedStream:
         try:
             for response in self._call:
                 has_answered = True
-                with self._changed:
+                with self._lock:
                     for submitted in response.submitted:
                         if (answer := self._waiting.pop(submitted.number, None)) is not None:
-                            answer.set_result(read_answer(submitted))
+                            answer.put(read_answer(submitted))
             failure = None  # a gateway ends a stream in order only after it has answered all that it took
         except FOREIGN as error:
             failure = _for_unanswered(failure_of(error), has_answered=has_answered)
         finally:
             self._fail()
-            with self._changed:
+            with self._lock:
                 unsent = {submission.number for submission in self._unsent}
                 for number, answer in self._waiting.items():
-                    answer.set_result(None if number in unsent else failure)
+                    answer.put(None if number in unsent else failure)
                 self._unsent = []
 
 
