@@ -159,7 +159,8 @@ async def live(services, network, towns, days, *, down):
             joint_homes.deliver(town, day, [[0] * len(row) for row in rows])
 
     # Days without readings would be estimated and shared, and so add to the debt while the invoices wait.
-    waited = [LAST + timedelta(days=more) for more in range(1, (INVOICED - LAST).days)]
+    invoiced = INVOICED + timedelta(days=services.DAYS_FOR_INVOICES)
+    waited = [LAST + timedelta(days=more) for more in range(1, (invoiced - LAST).days)]
     steps = [(at_s(day, 24), partial(deliver, day)) for day in days]
     steps += [(at_s(day, 24), partial(deliver_nothing, day)) for day in waited]
     steps += [
@@ -173,7 +174,7 @@ async def live(services, network, towns, days, *, down):
     for due_s, step in sorted(steps, key=lambda each: each[0]):
         await services.run_until(due_s)
         await step()
-    await services.run_until(at_s(INVOICED + timedelta(days=services.DAYS_FOR_INVOICES), 9))
+    await services.run_until(at_s(invoiced, 9))
     return meters, offered
 
 
