@@ -283,3 +283,12 @@ def test_a_backup_needs_the_password_and_a_single_treasurer_and_is_logged(town, 
 
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "colleague", PASSWORD, now_s=0)
     assert staff.post("/office/backup", data={"password": PASSWORD}).status_code == 404
+
+
+def test_the_list_of_accounts_names_members_and_not_their_ledger_names(town, staff):
+    weigh(staff, **{ANN: "1"})
+    write(town, DAYS)
+    words = re.sub("<[^>]*>", " ", staff.get("/office/accounts").text).split()
+    assert "Ann" in words
+    assert ANN not in words
+    assert "<title>Invoices · Ann" in staff.get(f"/office/homes/{ANN}/invoices").text
