@@ -49,7 +49,7 @@ def surroundings(calendar: SlotCalendar, starts: range, mean_c: float, *, seed: 
     hour_of_day, noons = hours.astype(int) % 24, np.arange(12, hours[-1] + 24, 24)
 
     def daily(values: FloatArray) -> FloatArray:
-        return np.interp(hours, noons, values)
+        return np.asarray(np.interp(hours, noons, values))
 
     sky = daily(chance.uniform(0.2, 1.0, noons.size))
     outdoor_c = daily(chance.normal(mean_c, 3.0, noons.size)) - 6 * sky * np.cos(np.pi * (hours - 3) / 12)
