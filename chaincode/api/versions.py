@@ -121,6 +121,9 @@ It forfeits the rest to its utility.
 JOINT_COMMUNITIES: Final = 4
 """Utilities can sign a charter, under which their homes plan and share energy as one community."""
 
+OFFER_KEYS: Final = 4
+"""A purse can publish an offer of energy together with a key under which buyers negotiate with it."""
+
 LOG_HEADS: Final = 4
 """An organisation can record the head of its change log in `registry`."""
 

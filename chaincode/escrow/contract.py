@@ -1,6 +1,7 @@
 """The `escrow` contract: its functions, and the roles that may call them."""
 
 from chaincode.api import Contract
+from chaincode.api.versions import OFFER_KEYS
 from chaincode.escrow import agreements, exchange, hold_nodes, offers, payments, purses
 
 escrow = Contract("escrow", summary="Purses that pay for energy when an anonymous meter has received it.")
@@ -20,6 +21,7 @@ escrow.transaction()(payments.reclaim)
 escrow.transaction()(payments.report_conflict)
 escrow.transaction(roles=["settlement-agent"])(exchange.owe_energy)
 escrow.transaction()(offers.place_offer)
+escrow.transaction(since=OFFER_KEYS)(offers.publish_offer)
 escrow.transaction()(offers.withdraw_offer)
 escrow.transaction()(agreements.deploy)
 escrow.transaction()(agreements.pay)
@@ -35,6 +37,7 @@ escrow.query(roles=["settlement-agent", "auditor"])(payments.list_paid)
 escrow.query(roles=["relayer", "settlement-agent", "auditor"])(exchange.read_energy_owed)
 escrow.query()(offers.read_offer)
 escrow.query()(offers.list_offers)
+escrow.query(since=OFFER_KEYS)(offers.list_public_offers)
 escrow.query()(agreements.read_agreement)
 escrow.query()(purses.read_purse)
 escrow.query()(purses.read_series)

@@ -40,6 +40,11 @@ def offer(starts_at_s: int, offer_id: str) -> str:
     return keys.join("offer", keys.number(starts_at_s), offer_id)
 
 
+def offer_key(offer_id: str) -> str:
+    """`offer_key/<id>`: the key under which buyers negotiate about an offer."""
+    return keys.join("offer_key", offer_id)
+
+
 def agreement(agreement_id: str) -> str:
     """`agreement/<id>`."""
     return keys.join("agreement", agreement_id)

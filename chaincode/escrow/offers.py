@@ -13,14 +13,23 @@ from msgspec.structs import replace
 from chaincode.api import AlreadyExists, Context, InvalidArgument, Page, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import EnergyWh, HexDigest, TimeS
+from chaincode.api.versions import OFFER_KEYS
 from chaincode.escrow import keys
 from chaincode.escrow.errors import NotAPurse, OtherPurpose, SoldOut, TooManyOffers
 from chaincode.escrow.hold_nodes import require_running
 from chaincode.escrow.purses import load_purse
-from chaincode.escrow.records import Deal, Opening, Price, PurseId, Settle, TermNumber
-from chaincode.escrow.statements import offer_statement, purpose_of, sale_statement, verify_own
+from chaincode.escrow.records import Deal, Opening, Price, PurseId, Settle, Term, TermNumber
+from chaincode.escrow.statements import (
+    offer_statement,
+    publication_statement,
+    purpose_of,
+    sale_statement,
+    verify_own,
+)
 from chaincode.existence.errors import ProofRefused
+from chaincode.registry.membership import rejections_as
 from chaincode.registry.records import PublicKey, Signature
+from identity.signatures import VerifyingKey
 from wattloom import DAY_S
 
 MAX_OFFERS = 100
@@ -76,6 +85,33 @@ class PlaceOffer(Record, frozen=True, kw_only=True):
     opening: Opening | None = None
 
 
+class PublishOffer(PlaceOffer, frozen=True, kw_only=True):
+    """An offer with the key under which buyers negotiate about it.
+
+    Fields
+    ------
+    public_key, signature : the purse's key, and its signature over the offer and the negotiation key
+    opening : the signature that funds the purse; needed until the ledger knows the purse
+    key_signature : the negotiation key's signature over the same, so that nobody can name another's key
+    """
+
+    negotiation_key: PublicKey
+    key_signature: Signature
+
+
+class OfferKey(Record, frozen=True, kw_only=True):
+    """The key under which buyers negotiate about an offer."""
+
+    negotiation_key: PublicKey
+
+
+class PublicOffer(Record, frozen=True, kw_only=True):
+    """An offer on the ledger, with its negotiation key if it was published with one."""
+
+    offered: Offered
+    negotiation_key: PublicKey | None
+
+
 class WithdrawOffer(Record, frozen=True, kw_only=True):
     """A reduction of the energy that an offer has for sale, signed by its purse's key."""
 
@@ -118,11 +154,7 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offered:
     offer, offer_id = request.offer, purpose_of(request.offer)
     term, key = require_running(ctx, offer.term), keys.offer(offer.starts_at_s, offer_id)
     # CHECK
-    if not ctx.block_time_s < offer.starts_at_s < offer.ends_at_s <= term.ends_at_s or not offer.energy_wh:
-        reason = f"an offer has energy, and is delivered between {ctx.block_time_s} and {term.ends_at_s}"
-        raise InvalidArgument(reason=reason)
-    statement = offer_statement(ctx.block.chain_id, offer_id=offer_id, unsold_wh=offer.energy_wh)
-    verify_own(offer.purse, offer.term, statement, public_key=request.public_key, signature=request.signature)
+    verify_offer(ctx.block.chain_id, request, term, at_s=ctx.block_time_s)
     if ctx.state.exists(key):
         raise AlreadyExists(key=f"escrow:{key}")
     purse = load_purse(ctx, offer.purse, offer.term, request.opening)
@@ -140,6 +172,40 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offered:
     return offered
 
 
+def publish_offer(ctx: Context, request: PublishOffer) -> Offered:
+    """Offer energy for sale with a key for negotiation; any member may submit what both keys have signed.
+
+    Raises
+    ------
+    ProofRefused : the purse's key or the negotiation key has not signed this
+    InvalidArgument, TermOver, NotAPurse, AlreadyExists, TooManyOffers : see `place_offer`
+    NotFound, IssuingLimitReached : see `purses.load_purse`
+    """
+    offered = place_offer(ctx, request)
+    ctx.state.put(keys.offer_key(offered.offer_id), OfferKey(negotiation_key=request.negotiation_key))
+    return offered
+
+
+def verify_offer(chain_id: str, request: PlaceOffer, term: Term, *, at_s: int) -> None:
+    """Raise `InvalidArgument` or `ProofRefused` unless an offer can be delivered, and is signed."""
+    offer, offer_id = request.offer, purpose_of(request.offer)
+    # (1) there is energy, in the future of the purse's term
+    if not at_s < offer.starts_at_s < offer.ends_at_s <= term.ends_at_s or not offer.energy_wh:
+        reason = f"an offer has energy, and is delivered between {at_s} and {term.ends_at_s}"
+        raise InvalidArgument(reason=reason)
+    # (2) a negotiation key belongs to the seller
+    if isinstance(request, PublishOffer):
+        statement = publication_statement(
+            chain_id, offer_id=offer_id, negotiation_key=request.negotiation_key
+        )
+        with rejections_as(ProofRefused):
+            VerifyingKey(request.negotiation_key).verify(request.key_signature, statement)
+    else:
+        statement = offer_statement(chain_id, offer_id=offer_id, unsold_wh=offer.energy_wh)
+    # (3) the purse has signed
+    verify_own(offer.purse, offer.term, statement, public_key=request.public_key, signature=request.signature)
+
+
 def withdraw_offer(ctx: Context, request: WithdrawOffer) -> Offered:
     """Withdraw energy that is sold or no longer available; agreed trades are still paid.
 
@@ -153,7 +219,18 @@ def withdraw_offer(ctx: Context, request: WithdrawOffer) -> Offered:
     key = keys.offer(request.starts_at_s, request.offer_id)
     offered = ctx.state.get(key, Offered)
     # CHECK
-    statement = offer_statement(ctx.block.chain_id, offer_id=request.offer_id, unsold_wh=request.unsold_wh)
+    verify_withdrawal(ctx.block.chain_id, request, offered)
+    # WRITE
+    lowered: Offered = replace(offered, unsold_wh=request.unsold_wh)
+    ctx.state.put(key, lowered)
+    ctx.emit("offer_withdrawn", lowered)
+    return lowered
+
+
+def verify_withdrawal(chain_id: str, request: WithdrawOffer, offered: Offered) -> None:
+    """Raise `ProofRefused` or `InvalidArgument` unless the offer's purse has signed that it sells less."""
+    # (1) the purse has signed
+    statement = offer_statement(chain_id, offer_id=request.offer_id, unsold_wh=request.unsold_wh)
     verify_own(
         offered.offer.purse,
         offered.offer.term,
@@ -161,13 +238,9 @@ def withdraw_offer(ctx: Context, request: WithdrawOffer) -> Offered:
         public_key=request.public_key,
         signature=request.signature,
     )
+    # (2) the energy only falls, so an old withdrawal cannot be replayed
     if request.unsold_wh >= offered.unsold_wh:
         raise InvalidArgument(reason=f"unsold_wh must be below {offered.unsold_wh}")
-    # WRITE
-    lowered: Offered = replace(offered, unsold_wh=request.unsold_wh)
-    ctx.state.put(key, lowered)
-    ctx.emit("offer_withdrawn", lowered)
-    return lowered
 
 
 def take(ctx: Context, request: Settle, commitment_id: str, energy_wh: int) -> None:
@@ -217,6 +290,8 @@ def forget_offer(ctx: Context, request: OfferRef) -> None:
     """Remove an offer, a day after its delivery."""
     ctx.take_work(1)
     ctx.state.delete(keys.offer(request.starts_at_s, request.offer_id))
+    if ctx.rules_version >= OFFER_KEYS and ctx.state.exists(keys.offer_key(request.offer_id)):
+        ctx.state.delete(keys.offer_key(request.offer_id))
 
 
 def read_offer(ctx: Context, request: OfferRef) -> Offered:
@@ -234,3 +309,12 @@ def list_offers(ctx: Context, request: PageOfOffers) -> Page[Offered]:
     start = keys.offer(request.from_s, "0").rpartition("/")[0]
     page = ctx.state.page(Offered, "offer", limit=request.limit, bookmark=request.bookmark or start)
     return Page(items=[each for each in page.items if each.unsold_wh], bookmark=page.bookmark)
+
+
+def list_public_offers(ctx: Context, request: PageOfOffers) -> Page[PublicOffer]:
+    """Show what `list_offers` shows, and each offer's negotiation key."""
+    page, items = list_offers(ctx, request), []
+    for offered in page.items:
+        found = ctx.state.find(keys.offer_key(offered.offer_id), OfferKey)
+        items.append(PublicOffer(offered=offered, negotiation_key=found.negotiation_key if found else None))
+    return Page(items=items, bookmark=page.bookmark)

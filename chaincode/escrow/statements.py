@@ -60,6 +60,11 @@ def offer_statement(chain_id: str, *, offer_id: str, unsold_wh: int) -> bytes:
     return _statement("offer", chain_id.encode(), bytes.fromhex(offer_id), unsold_wh.to_bytes(8, "big"))
 
 
+def publication_statement(chain_id: str, *, offer_id: str, negotiation_key: bytes) -> bytes:
+    """Return the message that both a purse and a negotiation key sign to publish an offer."""
+    return _statement("publication", chain_id.encode(), bytes.fromhex(offer_id), negotiation_key)
+
+
 def sale_statement(commitment_id: str) -> bytes:
     """Return the message that a payee's purse signs to agree that a deal counts against its offer."""
     return _statement("sale", bytes.fromhex(commitment_id))

@@ -5,7 +5,7 @@ CallRefusal             a hold node does not serve the call
 |-- NotCovered          the purse has too little beside what is held already
 |-- DeclarationRefused  a declaration does not prove a trade of this home
 |-- NotRecorded         no root on the ledger covers the commitment yet
-|-- NotRelayed          only payments out of purses are relayed
+|-- NotRelayed          only payments and offers of purses are relayed
 +-- rates.TooOften      the address calls too often
 
 HoldError
@@ -61,12 +61,12 @@ class NotRecorded(CallRefusal):
 
 
 class NotRelayed(CallRefusal):
-    """The hold node does not relay this function; it relays only payments out of purses."""
+    """The hold node does not relay this function; it relays only payments and offers of purses."""
 
     code, status = "NOT_RELAYED", StatusCode.INVALID_ARGUMENT
 
     def __init__(self) -> None:
-        super().__init__("this node relays payments out of purses and questions about them, nothing else")
+        super().__init__("this node relays only payments and offers of purses, and questions about them")
 
 
 class HoldError(WattloomError):

@@ -1,17 +1,27 @@
 """The checks that a hold node makes before it submits a caller's request under its own name.
 
 Callers are anonymous, and a refused transaction stays in its block for ever. To prevent spam, a request must
-therefore be backed by money: a certified commitment that is still open, a purse that is not empty, or an
-order that is not signed yet. These checks refuse only requests that the ledger would refuse too.
+therefore be backed by money: a certified commitment that is still open, a purse that is not empty, an order
+that is not signed yet, or an offer of a purse that was paid for. These checks refuse only requests that the
+ledger would refuse too.
 """
 
-from chaincode.api import Record
-from chaincode.escrow.errors import CommitmentExpired, NothingLeft, NumberUsed, OrderClosed
+from chaincode.api import AlreadyExists, NotFound, Record
+from chaincode.escrow import keys, offers
+from chaincode.escrow.errors import (
+    CommitmentExpired,
+    NotAPurse,
+    NothingLeft,
+    NumberUsed,
+    OrderClosed,
+    TooManyOffers,
+)
+from chaincode.escrow.offers import Offered, OfferRef, PublishOffer, WithdrawOffer
 from chaincode.escrow.purses import SIGN_S
 from chaincode.escrow.records import Held, Ordered, OrderRef, Reclaim, Settle, Withdraw
 from chaincode.escrow.statements import purpose_of, reclaim_statement, verify_own, verify_votes
 from market.holds.ledger import LedgerViews
-from network.client import whole
+from network.client import Refused, whole
 
 
 async def require_stake(chain_id: str, ledger: LedgerViews, request: Record) -> None:
@@ -24,6 +34,11 @@ async def require_stake(chain_id: str, ledger: LedgerViews, request: Record) -> 
             await require_open(chain_id, ledger, request.held)
         case Reclaim():
             await _require_money(chain_id, ledger, request)
+        case PublishOffer():
+            await _require_new_offer(chain_id, ledger, request)
+        case WithdrawOffer():
+            offered = await _read_offer(ledger, request.starts_at_s, request.offer_id)
+            offers.verify_withdrawal(chain_id, request, offered)
         case OrderRef():
             ordered = await ledger.client.evaluate("escrow:read_order", request, whole(Ordered))
             if signed := len(ordered.signatures):
@@ -55,3 +70,27 @@ async def _require_money(chain_id: str, ledger: LedgerViews, request: Reclaim) -
     if request.opening is None or view.purse.filled:
         raise NothingLeft(purse=purse, left_nano=0)
     await ledger.check_opening(purse, term, request.opening)
+
+
+async def _require_new_offer(chain_id: str, ledger: LedgerViews, request: PublishOffer) -> None:
+    offer, offer_id = request.offer, purpose_of(request.offer)
+    view = await ledger.ask(offer.purse, offer.term)
+    offers.verify_offer(chain_id, request, await ledger.term(offer.term), at_s=view.block_time_s)
+    if not view.purse.filled:
+        if request.opening is None:
+            raise NotAPurse(purse=offer.purse)
+        await ledger.check_opening(offer.purse, offer.term, request.opening)
+    if view.purse.offers >= offers.MAX_OFFERS:
+        raise TooManyOffers(purse=offer.purse, limit=offers.MAX_OFFERS)
+    try:
+        await _read_offer(ledger, offer.starts_at_s, offer_id)
+    except Refused as refusal:
+        if refusal.code != NotFound.code:
+            raise
+    else:
+        raise AlreadyExists(key=f"escrow:{keys.offer(offer.starts_at_s, offer_id)}")
+
+
+async def _read_offer(ledger: LedgerViews, starts_at_s: int, offer_id: str) -> Offered:
+    asked = OfferRef(starts_at_s=starts_at_s, offer_id=offer_id)
+    return await ledger.client.evaluate("escrow:read_offer", asked, whole(Offered))

@@ -11,7 +11,7 @@ from prometheus_client import CollectorRegistry, Counter
 from chaincode.api import ChaincodeError, Record
 from chaincode.api.records import MalformedRecord, decode, encode, organisation_of
 from chaincode.escrow.errors import NotAPurse
-from chaincode.escrow.offers import Offered, OfferRef
+from chaincode.escrow.offers import Offered, OfferRef, PublishOffer, WithdrawOffer
 from chaincode.escrow.records import (
     Commitment,
     Held,
@@ -54,6 +54,8 @@ SUBMITTED: Final[dict[str, type[Record]]] = {
     "withdraw": Withdraw,
     "reclaim": Reclaim,
     "cancel_order": OrderRef,
+    "publish_offer": PublishOffer,
+    "withdraw_offer": WithdrawOffer,
 }
 ASKED: Final[dict[str, tuple[type[Record], type[Record]]]] = {
     "read_purse": (PurseRef, PurseView),

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from chaincode.api import Page
 from chaincode.escrow.agreements import Agreement, AgreementRef, Deploy
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
-from chaincode.escrow.offers import Offer, Offered, OfferRef, PageOfOffers
+from chaincode.escrow.offers import Offer, Offered, OfferRef, PageOfOffers, PublicOffer
 from chaincode.escrow.records import (
     Exit,
     HoldRoot,
@@ -123,6 +123,16 @@ def test_energy_is_offered_by_a_purse_and_found_by_its_time(saver):
     lowered = saver.home.submit("escrow:withdraw_offer", withdrawn, Offered).result
     named = OfferRef(starts_at_s=start_s, offer_id=offered.offer_id)
     assert saver.home.query("escrow:read_offer", named, Offered) == lowered
+
+
+def test_a_published_offer_is_listed_with_its_negotiation_key(saver):
+    name, start_s = saver.town.name("dawn"), int(time.time()) + 3_600
+    times = {"starts_at_s": start_s, "ends_at_s": start_s + 900}
+    offer = Offer(purse=saver.purse("dawn"), term=1, energy_wh=1_000, price_nano_per_wh=200_000, **times)
+    published = world.publishing(name, offer, opening=saver.buy("dawn"), chain_id=saver.chain_id)
+    offered = saver.home.submit("escrow:publish_offer", published, Offered).result
+    page = saver.home.query("escrow:list_public_offers", PageOfOffers(from_s=start_s), Page[PublicOffer])
+    assert PublicOffer(offered=offered, negotiation_key=published.negotiation_key) in page.items
 
 
 def test_an_organisation_says_itself_what_it_owes_for_energy(town):

@@ -12,16 +12,21 @@ from chaincode.escrow.offers import (
     Offered,
     OfferRef,
     PageOfOffers,
+    PublicOffer,
 )
+from chaincode.escrow.statements import publication_statement, purpose_of
 from chaincode.existence.errors import ProofRefused
 from chaincode.testing import caller
 from tests.chaincode.escrow.world import (
     ANN,
+    CHAIN,
     agreeing,
     committed,
     deal,
     held,
+    key,
     placing,
+    publishing,
     purse,
     settlement,
     withdrawing,
@@ -164,3 +169,25 @@ def test_the_ledger_forgets_an_offer_a_day_after_its_delivery(world, offered):
     world.advance_to(world.time_s + 1)
     with pytest.raises(NotFound):
         world.evaluate(ANN, "escrow:read_offer", named, Offered)
+
+
+def test_a_published_offer_is_listed_with_its_negotiation_key_until_it_is_forgotten(world, offer):
+    published = publishing("sun", offer, opening=world.buy("sun"))
+    other = publication_statement(CHAIN, offer_id=purpose_of(offer), negotiation_key=key("moon").spki)
+    for forged in (
+        replace(published, key_signature=published.signature),
+        replace(published, negotiation_key=key("moon").spki, key_signature=key("moon").sign(other)),
+    ):
+        with pytest.raises(ProofRefused):
+            world.submit(RELAY, "escrow:publish_offer", forged)
+    world.submit(RELAY, "escrow:publish_offer", published)
+    later = replace(offer, starts_at_s=offer.starts_at_s + 1)
+    world.submit(RELAY, "escrow:place_offer", placing("sun", later))
+
+    def keys_listed():
+        page = world.evaluate(ANN, "escrow:list_public_offers", PageOfOffers(from_s=0), Page[PublicOffer])
+        return [each.negotiation_key for each in page.items]
+
+    assert keys_listed() == [key("talks").spki, None]
+    world.advance_to(offer.ends_at_s + SETTLE_S + 1)
+    assert keys_listed() == []

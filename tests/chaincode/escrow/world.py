@@ -11,7 +11,7 @@ from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api import NotFound
 from chaincode.api.records import encode
 from chaincode.escrow.contract import escrow
-from chaincode.escrow.offers import Offer, Offered, PlaceOffer, WithdrawOffer
+from chaincode.escrow.offers import Offer, Offered, PlaceOffer, PublishOffer, WithdrawOffer
 from chaincode.escrow.records import (
     Agreed,
     Commitment,
@@ -37,6 +37,7 @@ from chaincode.escrow.statements import (
     commitment_statement,
     hold_statement,
     offer_statement,
+    publication_statement,
     purpose_of,
     purse_id,
     purse_statement,
@@ -216,6 +217,19 @@ def placing(name: str, offer: Offer, *, opening: Opening | None = None, chain_id
     statement = offer_statement(chain_id, offer_id=purpose_of(offer), unsold_wh=offer.energy_wh)
     return PlaceOffer(
         offer=offer, public_key=key(name).spki, signature=key(name).sign(statement), opening=opening
+    )
+
+
+def publishing(name: str, offer: Offer, *, opening: Opening, chain_id: str = CHAIN) -> PublishOffer:
+    """Return an offer with the negotiation key "talks", signed by both keys."""
+    statement = publication_statement(chain_id, offer_id=purpose_of(offer), negotiation_key=key("talks").spki)
+    return PublishOffer(
+        offer=offer,
+        public_key=key(name).spki,
+        signature=key(name).sign(statement),
+        opening=opening,
+        negotiation_key=key("talks").spki,
+        key_signature=key("talks").sign(statement),
     )
 
 

@@ -6,7 +6,9 @@ from msgspec.structs import replace
 
 from chaincode.api import Record
 from chaincode.escrow.errors import TooFewVotes
+from chaincode.escrow.offers import Offer, Offered, PublishOffer, WithdrawOffer
 from chaincode.escrow.records import Exit, OrderRef, Purse, Withdraw
+from chaincode.escrow.statements import publication_statement, purpose_of
 from market.holds.errors import NodeRefused, NoPurse, PaymentRefused, PurseSpoiled
 from market.holds.ledger import LedgerViews
 from market.holds.ordering import fill_purses, renew_purse
@@ -87,6 +89,39 @@ async def test_a_node_puts_nothing_into_a_block_for_a_caller_without_money_at_st
             with pytest.raises(NodeRefused) as refusal:
                 await ann.reclaim(each.name)
             assert refusal.value.code == "TERM_OVER"
+
+
+async def test_a_node_submits_an_offer_only_if_the_ledger_would_take_it(town, monkeypatch):
+    async with town.home("ann") as ann:
+        await fill(ann)
+        purse, nodes, submitted = ann.wallet.purses()[-1], await ann.nodes(), []
+        real, key, start_s = AsyncClient.submit, ann.wallet.signer(purse), int(ann.now_s()) + 7_200
+        times = {"starts_at_s": start_s, "ends_at_s": start_s + 900}
+        offer = Offer(purse=purse.name, term=purse.place.term, energy_wh=9, price_nano_per_wh=1, **times)
+        named = {"offer_id": purpose_of(offer)}
+        signature = key.sign(publication_statement(ann.chain_id, negotiation_key=key.spki, **named))
+        signed = {"public_key": key.spki, "signature": signature}
+        unpaid = PublishOffer(offer=offer, negotiation_key=key.spki, key_signature=signature, **signed)
+        published = replace(unpaid, opening=purse.opening)
+
+        def submit(client, function, *more, **options):
+            submitted.append(function)
+            return real(client, function, *more, **options)
+
+        async def refusal_of(function, request):
+            with pytest.raises(NodeRefused) as refusal:
+                await nodes.relay(function, request, Offered)
+            return refusal.value.code
+
+        monkeypatch.setattr(AsyncClient, "submit", submit)
+        assert await refusal_of("publish_offer", unpaid) == "NOT_A_PURSE"
+        altered = replace(published, offer=replace(offer, energy_wh=8))
+        assert await refusal_of("publish_offer", altered) == "PROOF_REFUSED"
+        await nodes.relay("publish_offer", published, Offered)
+        assert await refusal_of("publish_offer", published) == "ALREADY_EXISTS"
+        unsigned = WithdrawOffer(starts_at_s=start_s, **named, **signed)
+        assert await refusal_of("withdraw_offer", unsigned) == "PROOF_REFUSED"
+        assert [each for each in submitted if "offer" in each] == ["escrow:publish_offer"]
 
 
 async def test_asking_for_a_purse_under_another_term_does_not_count_its_opening_twice(town):
