@@ -6,12 +6,21 @@ declarations, which the utility is to learn anyway.
 
 import asyncio
 import time
+from collections.abc import Iterable
+from contextlib import suppress
+from datetime import timedelta
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
+from chaincode.api import Page, Record
+from chaincode.escrow.offers import PageOfOffers, PublicOffer
 from chaincode.existence.records import Spend
+from chaincode.metering.records import Period, PeriodRef, Sums, SumsRef
 from identity.credentials import AgentIdentity
+from market.agents.forecast.sharing_prices import SharingEstimate, compared_days, estimate_sharing
 from market.agents.pairing import Nothing
 from market.agents.private import facts
 from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
@@ -24,12 +33,17 @@ from market.at_home.utility import PortalAway
 from market.holds.declarations import Countersignature, TradeSide
 from market.holds.home import Payment
 from market.portal.trading.desk_figures import DeskSite
-from network.client import AsyncClient, ClientError
+from network.client import AsyncClient, ClientError, Refused
 
 FACTS_NOTE: Final = "private_trades"
 
 BALANCE_S: Final = 10
-"""Interval at which the agent asks for its balance while the page is open, s."""
+"""Interval at which the agent asks for its balance and the ledger's offers while the page is open, s."""
+
+SHARING_S: Final = 900
+"""Interval at which the agent reads the figures from which its page estimates sharing, s."""
+
+RecordT = TypeVar("RecordT", bound=Record)
 
 
 class OwnTrading:
@@ -42,7 +56,9 @@ class OwnTrading:
         self._made_for: tuple[TradingFacts, AsyncClient] | None = None
         self._balance_nano: int | None = None
         self._is_looked_at, self._balance_at = True, float("-inf")
-        self._wound_up_s = 0
+        self._offers: list[PublicOffer] | None = None
+        self._sharing: tuple[list[Period], list[Sums]] = [], []
+        self._sharing_s = self._wound_up_s = 0
 
     async def close(self) -> None:
         """Close the trader, which disconnects from the backbone servers."""
@@ -66,6 +82,8 @@ class OwnTrading:
             may_trade=bool(self._facts.servers),
             may_change=True,
             portal_url=link.settings.portal.rstrip("/"),
+            ledger_offers=self._last_offers,
+            sharing=self._estimate_sharing,
         )
 
     async def ask_portal(self) -> None:
@@ -80,7 +98,7 @@ class OwnTrading:
             self._facts = found
 
     async def step(self) -> None:
-        """Refresh the balance if needed, and run one step of the trader. May raise `WattloomError`."""
+        """Refresh the page's figures if needed, and run one step of the trader. May raise `WattloomError`."""
         link = self._link
         if not self._facts.servers or not link.clock.is_known or link.clock.problem():
             return
@@ -88,8 +106,15 @@ class OwnTrading:
             self._is_looked_at, self._balance_at = False, time.monotonic()
             try:
                 await self.own_nano()
+                asked = PageOfOffers(from_s=link.clock.now_s(), limit=1_000)
+                page = await self._find("escrow:list_public_offers", asked, Page[PublicOffer])
+                self._offers = None if page is None else page.items
             except ClientError:
-                self._balance_nano = None
+                self._balance_nano = self._offers = None
+        if link.clock.now_s() > self._sharing_s + SHARING_S:
+            self._sharing_s = link.clock.now_s()
+            with suppress(ClientError):  # the job that follows the ledger reports that
+                self._sharing = await self._read_sharing()
         if not (self._desk.path / "keys").exists():
             return
         if self._trader is None or self._made_for != (self._facts, link.client):
@@ -161,3 +186,37 @@ class OwnTrading:
     def _last_balance(self) -> int | None:
         self._is_looked_at = True
         return self._balance_nano
+
+    def _last_offers(self) -> list[PublicOffer] | None:
+        self._is_looked_at = True
+        return self._offers
+
+    def _estimate_sharing(self, _starts_s: Iterable[int]) -> dict[int, SharingEstimate]:
+        (periods, earlier), calendar = self._sharing, self._link.facts.calendar
+        return dict(item for each in periods for item in estimate_sharing(each, earlier, calendar).items())
+
+    async def _read_sharing(self) -> tuple[list[Period], list[Sums]]:
+        """Return the periods in which a trade may begin, and the latest sums of the days before."""
+        calendar, organisation = self._link.facts.calendar, self._link.facts.organisation
+        today, periods, earlier = calendar.day(self._link.clock.now_s()), [], []
+        for ahead in range(3):
+            start_s = calendar.slots_of(today + timedelta(days=ahead)).start
+            asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
+            if (period := await self._find("metering:read_period", asked, Period)) is not None:
+                periods.append(period)
+        for day in compared_days(today):
+            first = SumsRef(organisation=organisation, slot_start_s=calendar.slots_of(day).start, version=1)
+            versions: list[Sums] = []
+            while sums := await self._find(
+                "metering:read_sums", replace(first, version=len(versions) + 1), Sums
+            ):
+                versions.append(sums)
+            earlier += versions[-1:]
+        return periods, earlier
+
+    async def _find(self, function: str, asked: Record, kind: type[RecordT]) -> RecordT | None:
+        """Run a query; return None if the ledger lacks the record, or its rules lack the function."""
+        try:
+            return await self._link.client.evaluate(function, asked, kind)
+        except Refused:
+            return None

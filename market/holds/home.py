@@ -177,6 +177,7 @@ class PurseOwner:
             if until_s <= (await self.nodes(purse.place.term)).term.ends_at_s
             and (terms is None or purse.place.term in terms)
             and len(self.wallet.promises(purse.name)) < MAX_NUMBER
+            and not self.is_set_aside(purse)
         ]
         for look in (False, True):
             if look:
@@ -190,6 +191,10 @@ class PurseOwner:
         raise NoPurse(
             f"no purse has {amount_nano} nano free, the largest has {most_nano}: order a larger one"
         )
+
+    def is_set_aside(self, purse: KeptPurse) -> bool:  # noqa: ARG002 - for subclasses
+        """Tell whether `choose` must pass over a purse."""
+        return False
 
     def _has_traded(self, purse: KeptPurse) -> bool:
         return purse.opening is None or bool(self.wallet.promises(purse.name))

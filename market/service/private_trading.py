@@ -198,15 +198,19 @@ class HostedTraders:
         await self._traders[home].step()
 
     def _wind_up(self, home: str) -> None:
-        """Close the trading code of a home that has left or runs its own agent.
+        """Close the trading code and the public offers of a home that has left or runs its own agent.
 
         If the home has left, its purses are also emptied into its account.
         """
         market, desk = self._market, self._traders[home].desk
-        household, today = market.records.household(home), market.day(int(market.clock.seconds()))
+        now_s = int(market.clock.seconds())
+        household, today = market.records.household(home), market.day(now_s)
         has_left = household is None or (household.until or today) < today
         if has_left or not (household and household.is_hosted):
             desk.end_code()
+            for offer in desk.public_offers():
+                if offer.is_open(now_s):
+                    desk.withdraw(offer, at_s=now_s)
         if has_left and desk.purses().total_nano:
             desk.take_out()
 

@@ -18,7 +18,7 @@ from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.escrow.records import Order
 from identity import files
 from market.agents.private.codes import code_of, key_of
-from market.agents.private.trade import SETTLE_WITHIN_S, DeskTrade, TradeStage, is_usual
+from market.agents.private.trade import DeskOffer, DeskTrade, TradeStage, is_usual, terms_of
 from market.negotiation.errors import (
     BadAddress,
     Ended,
@@ -46,7 +46,18 @@ An offer counts until its hold would expire, and a code until `forget` deletes i
 backbone, where all hosted homes share one limit.
 """
 
+MOST_PUBLIC_OFFERS: Final = 10
+"""The maximum number of a home's public offers for the future, including those that it has withdrawn."""
+
 T = TypeVar("T")
+
+
+class OfferExceeded(TermsRefused):
+    """A sale is larger than the rest of the public offer that it belongs to."""
+
+    def __init__(self, free_wh: int) -> None:
+        super().__init__(f"the offer has {free_wh} Wh left")
+        self.free_wh = free_wh
 
 
 class PurseSums(Record, frozen=True, kw_only=True):
@@ -141,19 +152,14 @@ class TradeDesk:
 
         Raises
         ------
-        BadAddress : the code is invalid, or is the home's own
+        BadAddress : the code is invalid, or is the home's own or that of its public offer
         MessageRefused : the terms are beyond the limits, or delivery has begun
         TooManyNegotiations : the home has made too many offers lately
         """
         theirs, trade_id = key_of(code), trade_id or secrets.token_hex(8)
-        if code_of(theirs) == self.code():
+        if any(self.key(name).public_key == theirs for name in self.open_keys(at_s)):
             raise BadAddress("this is the home's own code")
-        terms = Terms(
-            energy_wh=energy_wh,
-            price_nano_per_wh=price_nano_per_wh,
-            starts_at_s=delivery.start,
-            expires_at_s=delivery.stop + SETTLE_WITHIN_S,
-        )
+        terms = terms_of(energy_wh, price_nano_per_wh, delivery)
         with self.locked():
             if (known := self.trade(trade_id)) is not None:
                 return known
@@ -177,6 +183,63 @@ class TradeDesk:
             )
             self.put(trade)
         return trade
+
+    def public_offers(self) -> list[DeskOffer]:
+        """Return the home's public offers, the earliest delivery first."""
+        found = (self._read(f"offers/{file.name}", DeskOffer) for file in self.path.glob("offers/*.json"))
+        return sorted(filter(None, found), key=lambda each: (each.delivery.start, each.offer_id))
+
+    def public_offer(self, offer_id: str) -> DeskOffer | None:
+        """Return one of the home's public offers; None if there is no such offer."""
+        return next((each for each in self.public_offers() if each.offer_id == offer_id), None)
+
+    def offer_with_key(self, name: str) -> DeskOffer | None:
+        """Return the public offer to which a key belongs, if any."""
+        return next((each for each in self.public_offers() if each.key == name), None)
+
+    def open_keys(self, at_s: int) -> set[str]:
+        """Return the names of the keys at which a neighbour may start a trade: code and open offers."""
+        offered = (each.key for each in self.public_offers() if each.is_open(at_s))
+        return set(filter(None, (self.code_key(), *offered)))
+
+    def publish(self, terms: Terms, *, at_s: int, offer_id: str = "") -> DeskOffer:
+        """Have the agent publish an offer under a new key. If `offer_id` exists already, return that offer.
+
+        Raises
+        ------
+        TermsRefused : the terms are beyond the limits, or delivery has begun
+        TooManyNegotiations : the home has too many public offers
+        """
+        if not is_usual(terms) or at_s >= terms.starts_at_s:
+            raise TermsRefused("energy, price or time are beyond the limits of a private trade")
+        with self.locked():
+            if (known := self.public_offer(offer_id)) is not None:
+                return known
+            if sum(at_s < each.delivery.start for each in self.public_offers()) >= MOST_PUBLIC_OFFERS:
+                raise TooManyNegotiations(f"the home has made {MOST_PUBLIC_OFFERS} public offers")
+            offer = DeskOffer(offer_id=offer_id or secrets.token_hex(8), key=self._new_key(), terms=terms)
+            files.make_folder(self.path / "offers")
+            self._write(f"offers/{offer.offer_id}.json", offer)
+        return offer
+
+    def withdraw(self, offer: DeskOffer, *, at_s: int) -> None:
+        """Withdraw a public offer, close its key, and decline its negotiations. Agreed sales continue."""
+        with self.locked():
+            for each in self.trades():
+                if each.key == offer.key and not each.is_agreed and each.may_leave(at_s):
+                    self.put(replace(each, left=each.side))
+            self._change_offer(offer, is_withdrawn=True)
+
+    def note_offer(self, offer: DeskOffer, **changes: object) -> DeskOffer:
+        """Store the agent's progress with a public offer, and return the offer as it now stands."""
+        with self.locked():
+            return self._change_offer(offer, **changes)
+
+    def _change_offer(self, offer: DeskOffer, **changes: object) -> DeskOffer:
+        before = self.public_offer(offer.offer_id) or offer
+        if (after := replace(before, **changes)) != before:
+            self._write(f"offers/{offer.offer_id}.json", after)
+        return after
 
     def accept(self, trade_id: str, *, answers: str, at_s: int) -> DeskTrade:
         """Accept the terms of the message that `answers` names. May raise `MessageRefused`."""
@@ -217,9 +280,12 @@ class TradeDesk:
         """Delete a trade. The caller must hold the lock."""
         (self.path / "trades" / f"{trade.trade_id}.json").unlink()
 
-    def forget(self, before_s: int) -> None:
-        """Delete the closed trades that were to begin before a time, and the keys that nothing needs."""
+    def forget(self, before_s: int, *, offers_before_s: int = 0) -> None:
+        """Delete the closed trades and offers that were to begin before these times, and unneeded keys."""
         with self.locked():
+            for offer in self.public_offers():
+                if offer.is_closed and offer.delivery.start < offers_before_s:
+                    (self.path / "offers" / f"{offer.offer_id}.json").unlink()
             for each in self.trades():
                 if each.is_closed and each.delivery.start < before_s:
                     self.drop(each)
@@ -255,8 +321,11 @@ class TradeDesk:
         self._set(TAKE_OUT, is_wanted or None)
 
     def is_settled(self) -> bool:
-        """Tell whether all purses are empty and all trades closed, so that the folder may be deleted."""
-        return not self.purses().total_nano and all(each.is_closed for each in self.trades())
+        """Tell whether all purses are empty, and all trades and offers closed, so that the folder may go."""
+        is_closed = [each.is_closed for each in self.trades()] + [
+            each.is_closed for each in self.public_offers()
+        ]
+        return not self.purses().total_nano and all(is_closed)
 
     @contextmanager
     def locked(self) -> Iterator[None]:
@@ -274,6 +343,9 @@ class TradeDesk:
                 return trade  # the form was sent twice
             if trade.answers != answers or trade.stage(at_s) is not TradeStage.YOUR_TURN:
                 raise OutOfTurn("the trade has changed meanwhile")
+            offer = self.offer_with_key(trade.key)
+            if offer is not None and terms.energy_wh > (free_wh := offer.free_wh(self.trades())):
+                raise OfferExceeded(free_wh)
             said = _said(trade.negotiation, trade.negotiation.draft(kind, terms), self.key(trade.key), at_s)
             return replace(trade, messages=list(said.messages))
 
@@ -281,6 +353,7 @@ class TradeDesk:
 
     def _spare_keys(self) -> list[Path]:
         needed = {self.code_key(), *(each.key for each in self.trades())}
+        needed |= {each.key for each in self.public_offers() if not each.is_closed}
         return [each for each in self.path.glob("keys/*") if each.name not in needed]
 
     def _new_key(self, key: NegotiationKey | None = None) -> str:

@@ -155,10 +155,13 @@ def take_letter(
     with desk.locked():
         trades = desk.trades()
         known = next((each for each in trades if (each.key, each.their_key) == (name, letter.sender)), None)
-        trade = known or (_offered(name, key, letter, trades, at_s) if name == desk.code_key() else None)
+        trade = known or (_offered(name, key, letter, trades, at_s) if name in desk.open_keys(at_s) else None)
         if trade is None:
             return None
         if known is None:
+            offer = desk.offer_with_key(name)
+            if offer is not None and (trade.side, trade.delivery) != (Side.SELLER, offer.delivery):
+                return None
             lapsed = [each for each in trades if not each.is_agreed and at_s >= each.delivery.start]
             for each in lapsed[MOST_LAPSED:]:
                 desk.drop(each)

@@ -22,7 +22,7 @@ from market.agents.private.trade import DeskTrade, Obstacle, PayeePurse
 from market.holds.declarations import Countersignature, TradeSide
 from market.holds.errors import NodeRefused, NoPurse
 from market.holds.home import Payment, PurseOwner
-from market.holds.ordering import fill_purses, find_order
+from market.holds.ordering import fill_purses, find_order, renew_purse
 from market.holds.wallet import SECRET_FILE, KeptPurse, Wallet
 from network.client import AsyncClient, Refused
 
@@ -126,11 +126,14 @@ def _wallet_folders(desk: Path) -> list[Path]:
 
 
 class AgentPurses(PurseOwner):
-    """A home's purses, managed by its agent. Each method is safe to interrupt and call again."""
+    """A home's purses, managed by its agent. Each method is safe to interrupt and call again.
 
-    def __init__(self, wallet: Wallet, home: TradingHome) -> None:
+    `reserved` has the names of the purses that the home's public offers still need.
+    """
+
+    def __init__(self, wallet: Wallet, home: TradingHome, reserved: Iterable[str] = ()) -> None:
         super().__init__(wallet, home.client, chain_id=home.chain_id, identity=home.agent, now_s=home.now_s)
-        self._home = home
+        self._home, self.reserved = home, set(reserved)
         self._wanted: dict[str, int] = {}  # until when a trade needs each order
         self._is_asked = False
 
@@ -151,6 +154,10 @@ class AgentPurses(PurseOwner):
     async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
         """Get the home's signature for a declaration."""
         return await self._home.services.countersign(side, payment)
+
+    def is_set_aside(self, purse: KeptPurse) -> bool:
+        """Tell whether a purse is for a public offer, to which a purchase from it would be linked."""
+        return purse.name in self.reserved or bool(purse.view.purse.offers)
 
     async def open_payees(self, trade: DeskTrade) -> list[PayeePurse]:
         """Open a purse to receive the payment for each term from which the buyer may pay, and return them."""
@@ -191,6 +198,10 @@ class AgentPurses(PurseOwner):
         term = max((each.term for each in trade.payees if each.term <= newest), default=None)
         if term is None or trade.terms.expires_at_s > (await self._term(term)).ends_at_s:
             return Obstacle.NEIGHBOUR  # its purses are of no use
+        return await self._order_purse(term, amount_nano, until_s=trade.delivery.start)
+
+    async def _order_purse(self, term: int, amount_nano: int, *, until_s: int) -> Obstacle:
+        """Order a purse that is needed by a time, unless one is on order; return what it waits for."""
         orders = self.wallet.unsigned().items()
         order_id = next((name for name, (it, *_) in orders if it.place[:2] == (term, amount_nano)), None)
         if order_id is not None and await find_order(self, term, order_id) is not None:
@@ -198,7 +209,7 @@ class AgentPurses(PurseOwner):
         if await self._home.services.own_nano() < amount_nano:
             return Obstacle.MONEY
         order_id = order_id or purpose_of(self.wallet.order(await self.series(term, amount_nano), 1))
-        self._wanted, self._is_asked = {order_id: trade.delivery.start}, False
+        self._wanted, self._is_asked = {order_id: until_s}, False
         try:
             await fill_purses(self)
         except Refused as refusal:
@@ -208,6 +219,72 @@ class AgentPurses(PurseOwner):
         finally:
             self._wanted = {}
         return Obstacle.CONFIRMATION if self._is_asked else Obstacle.PURSE
+
+    async def unused_purse(self, delivery: range) -> KeptPurse:
+        """Return a purse of the smallest size that nobody has seen yet; raise `Waits` until there is one."""
+        if not self._home.amounts_nano:
+            raise Waits(Obstacle.SERVERS)
+        amount_nano, newest = min(self._home.amounts_nano), (await self.nodes()).term
+        await fill_purses(self)
+        self.compared.clear()  # after a restore, a purse that was just filled may have traded before
+        for known in self.wallet.purses(from_term=newest.number - 1):
+            if known.opening is None or known.place.amount_nano != amount_nano or self.is_set_aside(known):
+                continue
+            if (
+                not known.view.purse.filled
+                and delivery.stop <= (await self._term(known.place.term)).ends_at_s
+            ):
+                await self._compare(known)
+                purse = await self.look(known.name)
+                if not purse.view.purse.filled and not self.wallet.promises(purse.name):
+                    return purse
+        if delivery.stop > newest.ends_at_s:
+            raise Waits(Obstacle.SERVERS)  # the hold nodes have opened no new term
+        raise Waits(await self._order_purse(newest.number, amount_nano, until_s=delivery.start))
+
+    async def awaits_purse(self) -> bool:
+        """Tell whether the home has paid for a purse that its utility has not signed yet."""
+        await fill_purses(self)
+        orders = self.wallet.unsigned().items()
+        return any([await find_order(self, first.place.term, name) for name, (first, *_) in orders])
+
+    async def renew(self, name: str) -> bool:
+        """Move the money of an offer's purse into a new purse; return False while that is under way.
+
+        Moving it into the account would show the ledger's readers whose offer it was. If the utility no
+        longer signs a purse of that size, the money stays until the family takes it out.
+        """
+        await fill_purses(self)  # which also completes, or cancels, an earlier attempt
+        if any(first.paid_by == name for first, *_ in self.wallet.unsigned().values()):
+            return False
+        await self._compare(self.wallet.purse(name))
+        purse, newest = await self.look(name), (await self.nodes()).term.number
+        amount_nano = purse.place.amount_nano
+        if not purse.view.purse.offers or not self._is_renewable(purse):
+            return True
+        if self.wallet.free_nano(purse) < amount_nano:
+            return False  # the commitment of an earlier attempt has yet to expire
+        # A restored wallet stops its search at the first order that was never placed, so leave no such gap.
+        for order_id, (first, *_) in self.wallet.unsigned().items():
+            if first.place[:2] == (newest, amount_nano) and await find_order(self, newest, order_id) is None:
+                self.wallet.forget(order_id)
+        await renew_purse(self, name, amount_nano)
+        await self.look(name)
+        return False
+
+    def _is_renewable(self, purse: KeptPurse) -> bool:
+        amount_nano, view = purse.place.amount_nano, purse.view
+        return (
+            amount_nano in self._home.amounts_nano
+            and view.balance_nano >= amount_nano
+            and not view.purse.frozen
+        )
+
+    async def renew_leftovers(self) -> None:
+        """Renew the purses of offers that the home's folder has lost, as after a restore."""
+        for purse in self.wallet.purses():
+            if purse.view.purse.offers and purse.name not in self.reserved and self._is_renewable(purse):
+                await self.renew(purse.name)
 
     async def find_paid(self, payment: Payment) -> Paid | None:
         """Return what the ledger has paid for a commitment, if it has."""
@@ -224,14 +301,14 @@ class AgentPurses(PurseOwner):
         """Move free money from the purses into the home's account.
 
         Without `all_of_it`, only unused purses whose term is over are emptied. They have made no trade that
-        could then be linked to the home's name.
+        could then be linked to the home's name. Reserved purses stay as they are.
         """
         for known in self.wallet.purses():
-            if not known.view.balance_nano:
+            if not known.view.balance_nano or known.name in self.reserved:
                 continue
             is_over = self.now_s() > (await self._term(known.place.term)).ends_at_s
             is_unused = known.opening is not None and not self.wallet.promises(known.name)
-            if all_of_it or (is_over and is_unused):
+            if all_of_it or (is_over and is_unused and not known.view.purse.offers):
                 await self._empty(await self.look(known.name), is_over=is_over)
                 await self.look(known.name)
 
@@ -313,6 +390,9 @@ def sums_of(wallets: Iterable[Wallet], now_s: int, searched_ns: int) -> PurseSum
     for wallet in wallets:
         for purse in wallet.purses():
             total_nano += purse.view.balance_nano
+            if purse.opening is None and purse.paid_by and not wallet.purse(purse.paid_by).view.balance_nano:
+                total_nano += purse.place.amount_nano  # it is on its way from an offer's purse
+                free_nano += purse.place.amount_nano
             free_nano += max(
                 wallet.free_nano(purse._replace(view=replace(purse.view, block_time_s=now_s))), 0
             )

@@ -1,4 +1,4 @@
-"""One private trade as a home keeps it, from the first offer to the declaration."""
+"""A home's records of a private trade, from the first offer to the declaration, and of a public offer."""
 
 from collections.abc import Iterable
 from enum import StrEnum
@@ -138,6 +138,12 @@ class DeskTrade(Record, frozen=True, kw_only=True):
         """Whether one side has accepted the other's terms."""
         return self.negotiation.last.kind is MessageKind.ACCEPT
 
+    @property
+    def is_promised_sale(self) -> bool:
+        """Whether the home has offered or accepted this sale, so that the buyer can pay for it."""
+        is_alive = self.left is None and (self.paid is not None or not self.is_closed)
+        return self.side is Side.SELLER and is_alive and (self.is_agreed or not self.negotiation.my_turn)
+
     def deal(self, payee: str) -> Deal:
         """Return the agreed terms as the `Deal` to which the buyer commits money."""
         return Deal(
@@ -169,23 +175,66 @@ class DeskTrade(Record, frozen=True, kw_only=True):
         return self.payment is None and self.left is None and at_s < self.delivery.start
 
 
+class DeskOffer(Record, frozen=True, kw_only=True):
+    """The stored state of a home's public offer. Its sales are the trades that have its key.
+
+    Fields
+    ------
+    key : name of the key under which buyers negotiate; it serves only this offer
+    terms : all the energy on offer, and the opening price
+    purse, purse_nano : the purse that signs the offer, and the money in it
+    listed_wh : the energy that the ledger lists; None until it is published
+    is_withdrawn : the family has withdrawn it, or has left the market
+    is_closed : it has ended, and its purse is empty
+    """
+
+    offer_id: str
+    key: str
+    terms: Terms
+    purse: PurseId | None = None
+    purse_nano: int = 0
+    listed_wh: int | None = None
+    is_withdrawn: bool = False
+    obstacle: Obstacle | None = None
+    is_closed: bool = False
+
+    @property
+    def delivery(self) -> range:
+        """The delivery period, as a range of Unix seconds."""
+        return delivery_of(self.terms)
+
+    def is_open(self, at_s: int) -> bool:
+        """Tell whether buyers may still start a negotiation."""
+        return not self.is_withdrawn and self.listed_wh != 0 and at_s < self.delivery.start
+
+    def sold_wh(self, trades: Iterable[DeskTrade]) -> int:
+        """Return the energy for which buyers' money has been held."""
+        return sum(each.terms.energy_wh for each in trades if each.key == self.key and each.is_checked)
+
+    def free_wh(self, trades: Iterable[DeskTrade]) -> int:
+        """Return the energy that the home has not promised to any buyer."""
+        promised = (each for each in trades if each.key == self.key and each.is_promised_sale)
+        return self.terms.energy_wh - sum(each.terms.energy_wh for each in promised)
+
+
+def terms_of(energy_wh: int, price_nano_per_wh: int, delivery: range) -> Terms:
+    """Return the terms of a trade on a page, whose hold lasts `SETTLE_WITHIN_S` beyond its delivery."""
+    return Terms(
+        energy_wh=energy_wh,
+        price_nano_per_wh=price_nano_per_wh,
+        starts_at_s=delivery.start,
+        expires_at_s=delivery.stop + SETTLE_WITHIN_S,
+    )
+
+
 def delivery_of(terms: Terms) -> range:
     """Return the delivery period of the given terms, as a range of Unix seconds."""
     return range(terms.starts_at_s, terms.expires_at_s - SETTLE_WITHIN_S)
 
 
 def most_sold_w(trades: Iterable[DeskTrade], delivery: range) -> float:
-    """Return the highest total power of a home's sales during `delivery`, W.
-
-    A sale counts as soon as the home has offered or accepted it, because the buyer can then pay for it
-    without any further step by the home.
-    """
-    sales = [
-        each
-        for each in trades
-        if each.side is Side.SELLER and each.left is None and (each.paid is not None or not each.is_closed)
-        if each.is_agreed or not each.negotiation.my_turn
-    ]
+    """Return the highest total power of a home's promised sales during `delivery`, W."""
+    sales = [each for each in trades if each.is_promised_sale]
     return max(
         sum(each.terms.energy_wh * 3_600 / len(each.delivery) for each in sales if at_s in each.delivery)
         for at_s in delivery[::QUARTER_S]

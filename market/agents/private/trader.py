@@ -23,8 +23,9 @@ from chaincode.escrow.errors import NotDelivered
 from chaincode.escrow.statements import commitment_id, purpose_of
 from market.agents.private.desk import TradeDesk
 from market.agents.private.letters import Post, is_unconfirmed, word_of
+from market.agents.private.listing import advance_offer, wanted_wh
 from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallets, sums_of
-from market.agents.private.trade import DeskTrade, Obstacle
+from market.agents.private.trade import DeskOffer, DeskTrade, Obstacle
 from market.holds.errors import NodeRefused, NodeSilent, PaymentRefused
 from market.holds.home import Payment
 from market.holds.payee import SETTLE_S, check_payment
@@ -128,13 +129,18 @@ class PrivateTrader:
         """Do all work that is possible now. Then raise a `WattloomError` if any task is still failing."""
         now_s, trades = int(self.home.now_s()), self._open_trades()
         talking = [each for each in trades if _talks(each, now_s)]
-        keys = set(filter(None, (self.desk.code_key(), *(each.key for each in talking))))
+        keys = self.desk.open_keys(now_s) | {each.key for each in talking}
+        offers = {f"offer {each.offer_id}": each for each in self.desk.public_offers() if not each.is_closed}
         try:
             await self._attempt("post", keys, self._post.listen, keys, always=True)
             for each in trades:
                 if not each.is_closed:
                     state = replace(each, obstacle=None, confirmed=""), now_s > each.delivery.stop
                     await self._attempt(each.trade_id, state, self._advance, each)
+            for name, offer in offers.items():
+                unsold_wh = wanted_wh(offer, trades, now_s)
+                if not unsold_wh or unsold_wh != offer.listed_wh or offer.obstacle is not None:
+                    await self._attempt(name, (replace(offer, obstacle=None), unsold_wh), self._list, offer)
             takes_out = self.desk.takes_out()
             if takes_out or (now_s > self._tidied_s + TIDY_S and self._turns.is_free()):
                 await self._attempt("tidy", (takes_out, self._tidied_s), self._tidy_in_turn, takes_out)
@@ -144,7 +150,7 @@ class PrivateTrader:
             is_due = _talks(each, now_s) and is_unconfirmed(each)
             if is_due and self._retries.is_due(f"{each.trade_id} word", word_of(each)):
                 await self._post.send(each)
-        running = {"post", "tidy", *(each.trade_id for each in trades if not each.is_closed)}
+        running = {"post", "tidy", *offers, *(each.trade_id for each in trades if not each.is_closed)}
         for name in self._faults.keys() & running:
             raise self._faults[name]
 
@@ -181,6 +187,9 @@ class PrivateTrader:
             announces = trade.side is Side.SELLER and trade.is_checked and not trade.is_announced
             self._store(trade, obstacle=Obstacle.DECLARATION if trade.paid or announces else Obstacle.SERVERS)
             raise
+
+    async def _list(self, offer: DeskOffer) -> None:
+        await advance_offer(self.desk, offer, await self._wallets())
 
     def _store(self, trade: DeskTrade, **changes: object) -> DeskTrade:
         def change(now: DeskTrade) -> DeskTrade:
@@ -300,13 +309,19 @@ class PrivateTrader:
         for purses in wallets:
             await purses.find_restored()
             purses.compared.clear()  # a purse that was found may have traded
-            # A former key may have been stolen, so its wallet is emptied.
+            if purses is wallets[0]:
+                await purses.renew_leftovers()
+            else:  # a former key may have been stolen, so its wallet is emptied, and its offers end
+                for offer in self.desk.public_offers():
+                    if offer.is_open(int(self.home.now_s())) and purses.wallet.owns(offer.purse or ""):
+                        self.desk.withdraw(offer, at_s=int(self.home.now_s()))
+                purses.reserved.clear()
             await purses.take_out(all_of_it=takes_out or purses is not wallets[0])
         self._note_sums(wallets, made_ns)
         if takes_out:
             self.desk.take_out(is_wanted=False)
         self._tidied_s = self.home.now_s()
-        self.desk.forget(int(self._tidied_s) - KEPT_S)
+        self.desk.forget(int(self._tidied_s) - KEPT_S, offers_before_s=int(self._tidied_s) - DAY_S)
 
     async def _purses(self, trade: DeskTrade) -> AgentPurses:
         """Return the wallet that owns one of the trade's purses, or else that of the current key."""
@@ -322,7 +337,9 @@ class PrivateTrader:
         if not self._opened:
             async with AsyncExitStack() as stack:
                 wallets = map(stack.enter_context, open_wallets(self.desk.path, self.home))
-                self._opened = [await stack.enter_async_context(AgentPurses(it, self.home)) for it in wallets]
+                reserved = [it.purse for it in self.desk.public_offers() if it.purse and not it.is_closed]
+                made = (AgentPurses(each, self.home, reserved) for each in wallets)
+                self._opened = [await stack.enter_async_context(each) for each in made]
                 self._stack = stack.pop_all()
         return self._opened
 

@@ -25,6 +25,7 @@ from market.portal.people.access import guests_too, sees_customer, sign_in_names
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.desk_figures import trade_figures
+from market.portal.trading.listed_offers import own_offers
 from market.portal.trading.private_trades import declared_by
 from market.read_model.records import TradesBySource
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
@@ -124,6 +125,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
     readings = {source: records.readings(0, ALWAYS_S, source=source, home=name) for source in Source}
     bills, registered = portal.views.bills(party, 0, ALWAYS_S), portal.views.home(party)
     statements = records.statements(0, ALWAYS_S, home=name)
+    desk, now_s = desk_of(portal.town, name), int(portal.now_s())
     lost_days_s = [  # days removed by a move that was entered late; their readings belong to another tenant
         each.slot_start_s
         for each in statements
@@ -144,9 +146,8 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         ],
         "trades": {} if registered is None else _trades(portal, party, registered.registered.at_s),
         "private_trades": declared_by(portal, name),
-        "private_offers": [
-            trade_figures(each, int(portal.now_s())) for each in desk_of(portal.town, name).trades()
-        ],
+        "private_offers": [trade_figures(each, now_s) for each in desk.trades()],
+        "public_offers": own_offers(desk.public_offers(), desk.trades(), now_s),
         "statements": statements,
         "bills": [
             version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)

@@ -1,12 +1,14 @@
 """The figures of a family's private trades, for the portal and for the page of an agent at home."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, cast
 
 import msgspec
 from flask import current_app
 
+from chaincode.escrow.offers import PublicOffer
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.desk import TradeDesk
 from market.agents.private.letters import is_unconfirmed
 from market.agents.private.purses import purse_for
@@ -15,6 +17,7 @@ from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
 from market.negotiation.terms import Side
+from market.portal.trading.listed_offers import ListedOffer, OwnOffer, listed_offers, own_offers
 from market.tariffs.errors import NoPrice
 from market.tariffs.private_energy import PrivateSlot
 from market.tariffs.tariff import Tariff
@@ -22,6 +25,7 @@ from market.tariffs.tariff import Tariff
 SITE: Final = "private trades"
 SHOWN: Final = 50
 AHEAD_S: Final = 36 * 3_600
+MINUTES: Final = (15, 30, 60, 120, 240)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +41,8 @@ class DeskSite:
     portal_url : where links lead, and where the family confirms orders of purses
     has_mandate : whether the ledger takes the key of the home's agent
     billed_in : returns the private trades that the home's bills have in some seconds; only the portal can
+    ledger_offers : returns the offers on the ledger; None if it does not answer, or its rules are too old
+    sharing : returns what sharing would probably pay, for those of some slots that have an estimate
     """
 
     desk: TradeDesk
@@ -53,6 +59,8 @@ class DeskSite:
     portal_url: str
     has_mandate: Callable[[], bool] = lambda: True
     billed_in: Callable[[range], Sequence[PrivateSlot]] = lambda _: ()
+    ledger_offers: Callable[[], Sequence[PublicOffer] | None] = lambda: None
+    sharing: Callable[[Iterable[int]], Mapping[int, SharingEstimate]] = lambda _: {}
 
     def starts(self) -> list[int]:
         """Return the times at which a delivery may begin."""
@@ -60,6 +68,16 @@ class DeskSite:
         first_s = self.calendar.start_of(self.now_s) + slot_s
         starts = range(first_s, first_s + AHEAD_S, slot_s)
         return [at_s for at_s in starts if self.household.takes_part(self.calendar.day(at_s))]
+
+    def minutes(self) -> list[int]:
+        """Return the durations that a delivery may have."""
+        return [each for each in MINUTES if 60 * each % self.calendar.slot_s == 0]
+
+    def on_offer(self) -> list[ListedOffer] | None:
+        """Return the ledger's offers as the home sees them; None if public offers cannot be used now."""
+        if not self.may_trade or (offers := self.ledger_offers()) is None:
+            return None
+        return listed_offers(offers, self.desk, set(self.starts()), self.minutes())
 
 
 def the_site() -> DeskSite:
@@ -77,6 +95,8 @@ class TradeFigures(msgspec.Struct, frozen=True, kw_only=True):
     waits_for : why the trade does not go on, or has ended
     expires_at_s : when money that was held and not paid is free again
     received_wh, paid_nano : what the buyer's meter has signed for, and its price
+    is_from_offer : a buyer has started it from one of the home's public offers
+    delivered_wh : the energy that the bills confirm; None unless they have this trade alone in its time
     """
 
     trade_id: str
@@ -95,6 +115,8 @@ class TradeFigures(msgspec.Struct, frozen=True, kw_only=True):
     is_held: bool
     is_declared: bool
     may_leave: bool
+    is_from_offer: bool = False
+    delivered_wh: int | None = None
 
 
 class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,6 +127,7 @@ class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
     balance_nano : the account's free money less its credit; purses are bought with what is above zero.
         None: it is not known, or of no use here
     purses_nano, held_nano : in all purses, and the part of it that is held for sellers
+    offers_nano : the part that is in the purses of public offers
     amounts_nano : the sizes of new purses
     is_taking_out : the agent has still to move the purses' money into the account
     """
@@ -114,6 +137,12 @@ class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
     held_nano: int
     amounts_nano: list[int]
     is_taking_out: bool
+    offers_nano: int = 0
+
+    @property
+    def free_nano(self) -> int:
+        """The money in purses that can pay for a purchase, or move to the account."""
+        return max(self.purses_nano - self.held_nano - self.offers_nano, 0)
 
     def missing_nano(self, price_nano: int) -> int:
         """Return what the account lacks for a purse that pays a price."""
@@ -124,7 +153,13 @@ class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeskFigures(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's code, money and latest private trades; if `is_hosted`, the utility holds keys and wallet."""
+    """A home's code, money and latest private trades; if `is_hosted`, the utility holds keys and wallet.
+
+    Fields
+    ------
+    on_offer : the offers on the ledger; None if public offers cannot be used now
+    own_offers : the home's public offers, until a day after their time
+    """
 
     may_trade: bool
     is_hosted: bool
@@ -132,6 +167,8 @@ class DeskFigures(msgspec.Struct, frozen=True, kw_only=True):
     has_meter: bool
     money: MoneyFigures
     trades: list[TradeFigures]
+    on_offer: list[ListedOffer] | None = None
+    own_offers: list[OwnOffer] = []
 
 
 class DeliveryOutlook(msgspec.Struct, frozen=True, kw_only=True):
@@ -140,14 +177,16 @@ class DeliveryOutlook(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     surplus_wh : the energy that it expects to feed in and has not sold in private; None if that is unknown
-    suggested_nano_per_wh : the price at which seller and buyer gain the same under this home's tariff; None
-        if the tariff has no price yet, or no price would gain
+    suggested_nano_per_wh : the price at which seller and buyer gain the same compared with sharing; None
+        without an estimate of sharing, or if one of them would lose at any price
+    sharing : what the home would probably get and pay without a trade
     """
 
     from_s: int
     until_s: int
     surplus_wh: int | None
     suggested_nano_per_wh: int | None
+    sharing: SharingEstimate | None = None
 
 
 class SaleBeyondSurplus(msgspec.Struct, frozen=True, kw_only=True):
@@ -165,6 +204,7 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     tariff_nano_per_wh : what the utility asks of a buyer, or pays a seller
     fee_nano_per_wh : what a buyer pays its utility on top of the agreed price
     beyond_surplus : set while a sale is negotiated that the home's expected surplus does not cover
+    sharing : set while the trade is negotiated: what the home would probably get and pay without it
     delivered_wh, returned_nano : the energy that the meters confirm, and the price of the rest, which the
         bill gives back to the buyer; None unless the bills have this trade, and no other in its time
     """
@@ -177,6 +217,7 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     beyond_surplus: SaleBeyondSurplus | None = None
     delivered_wh: int | None = None
     returned_nano: int | None = None
+    sharing: SharingEstimate | None = None
 
 
 class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -186,6 +227,8 @@ class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
     ------
     outlooks : one for each start, for a delivery of `?minutes=`, by default 60
     neighbour : the name that came with `?code=`, if any; nobody has checked it
+    listed : the public offer that `?offer=` names; it fixes the seller and the time
+    is_public : the form publishes an offer, instead of sending it to one neighbour
     """
 
     starts_s: list[int]
@@ -194,17 +237,23 @@ class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
     money: MoneyFigures
     outlooks: list[DeliveryOutlook] = []
     neighbour: str = ""
+    listed: ListedOffer | None = None
+    is_public: bool = False
 
 
 def desk_figures(site: DeskSite) -> DeskFigures:
     """Return a home's private trades; raise `Unreadable` if one of their files is damaged."""
+    trades, offers = site.desk.trades(), site.desk.public_offers()
+    offer_keys = {each.key for each in offers}
     return DeskFigures(
         may_trade=site.may_trade,
         is_hosted=site.household.is_hosted,
         code=site.desk.code() if site.may_trade else None,
         has_meter=site.has_meter,
         money=money_figures(site),
-        trades=[trade_figures(each, site.now_s) for each in site.desk.trades()[:SHOWN]],
+        trades=[_in_context(site, each, offer_keys) for each in trades[:SHOWN]],
+        on_offer=site.on_offer(),
+        own_offers=own_offers(offers, trades, site.now_s),
     )
 
 
@@ -217,6 +266,7 @@ def money_figures(site: DeskSite, *, asks_ledger: bool = True) -> MoneyFigures:
         held_nano=purses.held_nano,
         amounts_nano=sorted(site.amounts_nano),
         is_taking_out=site.desk.takes_out(),
+        offers_nano=sum(each.purse_nano for each in site.desk.public_offers() if not each.is_closed),
     )
 
 
@@ -248,8 +298,11 @@ def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     """Return one trade beside the tariff."""
     may_lack_money = trade.side is Side.BUYER and trade.may_leave(site.now_s)
     money = money_figures(site, asks_ledger=may_lack_money)
-    page = TradePage(trade=trade_figures(trade, site.now_s), has_meter=site.has_meter, money=money)
-    page = _with_delivery(page, site, trade)
+    figures = _in_context(site, trade, {each.key for each in site.desk.public_offers()})
+    page = TradePage(trade=figures, has_meter=site.has_meter, money=money)
+    if figures.delivered_wh is not None:
+        returned_nano = abs(sum(each.returned_nano for each in site.billed_in(trade.delivery)))
+        page = msgspec.structs.replace(page, delivered_wh=figures.delivered_wh, returned_nano=returned_nano)
     try:
         prices = site.tariff().prices(trade.delivery[:: site.calendar.slot_s])
     except NoPrice:
@@ -260,17 +313,23 @@ def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     )
 
 
-def _with_delivery(page: TradePage, site: DeskSite, trade: DeskTrade) -> TradePage:
-    """Add a paid trade's delivery from the bills, if it is the only trade in its slots (bills are net)."""
-    if trade.paid is None or not trade.paid.energy_wh:
-        return page
-    slots, sign = site.billed_in(trade.delivery), 1 if trade.side is Side.BUYER else -1
-    if sign * sum(each.traded_wh for each in slots) != trade.paid.energy_wh:
-        return page
-    if any(each.nano_per_wh not in (None, trade.terms.price_nano_per_wh) for each in slots):
-        return page
+def _in_context(site: DeskSite, trade: DeskTrade, offer_keys: Container[str]) -> TradeFigures:
+    """Return a trade's figures with what the home's public offers and bills say about it."""
+    delivered_wh = None
+    if trade.paid is not None and trade.paid.energy_wh:
+        slots, sign = site.billed_in(trade.delivery), 1 if trade.side is Side.BUYER else -1
+        if all(each.nano_per_wh in (None, trade.terms.price_nano_per_wh) for each in slots):
+            delivered_wh = delivered_wh_of(slots, sign * trade.paid.energy_wh)
     return msgspec.structs.replace(
-        page,
-        delivered_wh=sign * sum(each.delivered_wh for each in slots),
-        returned_nano=-sign * sum(each.returned_nano for each in slots),
+        trade_figures(trade, site.now_s), is_from_offer=trade.key in offer_keys, delivered_wh=delivered_wh
     )
+
+
+def delivered_wh_of(slots: Sequence[PrivateSlot], traded_wh: int) -> int | None:
+    """Return the energy that the bills confirm for a trade, whose `traded_wh` is negative for a sale.
+
+    Bills are net, so the result is None unless this is the only trade in the slots.
+    """
+    if not traded_wh or sum(each.traded_wh for each in slots) != traded_wh:
+        return None
+    return abs(sum(each.delivered_wh for each in slots))

@@ -1,9 +1,8 @@
-"""The forms of private trades, which the portal and the page of an agent at home share.
+"""The forms of private trades and public offers, which the portal and the page of an agent at home share.
 
 They only write into the home's folder; its agent does the rest.
 """
 
-import re
 import secrets
 from contextlib import suppress
 from typing import Final
@@ -14,20 +13,12 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from market.agents.private.codes import key_of
-from market.agents.private.facts import CENT_NANO_PER_WH
-from market.agents.private.trade import (
-    MOST_NANO_PER_WH,
-    MOST_WH,
-    NAME_LETTERS,
-    DeskTrade,
-    TradeStage,
-    most_sold_w,
-)
+from market.agents.private.desk import MOST_PUBLIC_OFFERS, OfferExceeded
+from market.agents.private.trade import NAME_LETTERS, DeskTrade, TradeStage, terms_of
 from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages, TooManyNegotiations
 from market.negotiation.terms import Side
 from market.portal.answers import PageResponse, show
-from market.portal.form_fields import CENTS, KWH, FormError, read_number
-from market.portal.formats import cent_name, money
+from market.portal.form_fields import FormError
 from market.portal.language import gettext
 from market.portal.trading import desk_wording
 from market.portal.trading.desk_figures import (
@@ -38,19 +29,21 @@ from market.portal.trading.desk_figures import (
     the_site,
     trade_page,
 )
-from market.portal.trading.outlook import beyond_surplus, delivery_outlooks
-from market.units import WH_PER_KWH
+from market.portal.trading.desk_forms import (
+    TermsWarning,
+    read_delivery,
+    read_nonce,
+    read_terms,
+    require_possible,
+    warn_of_loss,
+)
+from market.portal.trading.listed_offers import ListedOffer
+from market.portal.trading.outlook import beyond_surplus, delivery_outlooks, sharing_during
 
 bp = Blueprint("desk", __name__, url_prefix="/market/private")
 
-MINUTES: Final = (15, 30, 60, 120, 240)
 SIDES: Final = {"buy": Side.BUYER, "sell": Side.SELLER}
 USUAL_MINUTES: Final = 60
-
-
-class SurplusWarning(FormError):
-    """A sale is larger than the home's expected surplus; the family may send it all the same."""
-
 
 for word in desk_wording.WORDS:
     bp.add_app_template_global(word)
@@ -78,7 +71,7 @@ def take_out() -> ResponseReturnValue:
 @bp.get("/new", endpoint="new")
 @bp.get("/new.json", endpoint="new_as_json")
 def new() -> PageResponse[OfferPage]:
-    """Show the form for an offer to a neighbour."""
+    """Show the form for an offer to a neighbour, or with `?offer=` to the seller of a public offer."""
     site = the_site()
     return show("private_offer.html", _offer_page(site), site=site, nonce=secrets.token_hex(8))
 
@@ -86,14 +79,43 @@ def new() -> PageResponse[OfferPage]:
 @bp.post("/new")
 def offer() -> ResponseReturnValue:
     """Send an offer to the home with the given code; submitting the form twice creates only one offer."""
-    site, nonce = the_site(), request.form.get("nonce", "")
-    nonce = nonce if re.fullmatch("[0-9a-f]{16}", nonce) else secrets.token_hex(8)
+    site, nonce = the_site(), read_nonce()
     try:
         trade = site.desk.trade(nonce) or _offer(site, nonce)
     except FormError as error:
-        shown = {"nonce": nonce, "problem": error, "is_warning": isinstance(error, SurplusWarning)}
-        return render_template("private_offer.html", figures=_offer_page(site), site=site, **shown), 422
+        return _form_again(site, _offer_page(site), nonce, error)
     return redirect(url_for("desk.trade", trade_id=trade.trade_id), code=303)
+
+
+@bp.get("/publish", endpoint="new_public")
+@bp.get("/publish.json", endpoint="new_public_as_json")
+def new_public() -> PageResponse[OfferPage]:
+    """Show the form for a public offer."""
+    site = the_site()
+    return show(
+        "private_offer.html", _offer_page(site, is_public=True), site=site, nonce=secrets.token_hex(8)
+    )
+
+
+@bp.post("/publish")
+def publish() -> ResponseReturnValue:
+    """Have the agent publish an offer that does not name the home; a repeated form adds nothing."""
+    site, nonce = the_site(), read_nonce()
+    try:
+        if site.desk.public_offer(nonce) is None:
+            _publish(site, nonce)
+    except FormError as error:
+        return _form_again(site, _offer_page(site, is_public=True), nonce, error)
+    return redirect(url_for("private_trades.show", _anchor="own-offers"), code=303)
+
+
+@bp.post("/offers/<offer_id>/withdraw")
+def withdraw(offer_id: str) -> ResponseReturnValue:
+    """Withdraw a public offer, and decline its negotiations. Agreed sales continue."""
+    site = the_site()
+    if (found := site.desk.public_offer(offer_id) or abort(404)).is_open(site.now_s):
+        site.desk.withdraw(found, at_s=site.now_s)
+    return redirect(url_for("private_trades.show", _anchor="own-offers"), code=303)
 
 
 @bp.get("/trades/<trade_id>", endpoint="trade")
@@ -112,30 +134,54 @@ def answer(trade_id: str) -> ResponseReturnValue:
         _answer(site, site.desk.trade(trade_id) or abort(404))
     except FormError as error:
         page = _trade_page(site, site.desk.trade(trade_id) or abort(404))
-        return render_template("private_trade.html", figures=page, site=site, problem=error), 422
+        shown = {"problem": error, "is_warning": isinstance(error, TermsWarning)}
+        return render_template("private_trade.html", figures=page, site=site, **shown), 422
     return redirect(url_for("desk.trade", trade_id=trade_id), code=303)
 
 
 def _trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     page = trade_page(site, trade)
-    if trade.side is Side.BUYER or page.trade.stage not in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
+    if page.trade.stage not in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
+        return page
+    page = replace(page, sharing=sharing_during(site, trade.delivery))
+    if trade.side is Side.BUYER:
         return page
     sale = beyond_surplus(site, trade.trade_id, trade.terms.energy_wh, trade.delivery)
     return replace(page, beyond_surplus=sale)
 
 
-def _offer_page(site: DeskSite) -> OfferPage:
-    starts_s = site.starts() if site.may_trade else []
-    minutes = [each for each in MINUTES if 60 * each % site.calendar.slot_s == 0]
+def _offer_page(site: DeskSite, *, is_public: bool = False) -> OfferPage:
+    starts_s, minutes = site.starts() if site.may_trade else [], site.minutes()
     chosen = request.values.get("minutes", USUAL_MINUTES, type=int)
+    duration_s = 60 * (chosen if chosen in minutes else USUAL_MINUTES)
+    listed = None if is_public else _listed_offer(site)
+    if listed is not None:
+        starts_s, duration_s = [listed.from_s], listed.until_s - listed.from_s
+    elif site.on_offer() is None if is_public else "offer" in request.args:
+        starts_s = []
     return OfferPage(
         starts_s=starts_s,
         minutes=minutes,
         has_meter=site.has_meter,
         money=money_figures(site),
-        outlooks=delivery_outlooks(site, starts_s, 60 * (chosen if chosen in minutes else USUAL_MINUTES)),
+        outlooks=delivery_outlooks(site, starts_s, duration_s),
         neighbour=_neighbour_name(site, request.form.get("code") or request.args.get("code", "")),
+        listed=listed,
+        is_public=is_public,
     )
+
+
+def _listed_offer(site: DeskSite) -> ListedOffer | None:
+    """Return the public offer that `?offer=` names, if the home can still buy from it."""
+    if "offer" not in request.args:
+        return None
+    offers = site.on_offer() or ()
+    return next((each for each in offers if each.offer_id == request.args["offer"] and each.code), None)
+
+
+def _form_again(site: DeskSite, figures: OfferPage, nonce: str, error: FormError) -> ResponseReturnValue:
+    shown = {"nonce": nonce, "problem": error, "is_warning": isinstance(error, TermsWarning)}
+    return render_template("private_offer.html", figures=figures, site=site, **shown), 422
 
 
 def _neighbour_name(site: DeskSite, code: str) -> str:
@@ -160,29 +206,30 @@ def _shown_name(typed: str) -> str:
 
 
 def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
-    form = request.form
-    start_s, minutes = form.get("start", 0, type=int), form.get("minutes", 0, type=int)
-    side = SIDES.get(form.get("side", ""))
-    if side is None:
+    form, listed = request.form, _listed_offer(site)
+    if listed is not None:
+        side, code, delivery = Side.BUYER, listed.code or "", range(listed.from_s, listed.until_s)
+    elif "offer" in request.args:
+        raise FormError(gettext("Nothing was sent."))
+    elif form.get("side") in SIDES:
+        side, code, delivery = SIDES[form["side"]], form.get("code", ""), read_delivery(site)
+    else:
         raise FormError(gettext("Choose whether you buy or sell."))
-    if minutes not in MINUTES or start_s not in site.starts():
-        raise FormError(gettext("Choose a time that has not begun, and how long it lasts."))
-    delivery, (energy_wh, price) = range(start_s, start_s + 60 * minutes), _read_terms()
-    _require_possible(site, trade_id, side, energy_wh, price, delivery)
-    # Only the page's own form asks for the warning, so that a program's offer is sent at once.
-    wants_warning = side is Side.SELLER and "check_surplus" in form and "anyway" not in form
-    if wants_warning and (sale := beyond_surplus(site, trade_id, energy_wh, delivery)):
-        raise SurplusWarning(desk_wording.surplus_warning(sale))
+    energy_wh, price = read_terms()
+    if listed is not None and energy_wh > listed.unsold_wh:
+        raise FormError(desk_wording.rest_of_offer(listed.unsold_wh))
+    require_possible(site, trade_id, side, energy_wh, price, delivery)
+    warn_of_loss(site, trade_id, side, energy_wh, price, delivery)
     try:
         return site.desk.offer(
-            form.get("code", ""),
+            code,
             side,
             energy_wh=energy_wh,
             price_nano_per_wh=price,
             delivery=delivery,
             at_s=site.now_s,
             name=_shown_name(form.get("name", "")),
-            their_name=_neighbour_name(site, form.get("code", "")),
+            their_name=_neighbour_name(site, code),
             trade_id=trade_id,
         )
     except BadAddress:
@@ -193,6 +240,23 @@ def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
         raise FormError(problem) from None
 
 
+def _publish(site: DeskSite, offer_id: str) -> None:
+    delivery, (energy_wh, price) = read_delivery(site), read_terms()
+    require_possible(site, offer_id, Side.SELLER, energy_wh, price, delivery)
+    if site.on_offer() is None:
+        raise FormError(gettext("Nothing was sent."))
+    warn_of_loss(site, offer_id, Side.SELLER, energy_wh, price, delivery)
+    try:
+        site.desk.publish(terms_of(energy_wh, price, delivery), at_s=site.now_s, offer_id=offer_id)
+    except TooManyNegotiations:
+        problem = gettext(
+            "You have made %(count)s public offers. Each counts until its delivery begins, "
+            "even if you withdraw it.",
+            count=MOST_PUBLIC_OFFERS,
+        )
+        raise FormError(problem) from None
+
+
 def _answer(site: DeskSite, trade: DeskTrade) -> None:
     desk, action, answers = site.desk, request.form.get("action"), request.form.get("answers", "")
     try:
@@ -200,57 +264,20 @@ def _answer(site: DeskSite, trade: DeskTrade) -> None:
             desk.leave(trade.trade_id, at_s=site.now_s)
         elif action == "accept":
             energy_wh, price = trade.terms.energy_wh, trade.terms.price_nano_per_wh
-            _require_possible(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
+            require_possible(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
             desk.accept(trade.trade_id, answers=answers, at_s=site.now_s)
         elif action == "counter":
-            energy_wh, price = _read_terms()
-            _require_possible(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
+            energy_wh, price = read_terms()
+            require_possible(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
+            warn_of_loss(site, trade.trade_id, trade.side, energy_wh, price, trade.delivery)
             desk.counter(
                 trade.trade_id, answers=answers, energy_wh=energy_wh, price_nano_per_wh=price, at_s=site.now_s
             )
         else:
             raise FormError(gettext("Choose one of the buttons."))
+    except OfferExceeded as error:
+        raise FormError(desk_wording.rest_of_offer(error.free_wh)) from None
     except TooManyMessages:
         raise FormError(gettext("There have been too many counter-offers. Accept or decline.")) from None
     except MessageRefused:
         raise FormError(gettext("The trade has changed meanwhile. This is how it stands now.")) from None
-
-
-def _read_terms() -> tuple[int, int]:
-    """Return the form's energy, Wh, and its price, nano per Wh."""
-    energy_kwh, cents = read_number("energy_kwh", KWH), read_number("price_ct", CENTS)
-    most = MOST_NANO_PER_WH // CENT_NANO_PER_WH
-    if energy_kwh is None or not 1 / WH_PER_KWH <= energy_kwh <= MOST_WH / WH_PER_KWH:
-        raise FormError(gettext("Give the energy in kWh, such as 0.5."))
-    if cents is None or not 1 <= cents <= most:
-        problem = gettext("Give the price of a kWh in %(cents)s, from 1 to %(most)s, such as 20.")
-        raise FormError(problem % {"cents": cent_name(), "most": most})
-    return round(energy_kwh * WH_PER_KWH), round(cents * CENT_NANO_PER_WH)
-
-
-def _require_possible(
-    site: DeskSite, trade_id: str, side: Side, energy_wh: int, price: int, delivery: range
-) -> None:
-    """Refuse terms that the home could never fulfil.
-
-    Missing money or a missing certified meter is not refused, because either may still arrive before
-    delivery.
-    """
-    calendar, household = site.calendar, site.household
-    if not site.may_trade or not all(household.takes_part(calendar.day(at_s)) for at_s in delivery[::900]):
-        raise FormError(gettext("Your home makes no private trades here at this time."))
-    if not site.has_mandate():
-        raise FormError(gettext("Your agent's key is revoked. Let it trade again under Home, Keys."))
-    if any(calendar.start_of(at_s) != at_s for at_s in (delivery.start, delivery.stop)):
-        raise FormError(gettext("Your meter counts in longer steps than this time. Choose whole hours."))
-    connection_w, hours = household.connection_kw * WH_PER_KWH, len(delivery) / 3_600
-    if energy_wh > connection_w * hours:
-        raise FormError(gettext("This is more than your connection carries in that time."))
-    others = (each for each in site.desk.trades() if each.trade_id != trade_id)
-    if side is Side.SELLER and energy_wh > (connection_w - most_sold_w(others, delivery)) * hours:
-        # The hold node would refuse the declaration, and the buyer would pay both seller and utility.
-        raise FormError(gettext("With your other sales at that time, this is too much for your connection."))
-    if side is Side.BUYER and energy_wh * price > (most_nano := max(site.amounts_nano, default=0)):
-        raise FormError(
-            gettext("One trade may cost at most %(amount)s. Buy in several parts.", amount=money(most_nano))
-        )

@@ -4,11 +4,13 @@ from typing import Final
 
 from babel.numbers import format_decimal
 
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.trade import Obstacle, TradeStage
 from market.negotiation.terms import Side
-from market.portal.formats import cent_price, clock, date_of, money, weekday
+from market.portal.formats import cent_price, clock, date_of, exact_money, money, weekday
 from market.portal.language import gettext, locale
 from market.portal.trading.desk_figures import MoneyFigures, SaleBeyondSurplus, TradeFigures
+from market.portal.trading.listed_offers import ListedOffer, OfferStage, OwnOffer
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import WH_PER_KWH
 
@@ -26,13 +28,15 @@ def trade_terms(trade: TradeFigures) -> str:
     return gettext("You sell %(energy)s at %(price)s", **values)
 
 
-def trade_time(trade: TradeFigures) -> str:
+def trade_time(trade: TradeFigures | ListedOffer | OwnOffer) -> str:
     """Return the day and the times of delivery."""
     return f"{_moment(trade.from_s)} \N{EN DASH} {clock(trade.until_s)}"
 
 
-def stage_name(stage: str) -> str:
-    """Return the word for a stage."""
+def stage_name(trade: TradeFigures) -> str:
+    """Return the word for a trade's stage, or for a shortfall that the bill has found."""
+    if trade.delivered_wh is not None and trade.delivered_wh < (trade.received_wh or 0):
+        return gettext("Partly delivered") if trade.delivered_wh else gettext("Not delivered")
     return {
         TradeStage.YOUR_TURN: gettext("Your turn"),
         TradeStage.THEIR_TURN: gettext("Awaits an answer"),
@@ -43,12 +47,24 @@ def stage_name(stage: str) -> str:
         TradeStage.DECLINED: gettext("Declined"),
         TradeStage.WITHDRAWN: gettext("Withdrawn"),
         TradeStage.EXPIRED: gettext("Expired"),
-    }[TradeStage(stage)]
+    }[trade.stage]
+
+
+def offer_stage_name(offer: OwnOffer) -> str:
+    """Return the word for the stage of a public offer."""
+    return {
+        OfferStage.PUBLISHING: gettext("Not published yet"),
+        OfferStage.PUBLISHED: gettext("Published"),
+        OfferStage.WITHDRAWING: gettext("Being withdrawn"),
+        OfferStage.WITHDRAWN: gettext("Withdrawn"),
+        OfferStage.SOLD: gettext("Sold out"),
+        OfferStage.EXPIRED: gettext("Expired"),
+    }[offer.stage]
 
 
 def stage_sentence(trade: TradeFigures) -> str:
     """Say what a trade's stage means for the family."""
-    energy, amount = _kwh(trade.received_wh or 0), money(trade.paid_nano or 0)
+    energy, amount = _kwh(trade.received_wh or 0), exact_money(trade.paid_nano or 0)
     if trade.stage in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
         return gettext("The offer holds until delivery begins.")
     if trade.stage is TradeStage.AGREED:
@@ -63,6 +79,10 @@ def stage_sentence(trade: TradeFigures) -> str:
         return f"{ended} {free}" if trade.is_held and trade.side is Side.BUYER else ended
     if not trade.received_wh:
         return gettext("The buyer's meter has counted no energy in that time, so nothing was paid.")
+    if trade.delivered_wh == 0:
+        return gettext(
+            "Not delivered, so the bill returns the price of %(amount)s to the buyer.", amount=amount
+        )
     if trade.side is Side.BUYER:
         return gettext("You have paid %(amount)s for %(energy)s.", amount=amount, energy=energy)
     return gettext("You have got %(amount)s for %(energy)s, into a purse.", amount=amount, energy=energy)
@@ -81,9 +101,20 @@ def obstacle_sentence(trade: TradeFigures, funds: MoneyFigures) -> str:
         return money_sentence(funds, price_nano)
     if trade.waits_for is Obstacle.NEIGHBOUR and trade.stage is TradeStage.AGREED:
         return gettext("Your neighbour's agent takes the next step. There is nothing for you to do.")
+    return _obstacle_name(trade.waits_for)
+
+
+def offer_obstacle_sentence(offer: OwnOffer, funds: MoneyFigures) -> str:
+    """Say what a public offer waits for; "" if there is nothing to say."""
+    if offer.waits_for is None:
+        return ""
+    return (offer.waits_for is Obstacle.MONEY and money_sentence(funds)) or _obstacle_name(offer.waits_for)
+
+
+def _obstacle_name(obstacle: Obstacle) -> str:
     return {
         Obstacle.CONTACT: gettext(
-            "Your offer is on its way. If this stays, ask your neighbour whether the code is still theirs."
+            "Your offer is on its way. If this stays, the code or the public offer may have been withdrawn."
         ),
         Obstacle.NEIGHBOUR: gettext("The answer of the other side's agent is missing."),
         Obstacle.METER: gettext("A certified meter that can sign for the energy is missing."),
@@ -98,7 +129,7 @@ def obstacle_sentence(trade: TradeFigures, funds: MoneyFigures) -> str:
         Obstacle.DECLARATION: gettext(
             "Your utility has not taken the trade for your bill. If this stays, tell your utility."
         ),
-    }[trade.waits_for]
+    }[obstacle]
 
 
 def money_sentence(funds: MoneyFigures, price_nano: int = 1) -> str:
@@ -124,6 +155,24 @@ def surplus_warning(sale: SaleBeyondSurplus) -> str:
     )
 
 
+def sharing_warning(sharing: SharingEstimate, side: Side, price_nano_per_wh: int) -> str:
+    """Warn of a price that is worse for the home than sharing."""
+    if side is Side.BUYER:
+        usual = gettext(
+            "Without a trade, you would probably pay %(buy)s.", buy=cent_price(sharing.buy_nano_per_wh)
+        )
+    else:
+        sell = cent_price(sharing.sell_nano_per_wh)
+        usual = gettext("Without a trade, sharing would probably pay you %(sell)s.", sell=sell)
+    loss = cent_price(sharing.loss_nano_per_wh(price_nano_per_wh, buys=side is Side.BUYER))
+    return usual + " " + gettext("This trade is %(loss)s worse for you.", loss=loss)
+
+
+def rest_of_offer(energy_wh: int) -> str:
+    """Say that a trade is larger than the rest of its public offer."""
+    return gettext("Only %(energy)s of the public offer are left.", energy=_kwh(energy_wh))
+
+
 def _kwh(energy_wh: int) -> str:
     return f"{decimals(energy_wh / WH_PER_KWH)} kWh"
 
@@ -137,7 +186,9 @@ WORDS: Final = (
     trade_terms,
     trade_time,
     stage_name,
+    offer_stage_name,
     stage_sentence,
+    offer_obstacle_sentence,
     obstacle_sentence,
     money_sentence,
     surplus_warning,

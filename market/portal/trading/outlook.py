@@ -1,14 +1,16 @@
 """Estimate a home's surplus and a fair price for a private trade at a given time."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from typing import TypeVar
 
 from market.agents.forecast.history import expected_of
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.facts import CENT_NANO_PER_WH
 from market.agents.private.trade import most_sold_w
 from market.portal.trading.desk_figures import DeliveryOutlook, DeskSite, SaleBeyondSurplus
-from market.tariffs.errors import NoPrice
 from market.units import WH_PER_KWH
+
+T = TypeVar("T")
 
 
 def beyond_surplus(
@@ -24,22 +26,29 @@ def beyond_surplus(
     return SaleBeyondSurplus(surplus_wh=sum(surplus_wh), uncovered_wh=uncovered_wh) if uncovered_wh else None
 
 
+def sharing_during(site: DeskSite, delivery: range) -> SharingEstimate | None:
+    """Return what sharing would probably pay and cost during a delivery; None if a slot has no estimate."""
+    slots = delivery[:: site.calendar.slot_s]
+    return _mean_sharing(site.sharing(slots), slots)
+
+
 def delivery_outlooks(site: DeskSite, starts_s: Sequence[int], duration_s: int) -> list[DeliveryOutlook]:
     """Return the outlook of a delivery from each start."""
     if not starts_s:
         return []
     whole = range(starts_s[0], starts_s[-1] + duration_s, site.calendar.slot_s)
-    surplus_by_slot, price_by_slot = _unsold_surplus_wh(site, whole), _fair_prices(site, whole)
+    surplus_by_slot, sharing_by_slot = _unsold_surplus_wh(site, whole), site.sharing(whole)
     outlooks = []
     for start_s in starts_s:
         slots = range(start_s, start_s + duration_s, whole.step)
-        surplus_wh, prices = _in_each_slot(surplus_by_slot, slots), _in_each_slot(price_by_slot, slots)
+        surplus_wh, sharing = _in_each_slot(surplus_by_slot, slots), _mean_sharing(sharing_by_slot, slots)
         outlooks.append(
             DeliveryOutlook(
                 from_s=start_s,
                 until_s=slots.stop,
                 surplus_wh=sum(surplus_wh) if surplus_wh else None,
-                suggested_nano_per_wh=round(sum(prices) // len(prices), -3) if prices else None,
+                suggested_nano_per_wh=None if sharing is None else _fair_price(sharing),
+                sharing=sharing,
             )
         )
     return outlooks
@@ -71,19 +80,18 @@ def _expected_net_wh(site: DeskSite, slots: range) -> dict[int, float]:
     return {start_s: net_wh[start_s] for start_s in slots if start_s in net_wh}
 
 
-def _fair_prices(site: DeskSite, slots: range) -> dict[int, int]:
-    """Return per slot the price midway between the feed-in price and the buyer's saving, if both gain."""
-    found = {}
-    for day in map(site.calendar.slots_of, {site.calendar.day(at_s) for at_s in slots}):
-        with suppress(NoPrice):
-            prices = site.tariff().prices(day)
-            saved = (prices.utility - prices.neighbours).tolist()
-            for start_s, lowest, highest in zip(day, prices.feed_in.tolist(), saved, strict=True):
-                if lowest <= highest and (middle := (lowest + highest) // 2) >= CENT_NANO_PER_WH:
-                    found[start_s] = middle
-    return found
+def _mean_sharing(by_slot: Mapping[int, SharingEstimate], slots: range) -> SharingEstimate | None:
+    estimates = _in_each_slot(by_slot, slots)
+    return SharingEstimate.mean(estimates) if estimates else None
 
 
-def _in_each_slot(by_slot: Mapping[int, int], slots: range) -> list[int]:
+def _fair_price(sharing: SharingEstimate) -> int | None:
+    """Return the price at which both sides gain the same compared with sharing, if neither loses."""
+    lowest, highest = sharing.sell_nano_per_wh, sharing.buy_nano_per_wh - sharing.fee_nano_per_wh
+    middle = min(max(round((lowest + highest) // 2, -3), lowest), highest)
+    return middle if lowest <= highest and middle >= CENT_NANO_PER_WH else None
+
+
+def _in_each_slot(by_slot: Mapping[int, T], slots: range) -> list[T]:
     """Return the values of all slots, or an empty list if one is missing."""
     return [by_slot[each] for each in slots] if all(each in by_slot for each in slots) else []

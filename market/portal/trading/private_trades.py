@@ -5,17 +5,17 @@ because to ask for a home's payments together would link them. Negotiations of t
 here: `static/negotiations.js`.
 """
 
-from collections import Counter
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable
+from functools import cache
+from typing import Final, TypeVar
 
 import msgspec
 from flask import Blueprint, redirect, render_template, request, url_for
 from flask.blueprints import BlueprintSetupState
 from flask.typing import ResponseReturnValue
 
-from chaincode.api import AlreadyExists, Page
-from chaincode.escrow.offers import Offered, PageOfOffers
+from chaincode.api import AlreadyExists, Page, Record
+from chaincode.escrow.offers import Offered, PageOfOffers, PublicOffer
 from chaincode.escrow.statements import purpose_of
 from market.agents.private.desk import AskedOrder
 from market.agents.private.facts import TradingFacts
@@ -30,9 +30,12 @@ from market.portal.money.home_bills import private_slots_in
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import require_password
 from market.portal.signing import ContractCall, FormRefused, client_of
-from market.portal.trading.desk_figures import SITE, DeskFigures, DeskSite, desk_figures
+from market.portal.trading.desk_figures import SITE, DeskFigures, DeskSite, delivered_wh_of, desk_figures
+from market.portal.trading.listed_offers import fair_choice
+from market.portal.trading.sharing import sharing_estimates
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of, trading_facts
+from market.tariffs.private_energy import PrivateSlot
 from market.town.meter_enrolment import certified_meter
 from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
@@ -42,6 +45,8 @@ bp = Blueprint("private_trades", __name__)
 
 SHOWN: Final = 50
 
+RecordT = TypeVar("RecordT", bound=Record)
+
 
 class DeclaredTrade(msgspec.Struct, frozen=True, kw_only=True):
     """A private trade that the home has declared. Positive energy means a purchase.
@@ -50,6 +55,8 @@ class DeclaredTrade(msgspec.Struct, frozen=True, kw_only=True):
     ------
     is_complete : the other side has declared it, too
     is_announced : the trade is an announced sale whose payment the utility has not seen yet
+    delivered_wh : the energy that the bills confirm; None unless they have this trade alone in its time
+    has_shortfall : the meters do not show all the energy that the home has traded in this time
     """
 
     from_s: int
@@ -57,6 +64,8 @@ class DeclaredTrade(msgspec.Struct, frozen=True, kw_only=True):
     energy_wh: int
     is_complete: bool
     is_announced: bool = False
+    delivered_wh: int | None = None
+    has_shortfall: bool = False
 
 
 class PrivateTrades(msgspec.Struct, frozen=True, kw_only=True):
@@ -147,7 +156,9 @@ def _site() -> DeskSite:
         may_change=the_account().role is Role.HOME,
         portal_url=request.url_root.rstrip("/"),
         has_mandate=lambda: custody.has_mandate(portal, household),
-        billed_in=lambda delivery: private_slots_in(portal, household.home, delivery),
+        billed_in=_billed_in(portal, household.home),
+        ledger_offers=cache(lambda: _list_offers(portal, "escrow:list_public_offers", Page[PublicOffer])),
+        sharing=lambda starts_s: sharing_estimates(portal, starts_s),
     )
 
 
@@ -167,7 +178,7 @@ def _figures(site: DeskSite) -> PrivateTrades:
     desk = desk_figures(site)
     asked = _asked_order(portal, household)
     try:
-        trades = declared_by(portal, household.home)[:SHOWN]
+        trades = [_with_delivery(site, each) for each in declared_by(portal, household.home)[:SHOWN]]
     except WattloomError as error:
         log.error("private trades cannot be read", reason=str(error))
         trades = None
@@ -199,22 +210,37 @@ def declared_by(portal: Portal, home: str) -> list[DeclaredTrade]:
     ]
 
 
-def fair_choice(offers: Sequence[Offered]) -> list[Offered]:
-    """Choose the offers to show, in their original order.
-
-    Offers are taken from each purse in turn, so that one seller cannot crowd out the others.
-    """
-    counts, turns = Counter[str](), []
-    for place, each in enumerate(offers):
-        counts[each.offer.purse] += 1
-        turns.append((counts[each.offer.purse], place))
-    return [offers[place] for place in sorted(place for _, place in sorted(turns)[:SHOWN])]
-
-
 def _offers(portal: Portal) -> list[Offered] | None:
+    found = _list_offers(portal, "escrow:list_offers", Page[Offered])
+    return None if found is None else fair_choice(found)
+
+
+def _list_offers(portal: Portal, function: str, kind: type[Page[RecordT]]) -> list[RecordT] | None:
     asked = PageOfOffers(from_s=int(portal.now_s()), limit=1_000)  # those that are sold out count as well
     try:
         with client_of(portal.town.member("utility")) as client:
-            return fair_choice(client.evaluate("escrow:list_offers", asked, Page[Offered]).items)
+            return client.evaluate(function, asked, kind).items
     except ClientError:
         return None
+
+
+def _billed_in(portal: Portal, home: str) -> Callable[[range], list[PrivateSlot]]:
+    """Return `DeskSite.billed_in`, which computes each day's bill only once for a whole list of trades."""
+    calendar = portal.town.settings.calendar
+    of_day = cache(lambda day: private_slots_in(portal, home, calendar.slots_of(day)))
+
+    def billed_in(delivery: range) -> list[PrivateSlot]:
+        days = sorted({calendar.day(delivery.start), calendar.day(delivery.stop - 1)})
+        slots = (each for day in days for each in of_day(day))
+        return [each for each in slots if delivery.start - calendar.slot_s < each.start_s < delivery.stop]
+
+    return billed_in
+
+
+def _with_delivery(site: DeskSite, trade: DeclaredTrade) -> DeclaredTrade:
+    slots = site.billed_in(range(trade.from_s, trade.until_s)) if trade.is_complete else []
+    return msgspec.structs.replace(
+        trade,
+        delivered_wh=delivered_wh_of(slots, trade.energy_wh),
+        has_shortfall=any(each.delivered_wh != each.traded_wh for each in slots),
+    )

@@ -14,15 +14,18 @@ PHONE = {"viewport": {"width": 390, "height": 844}, "has_touch": True, "is_mobil
 DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
 
 
-@contextmanager
-def running_chromium(*flags):
+def launch_options(*flags):
     program = shutil.which("chromium-headless-shell") or shutil.which("chromium")  # the first is lighter
     if program is None:
         missing("no chromium; run `make services`")
+    return {"executable_path": program, "args": ["--no-sandbox", "--disable-gpu", *flags]}
+
+
+@contextmanager
+def running_chromium(*flags):
+    options = launch_options(*flags)
     with sync_playwright() as playwright:
-        yield playwright.chromium.launch(
-            executable_path=program, args=["--no-sandbox", "--disable-gpu", *flags]
-        )
+        yield playwright.chromium.launch(**options)
 
 
 @contextmanager

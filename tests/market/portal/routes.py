@@ -79,6 +79,7 @@ TABLE = {
         GET /market/orders[.json]
         GET /market/private[.json]
         GET /market/private/new[.json]
+        GET /market/private/publish[.json]
         GET /market/private/trades/<trade_id>[.json]
         GET /market/requests[.json]
         GET /money[.json]
@@ -133,6 +134,8 @@ TABLE = {
         POST /market/orders/withdraw
         POST /market/private/code
         POST /market/private/new
+        POST /market/private/offers/<offer_id>/withdraw
+        POST /market/private/publish
         POST /market/private/purse
         POST /market/private/take-out
         POST /market/private/trades/<trade_id>

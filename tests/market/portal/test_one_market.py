@@ -67,6 +67,13 @@ def order(page, side, kwh, price_cents):
     page.get_by_text("Your order is placed.").wait_for()
 
 
+def send_despite_warning(page, button):
+    with page.expect_navigation():
+        page.get_by_role("button", name=button).click()
+    if (anyway := page.get_by_role("button", name="Send it anyway")).count():
+        anyway.click()
+
+
 def agree_in_private(buyer, seller, kwh):
     """Let the buyer offer less, and accept the seller's answer; both pages then show the trade."""
     seller.goto("/market/private")
@@ -76,11 +83,11 @@ def agree_in_private(buyer, seller, kwh):
     buyer.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE - 5))
     buyer.locator("select[name=start]").select_option(str(at(PRIVATE_HOUR)))
     buyer.locator("select[name=minutes]").select_option("60")
-    buyer.get_by_role("button", name="Send the offer").click()
+    send_despite_warning(buyer, "Send the offer")
     shows(seller, "/market/private", "Your turn")
     seller.locator("#trades a").click()
     seller.get_by_label("Price, cents per kWh").fill(str(PRIVATE_PRICE))
-    seller.get_by_role("button", name="Send a counter-offer").click()
+    send_despite_warning(seller, "Send a counter-offer")
     buyer.get_by_role("button", name="Accept").click()
 
 

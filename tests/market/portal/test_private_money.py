@@ -25,12 +25,14 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.negotiation.terms import Side
 from market.portal.people.accounts import Role
+from market.portal.trading.private_trades import DeclaredTrade
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from market.service.views import keeping_views
+from market.tariffs.private_energy import PrivateSlot
 from market.town.agenda import events_of
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
@@ -143,14 +145,14 @@ def test_the_estimated_saving_counts_what_purses_have_paid_where_that_is_known(s
     assert (day["trades_nano"], day["vat_nano"]) == ((90 - 45 - 5 - 15) * 10**6, 0)
 
 
-def paid_trade(town, home, side, delivery, energy_wh):
+def paid_trade(town, home, side, delivery, energy_wh, price=180_000):
     """Store a trade as the home's agent does once it is paid and declared, and return its page."""
     desk, code = desk_of(town, home), desk_of(town, "cleo").new_code()
-    terms = {"energy_wh": energy_wh, "price_nano_per_wh": 180_000, "delivery": delivery}
+    terms = {"energy_wh": energy_wh, "price_nano_per_wh": price, "delivery": delivery}
     trade = desk.offer(code, side, at_s=delivery.start - 60, **terms)
     purse = "town." + "0" * 64
     paid = Paid(
-        commitment_id="0" * 64, purse=purse, payee=purse, energy_wh=energy_wh, amount_nano=energy_wh * 180_000
+        commitment_id="0" * 64, purse=purse, payee=purse, energy_wh=energy_wh, amount_nano=energy_wh * price
     )
     desk.put(replace(trade, paid=paid, received_wh=energy_wh, is_declared=True))
     return f"/market/private/trades/{trade.trade_id}"
@@ -166,6 +168,34 @@ def test_a_trades_page_tells_what_was_delivered_once_the_bill_has_that_trade(sig
     )
     for delivery, energy_wh in ((hour(FIRST, 11), 500), (hour(FIRST, 10), 300)):
         assert "by the meters" not in text_of(ann, paid_trade(town, "ann", Side.SELLER, delivery, energy_wh))
+
+
+@pytest.mark.parametrize(
+    ("delivered_wh", "on_bill", "on_page"),
+    [
+        (0, "Not delivered, price returned. 0.50 kWh agreed", "Not delivered, so the bill returns"),
+        (250, "Only 0.25 kWh delivered, price of the rest returned.", "Partly delivered You have got €0.075"),
+        (500, "Paid. Your bill leaves this energy out. 0.50 kWh sold", "Paid You have got €0.075"),
+    ],
+)
+def test_a_sale_says_whether_it_was_delivered_and_has_one_amount(
+    sign_in, town, portal, delivered_wh, on_bill, on_page
+):
+    ann, delivery = sign_in("ann"), hour(FIRST, 15)
+    page = paid_trade(town, "ann", Side.SELLER, delivery, 500, price=150_000)
+    sale = DeclaredTrade(from_s=delivery.start, until_s=delivery.stop, energy_wh=-500, is_complete=True)
+    billed = PrivateSlot(delivery.start, -500, -delivered_wh, -75_000_000, (500 - delivered_wh) * 150_000)
+    settings, trading = portal.town.settings, replace(portal.town.settings.trading, hold_node="node")
+    with (
+        patch("market.portal.trading.private_trades.declared_by", return_value=[sale]),
+        patch("market.portal.trading.private_trades.private_slots_in", return_value=[billed]),
+        patch("market.portal.trading.private_trades._list_offers", return_value=[]),
+        patch.object(portal.town, "settings", replace(settings, trading=trading)),
+    ):
+        listed, text = text_of(ann, "/market/private"), text_of(ann, page)
+    assert on_bill in listed
+    assert on_page in text
+    assert set(re.findall(r"€[\d.]+\d", text)) == {"€0.075", *(["€0.0375"] if delivered_wh == 250 else [])}
 
 
 def test_deposits_stand_apart_on_the_statement(sign_in, town):

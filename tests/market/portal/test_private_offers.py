@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
+from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.codes import code_of
 from market.agents.private.desk import TradeDesk
 from market.agents.private.trade import Obstacle, TradeStage
@@ -18,6 +19,7 @@ from tests.market.portal.conftest import hidden_fields
 
 NEW, HOUR_S = "/market/private/new", 3_600
 CODE = code_of(NegotiationKey.generate().public_key)
+SHARING = SharingEstimate(sell_nano_per_wh=120_000, buy_nano_per_wh=180_000, fee_nano_per_wh=40_000, days=7)
 
 
 @pytest.fixture
@@ -43,6 +45,7 @@ def site(portal, app, tmp_path):
         may_trade=True,
         may_change=True,
         portal_url="http://portal",
+        sharing=lambda starts_s: dict.fromkeys(starts_s, SHARING),
     )
     app.extensions[SITE] = lambda: site
     return site
@@ -58,13 +61,13 @@ def surplus_by_hour(browser, site):
     return {(each["from_s"] - site.now_s) // HOUR_S: each["surplus_wh"] for each in outlooks}
 
 
-def test_the_form_shows_the_planned_surplus_and_the_middle_of_the_tariff(sign_in, site):
+def test_the_form_shows_the_planned_surplus_and_a_price_that_beats_sharing(sign_in, site):
     browser = sign_in("home0001")
     surplus = surplus_by_hour(browser, site)
     assert [surplus[hour] for hour in (11, 12, 13, 14)] == [0, 1_000, 200, None]
     page = browser.get(f"{NEW}?minutes=120").text
     assert "12:00 \N{EN DASH} 14:00</dt><dd>1.2 kWh" in page
-    assert "Suggested price</dt><dd>13 ct/kWh" in page  # the tariff pays 6 and asks 20
+    assert "Suggested price</dt><dd>13 ct/kWh" in page  # between 12 and 18 less the fee of 4
     assert "SPB" in page
     browser.post(NEW, data=sale(site, "0.3"))
     assert surplus_by_hour(browser, site)[12] == 700
@@ -89,6 +92,26 @@ def test_a_sale_beyond_the_surplus_of_one_slot_is_sent_only_after_a_warning(sign
     assert "would lack 0.3 kWh" in sent
     assert "the seller pays back the price of that part" in sent
     assert len(site.desk.trades()) == 1
+
+
+def test_a_price_that_is_worse_than_sharing_is_sent_only_after_a_warning(sign_in, site, app):
+    browser = sign_in("home0001")
+    assert "you would probably get 12 ct/kWh and pay 18 ct/kWh" in browser.get(NEW).text
+    for side, price_ct, loss in (("sell", "11.5", "0.5"), ("buy", "16", "2")):
+        form = hidden_fields(browser.get(NEW)) | sale(site, "0.1") | {"side": side, "price_ct": price_ct}
+        warned, warning = browser.post(NEW, data=form), f"This trade is {loss} ct/kWh worse for you."
+        assert (warned.status_code, warning in warned.text) == (422, True)
+        assert warning in browser.post(NEW, data=form | {"anyway": "1"}, follow_redirects=True).text
+    for sharing in ({}, dict.fromkeys(site.starts(), structs.replace(SHARING, sell_nano_per_wh=150_000))):
+        app.extensions[SITE] = lambda sharing=sharing: replace(site, sharing=lambda _: sharing)
+        assert "Suggested price</dt>" not in browser.get(NEW).text
+
+
+def test_no_offer_is_published_while_the_ledger_lists_none(sign_in, site):
+    browser = sign_in("home0001")
+    refused = browser.post("/market/private/publish", data=sale(site, "0.1"))
+    assert (refused.status_code, "have not taken up rules 4" in refused.text) == (422, True)
+    assert site.desk.public_offers() == []
 
 
 def test_a_covered_sale_a_purchase_and_a_programs_sale_are_sent_at_once(sign_in, site):

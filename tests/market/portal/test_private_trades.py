@@ -6,7 +6,7 @@ import pytest
 from chaincode.escrow.offers import Offer, Offered, PlaceOffer
 from chaincode.escrow.statements import offer_statement, purpose_of
 from market.endpoint import Endpoint
-from market.portal.trading.private_trades import fair_choice
+from market.portal.trading.listed_offers import fair_choice
 from tests.market.holds.town import CHAIN, fill, member, running_nodes, running_town
 from tests.market.portal.conftest import patient_portal
 

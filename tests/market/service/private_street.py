@@ -4,14 +4,22 @@ North has three simulated homes with certified meters and no sun. East has an An
 """
 
 import asyncio
-from contextlib import AsyncExitStack, asynccontextmanager, closing
+import threading
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
 from datetime import timedelta
+from functools import wraps
+from inspect import iscoroutinefunction
 from unittest.mock import patch
+
+from flask import has_request_context
+from werkzeug.serving import make_server
 
 from chaincode.accounts.records import Account, Party
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
-from market.agents.private.desk import PRIVATE
+from market.agents.private.desk import PRIVATE, TradeDesk
 from market.communities.measurements import read_homes
+from market.holds.nodes import HoldNodes
+from market.holds.wallet import Wallet
 from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.context import Portal
@@ -21,9 +29,10 @@ from market.replay.holds import administrator, prepare_private_trades, serving_p
 from market.replay.houses import MeasuredHouses
 from market.replay.simulated_meters import certify_homes, example_manufacturer
 from market.service.duties.opening import prepare
+from market.service.duties.private_trades import declared_trades
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.service.private_trading import HostedTraders
+from market.service.private_trading import HostedHome, HostedTraders
 from market.service.run import run
 from market.service.views import open_views
 from market.town.clock import ReplayClock
@@ -78,7 +87,8 @@ class Street:
 
     def _changes(self):
         root = self.north.town.path.parent
-        folders = (*root.glob(f"*/{PRIVATE}/*/trades"), *root.glob(f"home/{PRIVATE}/trades"))
+        desks = (*root.glob(f"*/{PRIVATE}/*/"), root / "home" / PRIVATE)
+        folders = (each for desk in desks for name in ("trades", "offers") for each in desk.glob(name))
         return [each.stat().st_mtime_ns for each in folders]
 
     async def live_until(self, at_s):
@@ -127,6 +137,10 @@ class Family:
         """Return the trade that begins at a time, if it has the wanted fields."""
         found = (each for each in self.desk()["trades"] if each["from_s"] == from_s)
         return next((each for each in found if wanted.items() <= each.items()), None)
+
+    def offers(self, **wanted):
+        """Return the family's public offers that have the wanted fields."""
+        return [each for each in self.desk()["own_offers"] if wanted.items() <= each.items()]
 
     def page(self, from_s, language="en"):
         return self.text(f"/trades/{self.trade(from_s)['trade_id']}", language)
@@ -188,3 +202,74 @@ async def street(path):
         stack.push_async_callback(found.stop)
         await found.live_until(hour(8))
         yield found
+
+
+def is_complete(market):
+    with declared_trades(market.town) as declared:
+        return bool(declared.list_complete())
+
+
+def kill_at_each_step(monkeypatch):
+    """End the service once before and once after each different write and call; return those seen."""
+    seen = set()
+
+    def die(*moment):
+        if moment not in seen and not has_request_context():  # a page is not the service
+            seen.add(moment)
+            raise Killed
+
+    def watch(owner, name, about=lambda *_: None):
+        real = getattr(owner, name)
+
+        @wraps(real)
+        def plain(*given, **named):
+            die("before", name, about(*given))
+            result = real(*given, **named)
+            die("after", name, about(*given))
+            return result
+
+        @wraps(real)
+        async def awaited(*given, **named):
+            die("before", name, about(*given))
+            result = await real(*given, **named)
+            die("after", name, about(*given))
+            return result
+
+        monkeypatch.setattr(owner, name, awaited if iscoroutinefunction(real) else plain)
+
+    def progress(_, trade):
+        fields = (
+            "payees",
+            "payment",
+            "is_checked",
+            "is_announced",
+            "receipt",
+            "paid",
+            "is_declared",
+            "is_closed",
+        )
+        return trade.side, *(bool(getattr(trade, each)) for each in fields)
+
+    watch(TradeDesk, "put", progress)
+    watch(TradeDesk, "note_offer", lambda _, offer: (bool(offer.purse), offer.listed_wh, offer.obstacle))
+    for name in ("order", "fill", "commit", "keep", "open_for_payments"):
+        watch(Wallet, name)
+    watch(HostedHome, "order")
+    watch(HostedHome, "receipt")
+    watch(HoldNodes, "hold")
+    watch(HoldNodes, "announce")
+    watch(HoldNodes, "declare", lambda _, organisation, __: organisation)
+    watch(HoldNodes, "relay", lambda _, function, *__: function)
+    return seen
+
+
+@contextmanager
+def served(app):
+    server = make_server("127.0.0.1", 0, app, threaded=True)
+    thread = threading.Thread(target=server.serve_forever)
+    thread.start()
+    try:
+        yield f"http://127.0.0.1:{server.port}"
+    finally:
+        server.shutdown()
+        thread.join()

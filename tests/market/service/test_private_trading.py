@@ -3,20 +3,15 @@
 import asyncio
 import csv
 import shutil
-import threading
-from contextlib import aclosing, contextmanager, suppress
+from contextlib import aclosing, suppress
 from datetime import date
 from fractions import Fraction
-from functools import wraps
-from inspect import iscoroutinefunction
 from unittest.mock import patch
 
 import pytest
 from typer.testing import CliRunner
-from werkzeug.serving import make_server
 
 from chaincode.escrow.records import Series, SeriesRef
-from market.agents.private.desk import TradeDesk
 from market.agents.private.purses import AgentPurses
 from market.agents.private.trade import PayeePurse
 from market.agents.private.trader import PrivateTrader
@@ -29,19 +24,18 @@ from market.at_home.settings import HomeSettings
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.commands.market.main import app as market_commands
 from market.holds.errors import NodeSilent
-from market.holds.nodes import HoldNodes
 from market.holds.wallet import SECRET_FILE, Wallet
 from market.households.household import Household
 from market.replay.holds import give_money, play_neighbour, prepare_private_trades
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
-from market.service.private_trading import HostedHome, HostedTraders, TradingFailed, desk_of
+from market.service.private_trading import HostedTraders, TradingFailed, desk_of
 from market.town.folder import Town
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.paired_computer import code_of
 from tests.market.portal.private_pages import auditor_of, check_settlement_names_no_meter, escrow_totals
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
-from tests.market.service.private_street import Family, Killed, hour, street
+from tests.market.service.private_street import Family, hour, is_complete, kill_at_each_step, served, street
 from tests.market.service.town import FIRST, bill_of, make_town, morning_after, opened
 from wattloom.supervision import running
 
@@ -55,64 +49,6 @@ def drawn_wh(path, meter):
     rows = csv.DictReader((path / "data" / "homes.csv").read_text().splitlines())
     own = (row for row in rows if row["home_id"] == meter and row["slot_start"].startswith(str(FIRST)))
     return [round(1_000 * float(row["load_kwh"])) for row in own]
-
-
-def is_complete(market):
-    with declared_trades(market.town) as declared:
-        return bool(declared.list_complete())
-
-
-def kill_at_each_step(monkeypatch):
-    """End the service once before and once after each different write and call; return those seen."""
-    seen = set()
-
-    def die(*moment):
-        if moment not in seen:
-            seen.add(moment)
-            raise Killed
-
-    def watch(owner, name, about=lambda *_: None):
-        real = getattr(owner, name)
-
-        @wraps(real)
-        def plain(*given, **named):
-            die("before", name, about(*given))
-            result = real(*given, **named)
-            die("after", name, about(*given))
-            return result
-
-        @wraps(real)
-        async def awaited(*given, **named):
-            die("before", name, about(*given))
-            result = await real(*given, **named)
-            die("after", name, about(*given))
-            return result
-
-        monkeypatch.setattr(owner, name, awaited if iscoroutinefunction(real) else plain)
-
-    def progress(_, trade):
-        fields = (
-            "payees",
-            "payment",
-            "is_checked",
-            "is_announced",
-            "receipt",
-            "paid",
-            "is_declared",
-            "is_closed",
-        )
-        return trade.side, *(bool(getattr(trade, each)) for each in fields)
-
-    watch(TradeDesk, "put", progress)
-    for name in ("order", "fill", "commit", "keep", "open_for_payments"):
-        watch(Wallet, name)
-    watch(HostedHome, "order")
-    watch(HostedHome, "receipt")
-    watch(HoldNodes, "hold")
-    watch(HoldNodes, "announce")
-    watch(HoldNodes, "declare", lambda _, organisation, __: organisation)
-    watch(HoldNodes, "relay", lambda _, function, *__: function)
-    return seen
 
 
 async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once(tmp_path, monkeypatch):
@@ -402,18 +338,6 @@ async def test_one_homes_fault_hides_no_other_homes(tmp_path):
             await town.step()
 
 
-@contextmanager
-def served(app):
-    server = make_server("127.0.0.1", 0, app, threaded=True)
-    thread = threading.Thread(target=server.serve_forever)
-    thread.start()
-    try:
-        yield f"http://127.0.0.1:{server.port}"
-    finally:
-        server.shutdown()
-        thread.join()
-
-
 async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirms_the_purse(tmp_path):
     async with street(tmp_path) as town:
         north, portal, ann, noon = town.north, town.family("carl"), town.family("ann"), hour(12)
@@ -449,6 +373,13 @@ async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirm
                 await north.meters.reach(household)  # the simulated meter reads the slots that are over
                 await town.until(lambda: carl.trade(noon, is_declared=True) and is_complete(north))
                 assert carl.trade(noon, paid_nano=drawn_wh(tmp_path, "h2")[12] * 120_000)
+
+                await give_money(north, "carl", EURO, reference="offer")
+                assert "sharing would probably pay you" in carl.text("/publish")
+                carl.post("/publish", start=hour(15), minutes=60, energy_kwh="1", price_ct="15")
+                await town.until(lambda: carl.offers(waits_for="confirmation"))
+                portal.post("/purse", **hidden_fields(portal.post("/purse", 200)), password=PASSWORD)
+                await town.until(lambda: ann.desk()["on_offer"])
             finally:
                 await trading.close()
                 await link.close()

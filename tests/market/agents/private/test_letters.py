@@ -12,9 +12,9 @@ from identity.errors import IdentityRejected
 from market.agents.private import desk as desks
 from market.agents.private import letters
 from market.agents.private.codes import code_of, key_of
-from market.agents.private.desk import TradeDesk
+from market.agents.private.desk import OfferExceeded, TradeDesk
 from market.agents.private.letters import is_unconfirmed, letter_of, take_letter
-from market.agents.private.trade import TradeStage
+from market.agents.private.trade import TradeStage, terms_of
 from market.negotiation.errors import BadAddress, MessageRefused, TooManyNegotiations, Unreadable
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Side
@@ -222,3 +222,38 @@ async def test_a_flood_of_letters_to_many_keys_takes_a_small_share_of_the_loop(a
     await is_enough.wait()
     await post.close()
     assert events[:6] == ["letter", "rest", 20] * 2
+
+
+def test_a_public_offer_takes_only_buyers_for_its_time_and_sells_its_energy_once(ann, bob):
+    offer = bob.publish(terms_of(1_000, 150_000, HOUR), at_s=NOW_S)
+    code = code_of(bob.key(offer.key).public_key)
+
+    def bid(side=Side.BUYER, **terms):
+        return deliver(written(ann, ann.offer(code, side, **TERMS | terms)), bob, offer.key)
+
+    assert bid(Side.SELLER) is None
+    assert bid(delivery=range(HOUR.start, HOUR.stop + 900)) is None
+    with pytest.raises(BadAddress):
+        bob.offer(code, Side.BUYER, **TERMS)
+    first, second = bid(energy_wh=600), bid(energy_wh=600)
+    assert first.stage(NOW_S) is TradeStage.YOUR_TURN, "the family confirms even the offer's own price"
+    bob.accept(first.trade_id, answers=first.answers, at_s=NOW_S)
+    with pytest.raises(OfferExceeded, match="400 Wh"):
+        bob.accept(second.trade_id, answers=second.answers, at_s=NOW_S)
+    bob.withdraw(offer, at_s=NOW_S)
+    assert [bob.trade(each.trade_id).stage(NOW_S) for each in (first, second)] == ["agreed", "declined"]
+    assert bid(energy_wh=100) is None
+    assert bob.open_keys(NOW_S) == {bob.code_key()}
+
+
+def test_public_offers_are_limited_and_keep_the_folder_until_they_are_closed(bob):
+    terms = terms_of(1_000, 150_000, HOUR)
+    offers = [bob.publish(terms, at_s=NOW_S, offer_id=f"{number:016x}") for number in range(10)]
+    assert bob.publish(terms, at_s=NOW_S, offer_id=offers[0].offer_id) == offers[0]
+    with pytest.raises(TooManyNegotiations):
+        bob.publish(terms, at_s=NOW_S)
+    for each in offers[1:]:
+        bob.note_offer(each, is_closed=True)
+    bob.forget(HOUR.stop, offers_before_s=HOUR.stop)
+    assert (bob.public_offers(), bob.is_settled()) == (offers[:1], False)
+    assert {each.name for each in bob.path.glob("keys/*")} == {offers[0].key, bob.code_key()}

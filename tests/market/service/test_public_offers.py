@@ -1,0 +1,167 @@
+"""Public offers from families' pages, over real hold nodes, a backbone and certified meters."""
+
+import shutil
+from contextlib import asynccontextmanager
+
+import pytest
+from axe_playwright_python.async_playwright import Axe
+from playwright.async_api import async_playwright
+
+from chaincode.api import Page
+from chaincode.escrow.offers import PageOfOffers, PublicOffer
+from chaincode.escrow.records import PurseRef, PurseView
+from market.agents.private.codes import key_of
+from market.replay.holds import give_money
+from market.service.private_trading import desk_of
+from market.service.views import keeping_views
+from tests.market.portal.browsers import PHONE, launch_options
+from tests.market.portal.conftest import PASSWORD
+from tests.market.service.private_street import hour, is_complete, kill_at_each_step, served, street
+from tests.market.service.town import FIRST, bill_of, morning_after
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+
+EURO = 10**9
+
+
+async def listed(market):
+    asked = PageOfOffers(from_s=hour(0))
+    return (await market.utility.evaluate("escrow:list_public_offers", asked, Page[PublicOffer])).items
+
+
+async def money_in(market, public):
+    asked = PurseRef(purse=public.offered.offer.purse, term=1)
+    return (await market.utility.evaluate("escrow:read_purse", asked, PurseView)).balance_nano
+
+
+async def update_read_models(town):
+    for market in (town.north, town.east):
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
+
+
+@asynccontextmanager
+async def phone_of(chromium, app, home):
+    with served(app) as address:
+        page = await chromium.new_page(**PHONE, base_url=address)
+        page.set_default_timeout(60_000)
+        await page.goto("/market/private")
+        await page.get_by_label("Name").fill(home)
+        await page.get_by_label("Password").fill(PASSWORD)
+        await press(page, "button", "Sign in")
+        yield page
+        await page.close()
+
+
+async def press(page, role, name):
+    async with page.expect_navigation():
+        await page.get_by_role(role, name=name, exact=role == "button").first.click()
+
+
+async def shown(page, path=None):
+    """Return the text of a page, which must fit a phone."""
+    if path:
+        await page.goto(path)
+    assert await page.evaluate("document.documentElement.scrollWidth") == 390
+    return " ".join((await page.locator("main").inner_text()).split())
+
+
+async def publish_and_withdraw(town, monkeypatch):
+    """Let Ann's agent be killed at each step of an offer that she withdraws; return the offer."""
+    east, ann, carl, later = town.east, town.family("ann"), town.family("carl"), hour(14)
+    ann.post("/publish", start=later, minutes=60, energy_kwh="2", price_ct="15")
+    await town.until(lambda: ann.offers(waits_for="money"))
+    assert "your account needs €1.00 more for a purse" in ann.text()
+    await give_money(east, "ann", EURO)
+    seen = kill_at_each_step(monkeypatch)
+    await town.stop()
+    await town.until(lambda: ann.offers(stage="published"))
+    [public] = await listed(east)
+    assert (ann.desk()["money"]["offers_nano"], "Move it to my account" in ann.text()) == (EURO, False)
+    ann.post("/take-out")
+    await town.until(lambda: not ann.desk()["money"]["is_taking_out"])
+    assert await money_in(east, public) == EURO, "a withdrawal to her account would name her"
+
+    form = f"/new?offer={public.offered.offer_id}"
+    carl.post(form, energy_kwh="1", price_ct="10")
+    await town.until(lambda: ann.trade(later, stage="your-turn"))
+    ann.post(f"/offers/{ann.offers()[0]['offer_id']}/withdraw")
+    desk = desk_of(east.town, "ann")
+    await town.until(lambda: desk.public_offers()[0].is_closed and carl.trade(later, stage="declined"))
+    assert "no longer available" in carl.post(form, 422, energy_kwh="1", price_ct="10").text
+    assert (await money_in(east, public), await town.balance_nano("ann")) == (0, 0)
+    assert (desk.purses().total_nano, ann.desk()["money"]["offers_nano"]) == (EURO, 0)
+    steps = {"order", "fill", "publish_offer", "withdraw_offer", "commit", "hold", "withdraw"}
+    assert steps <= {word for when, *words in seen if when == "after" for word in words}
+    monkeypatch.undo()
+    return public
+
+
+async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stranded(tmp_path, monkeypatch):
+    noon = hour(12)
+    async with street(tmp_path) as town, async_playwright() as playwright:
+        north, east, ann, bea = town.north, town.east, town.family("ann"), town.family("bea")
+        code, desk = ann.code(), desk_of(east.town, "ann")
+        withdrawn = await publish_and_withdraw(town, monkeypatch)
+        await give_money(north, "bea", EURO)
+        await update_read_models(town)
+        chromium = await playwright.chromium.launch(**launch_options())
+        async with (
+            phone_of(chromium, town.apps[1][1], "ann") as seller,
+            phone_of(chromium, town.apps[0][1], "bea") as buyer,
+        ):
+            await seller.goto("/market/private")
+            await press(seller, "link", "Publish an offer")
+            await seller.get_by_label("Energy, kWh").fill("1")
+            await seller.get_by_label("Price, cents per kWh").fill("10")
+            await seller.get_by_label("From").select_option(str(noon))
+            await press(seller, "button", "Publish the offer")
+            assert "would probably pay you 11 ct/kWh. This trade is 1 ct/kWh worse" in await shown(seller)
+            assert (await Axe().run(seller)).violations_count == 0
+            await press(seller, "button", "Send it anyway")
+            await town.until(lambda: ann.offers(from_s=noon, stage="published"))
+            [public] = await listed(north)
+            assert public.offered.offer.purse != withdrawn.offered.offer.purse
+            assert len({public.negotiation_key, withdrawn.negotiation_key, key_of(code)}) == 3
+            assert "your own offer" in await shown(seller, "/market/private")
+
+            await buyer.goto("/market/private")
+            await press(buyer, "link", "1 kWh of 1 kWh left")
+            assert "you would probably pay 15 ct/kWh" in await shown(buyer)
+            await buyer.get_by_label("Energy, kWh").fill("0.8")
+            await press(buyer, "button", "Send the offer")
+            await town.until(lambda: ann.trade(noon, stage="your-turn"))
+            await seller.goto("/market/private")
+            await press(seller, "link", "You sell 0.8 kWh")
+            assert "This trade is 1 ct/kWh worse" in await shown(seller)
+            await press(seller, "button", "Accept")
+            await town.until(lambda: [each["unsold_wh"] for each in bea.desk()["on_offer"]] == [200])
+
+            await town.live_until(hour(13) + 60)
+            await town.until(lambda: is_complete(north) and is_complete(east))
+            await town.until(lambda: all(each.is_closed for each in (*desk.public_offers(), *desk.trades())))
+            assert (await money_in(east, public), desk.purses().total_nano) == (0, EURO + 440 * 100_000)
+
+            # Her folder is lost while a third offer runs; the wallet's secret follows from her agent's key.
+            ann.post("/publish", start=hour(20), minutes=60, energy_kwh="1", price_ct="30")
+            await town.until(lambda: ann.offers(from_s=hour(20), stage="published"))
+            lost = (await listed(east))[-1]
+            await town.stop()
+            shutil.rmtree(desk.path)
+            ann.code()
+            await town.until(lambda: desk.purses().searched_ns)
+            assert (await money_in(east, lost), await town.balance_nano("ann")) == (0, 0)
+            assert desk.purses().total_nano == EURO + 440 * 100_000
+
+            rows = [f"{FIRST}T{at:02d}:00+01:00,AT1,0,{1 if at == 12 else 0}" for at in range(24)]
+            (east.town.inbox / "day.csv").write_text("\n".join(["slot_start,home_id,load_kwh,pv_kwh", *rows]))
+            await town.live_until(hour(24) + 60)
+            for market in (north, east):
+                await morning_after(market, FIRST)
+            await update_read_models(town)
+            # Bea drew 440 Wh. Ann's utility pays 6 ct for the rest of her kilowatt-hour.
+            assert (await bill_of(east, "ann")).amount_nano == -(1_000 - 440) * 60_000
+            assert "You have paid €0.044 for 0.44 kWh" in await shown(buyer, buyer.url)
+            await press(buyer, "link", "See the bill")
+            assert "You bought 0.440 kWh in private. You have already paid €0.044" in await shown(buyer)
+            assert "You have already received €0.044" in await shown(seller, f"/money/day/{FIRST}")
