@@ -24,6 +24,7 @@ PAGES = [
     "/money/day/2024-06-09",
     "/history",
     "/home/devices",
+    "/home/appliances",
     "/home/meter",
     "/account/notices",
     "/home",

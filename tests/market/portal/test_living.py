@@ -38,6 +38,20 @@ def test_the_home_lives_by_the_departure_and_the_comfort_band_that_its_people_se
     assert night.net_wh == pytest.approx(night.load_wh, abs=1)
 
 
+def test_the_examples_washing_machine_runs_once_and_its_dishwasher_gets_a_suggestion(sign_in, portal, go_on):
+    [home] = [each.home for each in portal.records.households() if each.appliances]
+    browser, midnight = sign_in(home), portal.slots_of(portal.today()).start
+    for kind in ("washing_machine", "dishwasher"):
+        browser.post(f"/home/appliances/{kind}/run", data={"ready_by": "15:00"})
+    go_on(5)
+    page = browser.get("/home/appliances").text
+    assert ("Your agent sent the start at" in page, "The best start is at" in page) == (True, True)
+    start_s = browser.get("/home/appliances.json").json["runs"][1]["start_s"]
+    day = portal.records.readings(midnight, midnight + 1, source=Source.LIVE)[midnight][home]
+    assert start_s == midnight + 11 * 3_600
+    assert [each // 500 for each in day.unsteered_wh[10:15]] == [0, 1, 1, 0, 0]  # 500 Wh more in two hours
+
+
 def test_a_home_without_a_plan_reads_why_and_is_steered_no_more(sign_in, portal, go_on):
     portal.records.change_household("home0001", connection_kw=0.01, battery=None)
     go_on(1)
