@@ -60,7 +60,8 @@ class Appliance(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         """Return its energy in each slot, (T,), if it starts at `start_s` and draws an even power."""
         begins_s = np.array(starts, dtype=np.float64)
         ends_s = np.minimum(begins_s + starts.step, start_s + self.duration_s)
-        return np.maximum(ends_s - np.maximum(begins_s, start_s), 0.0) * self.energy_kwh / self.duration_s
+        running_s: FloatArray = np.maximum(ends_s - np.maximum(begins_s, start_s), 0.0)
+        return running_s * self.energy_kwh / self.duration_s
 
 
 class RunStage(StrEnum):

@@ -18,7 +18,7 @@ from market.agents.grid.promises import AgentPromise
 from market.homes.checks import FloatArray
 from market.homes.devices.loads_and_renewables import ApplianceWindow, Shiftable
 from market.homes.home import SlotTariff
-from market.households.appliances import ApplianceRun, RunStage
+from market.households.appliances import ApplianceRun
 from market.units import WH_PER_KWH
 
 WORTH_WAITING: Final = 0.005
@@ -86,7 +86,7 @@ def choose_starts(
 
 
 def _is_open(run: ApplianceRun, at_s: int) -> bool:
-    return run.awaits_start(at_s) or (run.stage is RunStage.WAITING and run.start_s is None)
+    return run.awaits_start(at_s) or (run.start_s is None and at_s < run.ready_by_s)
 
 
 def _steered_kwh(agent: Agent, starts: range) -> FloatArray:

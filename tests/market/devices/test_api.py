@@ -88,3 +88,32 @@ def test_the_token_goes_only_to_a_server_with_a_trusted_certificate(token, tmp_p
         assert asked == []
         with closing(HomeAssistant(url, token, tmp_path / "ca.pem")) as api:
             assert api.check() == "K"
+
+
+def test_a_start_is_not_sent_again_when_the_connection_breaks_before_the_answer(token):
+    posted = []
+
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"  # so that the client has a connection to reuse
+
+        def do_GET(self):
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(RUNNING)))
+            self.end_headers()
+            self.wfile.write(RUNNING)
+
+        def do_POST(self):
+            posted.append(self.path)
+            self.close_connection = True
+
+    with HTTPServer((LOOPBACK, 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        api = HomeAssistant(f"http://{LOOPBACK}:{server.server_port}", token)
+        try:
+            api.check()
+            with pytest.raises(DeviceError):
+                api.call_once("button.press", {"entity_id": "button.washer"})
+        finally:
+            api.close()
+            server.shutdown()
+    assert posted == ["/api/services/button/press"]

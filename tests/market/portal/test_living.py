@@ -43,9 +43,11 @@ def test_the_examples_washing_machine_runs_once_and_its_dishwasher_gets_a_sugges
     browser, midnight = sign_in(home), portal.slots_of(portal.today()).start
     for kind in ("washing_machine", "dishwasher"):
         browser.post(f"/home/appliances/{kind}/run", data={"ready_by": "15:00"})
-    go_on(5)
+    go_on(1)
     page = browser.get("/home/appliances").text
     assert ("Your agent sent the start at" in page, "The best start is at" in page) == (True, True)
+    go_on(4)
+    assert "The best start" not in browser.get("/home/appliances").text
     start_s = browser.get("/home/appliances.json").json["runs"][1]["start_s"]
     day = portal.records.readings(midnight, midnight + 1, source=Source.LIVE)[midnight][home]
     assert start_s == midnight + 11 * 3_600
