@@ -103,15 +103,15 @@ def with_thermostat(like: CooledHome, ledger: StandaloneLedger, mean_c: float) -
     return week_at(brentq(lambda target_c: week_at(target_c).indoor_c.mean() - mean_c, 20, 30, xtol=0.002))
 
 
-def compare(
-    arounds: Sequence[Surroundings], pump: HeatPump, *, first_seed: int = 0
-) -> dict[str, dict[str, float]]:
+def compare(arounds: Sequence[Surroundings], pump: HeatPump, *, learns: bool) -> dict[str, dict[str, float]]:
     """Return the figures of all homes together, with agents and with thermostats."""
     starts = arounds[0].starts
     ledger = StandaloneLedger(SlotCalendar(arounds[0].zone, starts.step), read_tariff(EXAMPLE_TARIFF))
     homes = [
-        CooledHome(Household(home=f"home{seed}", meter=str(seed), heat_pump=pump), around, seed)
-        for seed, around in enumerate(arounds, start=first_seed)
+        CooledHome(
+            Household(home=f"home{seed}", meter=str(seed), heat_pump=pump, learns_house=learns), around, seed
+        )
+        for seed, around in enumerate(arounds)
     ]
     steered = with_agents(homes, ledger)
     plain = [
@@ -154,12 +154,14 @@ def main(
     *,
     weeks: Annotated[int, typer.Option(min=1, help="How often the week is repeated.")] = 3,
     comfort: Annotated[list[Comfort] | None, typer.Option(help="A choice to measure; default: all.")] = None,
+    learn: Annotated[bool, typer.Option(help="Whether the agents learn their houses.")] = True,
     warmer_k: Annotated[float, typer.Option(help="Added to the outdoor temperatures.")] = 0.0,
 ) -> None:
     """Print the cost and the comfort of cooling for each comfort choice."""
     arounds, rows = repeated_week(homes, weather, weeks=weeks, warmer_k=warmer_k), []
     for each in comfort or Comfort:
-        for control, figures in compare(arounds, HeatPump(cooling=replace(BAND, comfort=each))).items():
+        pump = HeatPump(cooling=replace(BAND, comfort=each))
+        for control, figures in compare(arounds, pump, learns=learn).items():
             rows.append([each.value, control, *(round(float(value), 2) for value in figures.values())])
     show_table(["comfort", "control", *figures], rows)
 

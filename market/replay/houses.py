@@ -1,10 +1,13 @@
 """Houses that replay measured use and generation, with simulated devices and meters."""
 
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import cached_property
 
 import numpy as np
 
 from market.agents.simulated import SimulatedDevices, Surroundings
+from market.agents.simulated_house import TwoMassHouse
 from market.communities.measurements import MeasuredDays
 from market.homes.checks import FloatArray
 from market.households.appliances import Appliance
@@ -43,8 +46,20 @@ class MeasuredHouses:
         """Create a home's simulated devices, which start in `state` at `at_s`."""
         load_wh, sun_wh = self._load[home.meter], self._sun[home.meter]
         around = Surroundings(self._starts, self._zone, load_wh, sun_wh, self._outdoor_c)
-        made = self._devices[home.home] = _WithAppliances(home, around, state=state, at_s=at_s)
+        house = None
+        if home.heat_pump is not None and (cooling := home.heat_pump.cooling):
+            # Thick insulation and large windows, so that it needs cooling even in the demo's mild weather.
+            around = replace(around, sunshine=self._sunshine)
+            indoor_c = cooling.preferred_c if state.indoor_c is None else state.indoor_c
+            house = TwoMassHouse(indoor_c, heat_loss=0.5, sun_gain_kw=5.0, noise_k=0.0)
+        made = self._devices[home.home] = _WithAppliances(home, around, state=state, at_s=at_s, house=house)
         return made
+
+    @cached_property
+    def _sunshine(self) -> FloatArray:
+        """The sunshine in each slot from 0 to 1, by the generation of all homes, (T,)."""
+        sun_wh: FloatArray = np.sum(list(self._sun.values()), axis=0, dtype=np.float64)
+        return sun_wh / max(float(sun_wh.max()), 1.0)
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
         """Return each meter's energy in a slot; use less generation where no devices were run."""

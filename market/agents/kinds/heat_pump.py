@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from market.agents.kinds.planner import KindPlanner, ModelSetting, SolvedDay
 from market.agents.plan.reasons import Action, ActionReason
 from market.agents.plan.solved_plan import SolvedPlan
+from market.homes.checks import FloatArray
 from market.homes.devices.hvac import Hvac
 from market.homes.devices.walled_hvac import WalledHvac
 from market.homes.home import Schedule
@@ -54,11 +55,13 @@ class HeatPumpPlanner(KindPlanner):
 
     def is_at_limit(self, day: SolvedDay) -> npt.NDArray[np.bool_]:
         """Return the slots in which the rooms are only kept from getting colder or warmer than wanted."""
-        warmer_k = day.schedule.devices[self.kind.name]["off_preferred_k"]
+        warmer_k: FloatArray = day.schedule.devices[self.kind.name]["off_preferred_k"]
         if not (cooling := _cooling(day.household, day.state)):
             return warmer_k < SAME_K
         start_k = 0.0 if day.state.indoor_c is None else day.state.indoor_c - cooling.preferred_c
-        before_k = np.minimum(np.r_[start_k, warmer_k[:-1]], cooling.warmest_c - cooling.preferred_c)
+        before_k: FloatArray = np.minimum(
+            np.r_[start_k, warmer_k[:-1]], cooling.warmest_c - cooling.preferred_c
+        )
         return warmer_k > np.maximum(before_k, 0.0) - SAME_K
 
     def refine(self, action: Action, run: slice, day: SolvedDay) -> Action:  # noqa: ARG002 - the interface's

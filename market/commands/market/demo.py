@@ -238,12 +238,14 @@ def _invite(
     examples: "list[Replayed]", urls: list[str], notes: "showing.Notes", network: Path | None
 ) -> None:
     """Print where to sign in, and what to try."""
-    from market.commands.market.example import NAMES, PASSWORD, STAFF
+    from market.commands.market.example import COOLED, NAMES, PASSWORD, STAFF, cooled_homes
 
     url, *others = urls
     tell(f"open {url}")
     tell(f"sign in as {NAMES[0]}, with the password: {PASSWORD}")
     tell(f"for the operators' console, sign in as {STAFF}, with the same password")
+    if cooled_homes(examples[0]):
+        tell(f"for a home that is cooled, sign in as {COOLED}")
     for each, other, name in zip(examples[1:], others, NAMES[1:], strict=False):
         tell(
             f"the utility {each.town.settings.organisation} has its portal at {other}, for {name} and {STAFF}"

@@ -22,6 +22,7 @@ from market.communities.folder import find_pairs
 from market.data.curves.quality import Quality
 from market.data.tables.table import NotMeasured
 from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind
+from market.households.cooling import Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.readings import Reading, Source
 from market.local_time import day_start_s
@@ -107,6 +108,7 @@ NAMES: Final = ("anna", "ben")
 """The accounts of the shown homes, one for each utility."""
 
 NAME, STAFF = NAMES[0], "staff"
+COOLED: Final = "robin"
 PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
 
 
@@ -212,8 +214,17 @@ def prepare_for_visit(examples: Sequence[Replayed], past_days: int, urls: Sequen
         for usual, own in DEMO_SETTINGS.items():
             text = text.replace(usual, own.ljust(len(usual)))
         (each.town.path / SETTINGS).write_text(text, encoding="utf-8")
+        _cool_neighbour(each)
         files.replace(each.town.path / PAST, msgspec.json.encode(_Past(past_days)), mode=files.PUBLIC)
     return [replace(each, town=Town(each.town.path)) for each in examples]
+
+
+def _cool_neighbour(example: Replayed) -> None:
+    """Let the agent of the visitor's neighbour cool its house and learn it, if the weather is known."""
+    neighbours = cast_of(example)[1:]
+    if neighbours and example.houses.outdoor_c(np.array([example.start_s])) is not None:
+        with closing(example.town.records()) as records:
+            records.change_household(neighbours[0], heat_pump=HeatPump(cooling=Cooling()), learns_house=True)
 
 
 def kept_past_days(path: Path) -> int | None:
@@ -297,11 +308,21 @@ def shown_from_s(example: Replayed, past_days: int = 1) -> int:
     return day_start_s(example.first + timedelta(days=past_days), zone) + SHOWN_FROM_H * 3600
 
 
+def cooled_homes(example: Replayed) -> list[str]:
+    """Return the homes that cool, apart from the visitor's. A demo of an earlier release has none."""
+    with closing(example.town.records()) as records:
+        shown = _sunny_first(example, records)[0]
+        pumps = {each.home: each.heat_pump for each in records.households() if each.home != shown}
+    return [home for home, pump in pumps.items() if pump and pump.cooling]
+
+
 def let_in(example: Replayed, home_account: str = NAME) -> None:
-    """Create the example's portal accounts: one for the home with most PV surplus, and one for staff."""
+    """Create the example's portal accounts: for the home with most PV surplus, a cooled home, and staff."""
     records, accounts = example.town.records(), Accounts.of(example.town)
     home = _sunny_first(example, records)[0]
-    for name, role, own in ((home_account, Role.HOME, home), (STAFF, Role.STAFF, "")):
+    wanted = [(home_account, Role.HOME, home), (STAFF, Role.STAFF, "")]
+    wanted += [(COOLED, Role.HOME, each) for each in cooled_homes(example)[:1]]
+    for name, role, own in wanted:
         if accounts.account(name) is None:
             accounts.accept(accounts.invite(role, own, now_s=0), name, PASSWORD, now_s=0)
     records.close()

@@ -7,11 +7,12 @@ import msgspec
 import numpy as np
 import pytest
 
+from benchmarks.cooling import compare
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.pairing import HomeEquipment
 from market.agents.plan.planning import plan_on
-from market.agents.simulated import SimulatedDevices
+from market.agents.simulated import SimulatedDevices, Surroundings
 from market.homes.home import SlotTariff
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import DeviceState, HeatPump, Outlook
@@ -103,3 +104,12 @@ def test_the_comfort_choice_also_holds_when_the_plan_expects_no_need_for_cooling
     plan_slot([agent], at(0))
     agent.steer(at(0))
     assert agent.set_points.heat_pump_c == target_c
+
+
+def test_a_hot_week_costs_less_than_with_a_thermostat_that_keeps_the_rooms_as_cool():
+    outdoor_c = 30 - 5 * np.cos(2 * np.pi * (np.arange(168) - 3) / 24)
+    around = Surroundings(range(at(0), at(168), HOUR_S), CALENDAR.zone, [500] * 168, [0] * 168, outdoor_c)
+    agent, thermostat = compare([around], HeatPump(cooling=Cooling()), learns=False).values()
+    assert agent["mean °C"] == pytest.approx(thermostat["mean °C"], abs=0.01)
+    assert agent["cost"] < 0.95 * thermostat["cost"]
+    assert agent["hours too warm"] == agent["hours too cold"] == 0

@@ -20,6 +20,7 @@ import pytest
 
 from market.commands.market import example
 from market.commands.market.demo import _open
+from market.households.devices import DeviceState
 from market.office.customers import customers_of
 from market.town.agenda import WAITS
 from market.town.folder import SETTINGS, Town
@@ -143,6 +144,7 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
     scratch = tmp_path_factory.mktemp("t")
     with running_demo(scratch, options, last_words="sell energy in private", stop=signal.SIGTERM) as demo:
         assert "sign in as anna" in demo.said
+        assert signed_in(demo.url, "robin", PASSWORD)("/today.json")["curve"]["is_cooling"]
         assert "sign in as staff" in demo.said
         check_past(demo.url, "anna", homes=homes, past_days=past_days)
         assert follow_tour(demo.url) == STEPS
@@ -220,6 +222,15 @@ def test_a_new_demo_has_a_week_that_ends_with_invoices_and_keeps_it_when_resumed
     resumed, past_days = opened(tmp_path / "town", past_days=3)
     assert (resumed.first, past_days) == (made.first, 7)
     assert "keeps its 7" in capsys.readouterr().err
+
+
+def test_the_neighbour_in_a_new_demo_has_a_house_that_is_cooled_on_sunny_days(tmp_path):
+    made, _ = opened(tmp_path / "town")
+    with closing(made.town.records()) as records:
+        neighbour = records.household(example.cast_of(made)[1])
+    devices = made.houses.devices(neighbour, DeviceState(), made.start_s)
+    fortnight = devices.read(made.start_s + 14 * 86_400)
+    assert (fortnight.is_cooling, fortnight.heat_pump_w > 50) == (True, True)
 
 
 def test_a_demo_that_an_earlier_release_has_kept_keeps_its_days_and_settings(tmp_path):

@@ -1,6 +1,9 @@
 import pytest
 
+from market.agents.plan.reasons import Action
+from market.agents.store import Plan
 from market.households.cooling import Cooling
+from market.households.devices import HeatPump
 from market.households.household import HomeBattery, Household
 from tests.market.portal.support import FORMS
 
@@ -59,6 +62,17 @@ def test_cooling_is_turned_on_for_a_heat_pump_and_outlasts_a_change_of_the_heati
     assert portal.records.household("bare").heat_pump.cooling == cooling
     browser.post("/home/devices/cooling", data={"remove": "1"})
     assert not portal.records.household("bare").heat_pump.cooling
+
+
+def test_the_day_of_a_cooled_home_speaks_of_cooling(browser, portal):
+    portal.records.change_household("bare", heat_pump=HeatPump(cooling=Cooling()))
+    now_s = int(portal.now_s()) // 3_600 * 3_600
+    times = {"from_s": now_s, "until_s": now_s + 3_600}
+    action = Action(device="heat_pump", reason="sun", energy_wh=900, nano_per_wh=1, is_cooling=True, **times)
+    plan = Plan(from_s=now_s, net_wh=[0], stored_wh=[0], indoor_c=[23], actions=[action], is_cooling=True)
+    portal.records.put_plans({"bare": plan})
+    page = browser.get("/today").text
+    assert ("Cools ahead with sun" in page, "Heating" in page) == (True, False)
 
 
 def test_the_tariff_is_shown_by_time_of_day(browser):
