@@ -19,7 +19,6 @@ import typer
 from msgspec.structs import replace
 
 from benchmarks.large_session import generated
-from benchmarks.masked_session import HOST, Kept, MemoryClient, Street, example_tariff
 from chaincode.api import Int64Array, Record
 from chaincode.api.context import Event
 from chaincode.api.records import INT64_MAX, INT64_MIN
@@ -34,6 +33,7 @@ from market.transactive.participant import DayPlan, Participant
 from market.transactive.sessions import circle_seats
 from market.transactive.waiting import ENDED, read_masked
 from network.client import AsyncClient
+from tests.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
 from wattloom import DAY_S
 
 SLOTS = range(1_700_006_400, 1_700_006_400 + DAY_S, 3_600)

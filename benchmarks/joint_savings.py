@@ -20,7 +20,6 @@ import numpy as np
 import typer
 from msgspec.structs import replace
 
-from benchmarks.joint_ledger import JointLedger, charter_of, officer
 from benchmarks.savings import TownInMemory
 from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
 from chaincode.metering.joint_sharing import Rest, joint_sums, match, rest_wh
@@ -40,6 +39,7 @@ from market.town.agenda import moment_s
 from market.transactive.hosted_plan import begin_joint
 from market.transactive.terms import masked_terms
 from market.units import NANO
+from tests.joint_ledger import JointLedger, charter_of, officer
 
 NAMES: Final = ("north", "east")
 

@@ -7,7 +7,6 @@ import numpy as np
 import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 
-from benchmarks.masked_session import HOST, Street, example_tariff
 from chaincode.api import Context, Int64Array, InvalidArgument, Page
 from chaincode.api.records import INT64_MAX, encode
 from chaincode.testing import caller
@@ -20,6 +19,7 @@ from chaincode.transactive.masked_records import JoinMasked, MaskedView, SubmitM
 from chaincode.transactive.messages import PageOfRecords, SessionId
 from chaincode.transactive.records import Phase
 from market.agents.grid.envelopes import envelopes_of
+from tests.street_ledger import HOST, Street, example_tariff
 from wattloom import DAY_S
 
 NOON_S, KWH = 1_700_049_600, 10**9

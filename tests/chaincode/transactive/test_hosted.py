@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from benchmarks.masked_session import MemoryClient
 from chaincode.api import InvalidArgument, NotFound, Page
 from chaincode.api.records import encode
 from chaincode.transactive.grid_records import MAX_LISTED_BYTES, DayLimits, LimitsOfDay, SetGroup
@@ -17,6 +16,7 @@ from tests.chaincode.transactive.community import AUDITOR, COORDINATOR, DAY
 from tests.chaincode.transactive.feeder import GRID, START_S, TOWN, Feeder
 from tests.chaincode.transactive.masked_street import WH, Street
 from tests.chaincode.transactive.support import metered
+from tests.street_ledger import MemoryClient
 
 
 def opening(homes, agents=(), pages=0):

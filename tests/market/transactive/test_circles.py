@@ -6,7 +6,6 @@ import numpy as np
 import pytest
 
 from benchmarks import faulty_agents, large_session
-from benchmarks.masked_session import HOST, Kept, MemoryClient, Street, example_tariff
 from chaincode.api import InvalidArgument
 from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked
@@ -20,6 +19,7 @@ from market.transactive.participant import Participant, Standing
 from market.transactive.sessions import circle_seats
 from market.transactive.waiting import read_masked
 from tests.market.transactive.participant_day import SLOTS, TARIFF, Day
+from tests.street_ledger import HOST, Kept, MemoryClient, Street, example_tariff
 
 NAMES = [f"h{number:02d}" for number in range(19)]
 AGENTS = 16

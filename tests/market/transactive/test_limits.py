@@ -7,7 +7,6 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from benchmarks.masked_session import HOST, Kept, MemoryClient, Street
 from chaincode.testing import caller
 from chaincode.transactive.grid_records import Limited, SetGroup, StateLimits, Window
 from market.agents.grid.envelopes import envelopes_of
@@ -26,6 +25,7 @@ from market.transactive.participant import Participant, Standing
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import read_masked
 from tests.market.transactive.participant_day import Killed, dying
+from tests.street_ledger import HOST, Kept, MemoryClient, Street
 
 NAMES = ("ann", "bob", "cleo", "dan", "eve", "finn")
 PARTIES = [f"town.{name}" for name in NAMES]

@@ -8,7 +8,6 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from benchmarks.masked_session import Kept, MemoryClient, example_tariff, lost_and_possible
 from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked, MaskedView
 from chaincode.transactive.records import Phase
@@ -20,6 +19,7 @@ from market.transactive.masking import Masks, session_key
 from market.transactive.participant import OtherSlots, Standing
 from network.client import CommitUnknown
 from tests.market.transactive.participant_day import NAMES, TARIFF, Day, Killed, dying, home_of
+from tests.street_ledger import Kept, MemoryClient, example_tariff, lost_and_possible
 
 
 async def test_agents_and_hosted_homes_find_the_joint_optimum_and_its_prices():

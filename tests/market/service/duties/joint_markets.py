@@ -5,11 +5,11 @@ from contextlib import asynccontextmanager
 
 import numpy as np
 
-from benchmarks.joint_ledger import charter_of
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.service.run import run
 from market.town.agenda import Duty
+from tests.joint_ledger import charter_of
 from tests.market.service.duties.support import NAMES, NOON_S, energy_wh
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.market.service.two_markets import two_markets

@@ -1,6 +1,5 @@
 """Homes whose agents run at home, in a market's session."""
 
-from benchmarks.masked_session import Kept
 from chaincode.registry.records import AgentKey
 from identity.credentials import AgentIdentity, SigningKey
 from market.agents.home_problem import build_home_problem
@@ -12,6 +11,7 @@ from market.transactive.participant import Participant
 from market.transactive.waiting import await_session
 from tests.market.service.duties.support import NOON_S, energy_wh
 from tests.market.service.town import FIRST, ZONE
+from tests.street_ledger import Kept
 from wattloom import DAY_S
 
 

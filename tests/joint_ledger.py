@@ -4,14 +4,12 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any, cast
 
-from benchmarks.masked_session import Kept, MemoryClient
 from chaincode.accounts.contract import accounts
 from chaincode.accounts.records import Party
-from chaincode.api import Caller, Int64Array
+from chaincode.api import Caller
 from chaincode.api.state import Overlay
 from chaincode.metering.contract import metering
 from chaincode.metering.joint_records import Charter, CharterMember, JointPlanning
-from chaincode.metering.records import OpenPeriod
 from chaincode.registry.contract import registry
 from chaincode.registry.organisations import admit_organisation
 from chaincode.registry.records import Home, Organisation
@@ -20,6 +18,7 @@ from chaincode.transactive.contract import transactive
 from identity.certificates import Authority
 from market.transactive.participant import Participant
 from network.client import AsyncClient
+from tests.street_ledger import Kept, MemoryClient, flat_period
 from wattloom import DAY_S
 
 
@@ -66,17 +65,8 @@ class JointLedger(MemoryLedger):
             self.submit(officer(name, "utility"), "metering:sign_charter", charter)
 
     def open_day(self, organisation: str, slots: range) -> None:
-        """Open a utility's period; a session does not depend on its prices."""
-        period = OpenPeriod(
-            slot_start_s=slots.start,
-            slot_s=cast("Any", slots.step),
-            slots=len(slots),
-            shortfall_nano_per_wh=Int64Array([240_000]),
-            surplus_nano_per_wh=Int64Array([70_000]),
-            wait_s=600,
-            correct_s=DAY_S,
-        )
-        self.submit(officer(organisation, "utility"), "metering:open_period", period)
+        """Open a utility's period."""
+        self.submit(officer(organisation, "utility"), "metering:open_period", flat_period(slots))
 
     def participant(self, who: Caller) -> Participant:
         """Return a participant that acts on this ledger."""
