@@ -7,7 +7,7 @@ from typing import Protocol, TypeVar
 
 from chaincode.api import Record
 from identity.credentials import ClientIdentity
-from network.client import AsyncClient, Clock, Event, Receipt
+from network.client import AsyncClient, Client, Clock, Event, Receipt
 
 T = TypeVar("T", bound=Record)
 
@@ -41,3 +41,13 @@ class Endpoint:
         first = number % len(self.addresses)
         turned = [*self.addresses[first:], *self.addresses[:first]]
         return AsyncClient(turned, ca_certificate=self.ca_certificate, identity=identity, clock=self.clock)
+
+    def blocking_client(self, identity: ClientIdentity, *, patience_s: float) -> Client:
+        """Return a member's client for code that has no event loop."""
+        return Client(
+            self.addresses,
+            ca_certificate=self.ca_certificate,
+            identity=identity,
+            patience_s=patience_s,
+            clock=self.clock,
+        )

@@ -195,9 +195,9 @@ def describe(proposal: Proposal) -> str:
     return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in line)
 
 
-def is_same_fingerprint(told: str, computed: str) -> bool:
+def is_same_fingerprint(typed: str, computed: str) -> bool:
     """Compare a fingerprint that a person has typed with the real one, ignoring case and separators."""
-    return [*filter(str.isalnum, told.lower())] == [*filter(str.isalnum, computed)]
+    return [*filter(str.isalnum, typed.lower())] == [*filter(str.isalnum, computed)]
 
 
 def outcome(view: ProposalView) -> str:

@@ -43,13 +43,7 @@ def _desk(folder: Path, *, write: bool = False) -> Iterator[_Desk]:
     try:
         with (
             closing(town.records()) as records,
-            Client(
-                endpoint.addresses,
-                ca_certificate=endpoint.ca_certificate,
-                identity=town.member("utility"),
-                patience_s=PATIENCE_S,
-                clock=endpoint.clock,
-            ) as utility,
+            endpoint.blocking_client(town.member("utility"), patience_s=PATIENCE_S) as utility,
         ):
             if write:
                 records.require_writable()

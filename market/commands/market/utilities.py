@@ -21,7 +21,7 @@ from market.office.utilities import (
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from market.units import WH_PER_KWH, money
-from network.client import Client, ClientError
+from network.client import ClientError
 from wattloom.aliases import note_new_name
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 
@@ -64,14 +64,9 @@ def utilities(
     town, first = Town(folder), None if month is None else parse_month(month)
     cents = None if amount is None else parse_cents(amount)
     own, endpoint = town.settings.organisation, endpoint_of(town)
+    officer = "bank" if write else "auditor"
     try:
-        with Client(
-            endpoint.addresses,
-            ca_certificate=endpoint.ca_certificate,
-            identity=town.member("bank" if write else "auditor"),
-            patience_s=PATIENCE_S,
-            clock=endpoint.clock,
-        ) as client:
+        with endpoint.blocking_client(town.member(officer), patience_s=PATIENCE_S) as client:
             if write and first is not None and paid_by is not None and cents is not None:
                 with closing(town.records()) as records:
                     records.require_writable()

@@ -54,13 +54,7 @@ def declare_release(town: Town, endpoint: Endpoint, process: Process, tasks: Sup
     """Declare this process's release to a gateway, and report whether it knows the ledger's rules."""
     concern = RELEASE[PARTS[process]]
     with (
-        Client(
-            endpoint.addresses,
-            ca_certificate=endpoint.ca_certificate,
-            identity=town.member("utility"),
-            patience_s=PATIENCE_S,
-            clock=endpoint.clock,
-        ) as client,
+        endpoint.blocking_client(town.member("utility"), patience_s=PATIENCE_S) as client,
         suppress(ClientError),  # a lost gateway or a wrong clock, which other checks report
     ):
         found = client.declare(process)
