@@ -26,7 +26,7 @@ def test_the_ledger_clears_the_book_and_moves_the_money(street):
     assert (slot.trades, slot.demand_wh, slot.supply_wh) == (1, 0, 0)
 
 
-def test_metering_is_told_what_was_traded(street):
+def test_cleared_trades_are_reported_to_metering(street):
     anna, bert, cleo = street.homes
     street.bid(anna, 1_000, 250)
     street.bid(bert, 1_000, 120)

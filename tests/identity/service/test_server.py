@@ -252,7 +252,7 @@ def test_a_meter_that_the_ledger_does_not_take_yet_does_not_hold_up_the_others(
     assert told == others
 
 
-def test_an_organisation_whose_root_allows_nothing_below_it_is_told_so(tmp_path, maker):
+def test_a_root_that_allows_no_issuing_ca_is_reported(tmp_path, maker):
     flat = Authority.create("flat CA", organisation="flat", not_before_s=START_S)
     with pytest.raises(InvalidRequest, match="path length"):
         ServiceFolder.create(tmp_path / "flat", flat, [maker.certificate], settings=Settings())

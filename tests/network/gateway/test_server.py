@@ -113,7 +113,7 @@ def test_methods_that_are_none_are_unimplemented(channel):
     assert refusal.code is grpc.StatusCode.UNIMPLEMENTED
 
 
-def test_a_second_gateway_on_the_port_is_told_so(gateway, engine, tls):
+def test_a_second_gateway_reports_that_the_port_is_in_use(gateway, engine, tls):
     with pytest.raises(ServerNotStarted, match=gateway.address):
         GatewayThread(engine, tls=tls, address=gateway.address).__enter__()
 

@@ -142,7 +142,7 @@ def test_a_full_engine_takes_nothing_and_the_same_bytes_go_through_later(stub, e
     assert stub.Submit(submission(tx), timeout=PATIENCE_S).committed.status == 0
 
 
-def test_a_stopped_engine_is_unavailable_and_those_who_wait_are_told_that_nobody_knows(stub, engine, note):
+def test_a_stopped_engine_is_unavailable_and_waiting_callers_get_an_unknown_outcome(stub, engine, note):
     engine.holds = True
     waiting = stub.Submit.future(submission(note("waits")), timeout=PATIENCE_S)
     engine.wait_held(1)

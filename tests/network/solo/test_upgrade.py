@@ -52,7 +52,7 @@ def test_one_command_takes_up_the_newest_rules_once_and_the_ledger_verifies_from
         SoloEngine(folder, rules=RuleBook({1: RULES[1]}))
 
 
-def test_contracts_are_told_the_rules_of_their_own_block(folder):
+def test_contracts_see_the_rules_version_of_their_own_block(folder):
     propose = Propose(action=Upgrade(plugins={"board": 1}, from_height=10**6))
     for _ in range(2):
         make_block(folder, COMMUNITY.sign("admin", "governance:propose", propose, role="consortium-admin"))

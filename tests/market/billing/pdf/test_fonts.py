@@ -75,7 +75,7 @@ def test_a_script_that_the_main_font_has_in_part_gets_one_font_so_that_it_joins(
 
 
 @pytest.mark.usefixtures("no_system_fonts")
-def test_without_a_font_the_run_is_told_the_remedy_and_no_box_is_printed(tmp_path):
+def test_a_missing_font_is_reported_with_its_remedy_and_no_box_is_printed(tmp_path):
     assert missing_fonts([named(tmp_path, "Γιώργος", "Дмитрий", ARABIC, HEBREW)]) == ""
     (tmp_path / "fonts").mkdir()
     (tmp_path / "fonts" / "NotoSansCJK-Regular.ttc").write_bytes(b"damaged")

@@ -174,7 +174,7 @@ async def test_the_journal_says_if_plans_have_not_converged(tmp_path, monkeypatc
     assert ("plans have not converged" in note) == (iterations == 2), note
 
 
-async def test_a_town_beyond_the_limits_of_its_session_is_told_so(tmp_path, monkeypatch):
+async def test_a_town_beyond_the_limits_of_its_session_is_reported(tmp_path, monkeypatch):
     monkeypatch.setattr(masked_session, "MAX_MASKED_HOMES", 4)
     monkeypatch.setattr(sessions, "MAX_HOMES", 4)
     async with overheard(tmp_path / "metered", monkeypatch) as (market, _):
