@@ -18,6 +18,7 @@ from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Request, Side
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.commands.market import utilities
+from market.commands.market.showing import _debts
 from market.portal.people.accounts import Role
 from market.read_model.views import Views
 from market.service.duties.opening import gather
@@ -275,6 +276,11 @@ def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_ut
         assert browser.get("/console/utilities?month=June").status_code == 400
         page = browser.get("/console/utilities?month=2024-06")
         assert "east owes you 0.05 EUR" in page.text
+        [(said_by_demo, path)] = valley.run(_debts(north))
+        assert ("east owes north 0.05 EUR for 2024-06" in said_by_demo, path) == (
+            True,
+            page.request.full_path,
+        )
         form = hidden_fields(page) | {"amount": "0,05"}
         assert "is booked" in browser.post("/console/utilities", data=form, follow_redirects=True).text
         assert browser.post("/console/utilities", data=form).status_code == 422
