@@ -71,7 +71,10 @@ def _market_steps(offer_path: str) -> list[TourStep]:
                 "Each time slot has an order book. The simulated families, including yours, place small bids "
                 "and asks, and you can add your own."
             ),
-            links=[_family(gettext("Open the order book"), "/market/book")],
+            links=[
+                _family(gettext("Open the order book"), "/market/book"),
+                _family(gettext("Request energy, or answer a request"), "/market/requests"),
+            ],
         ),
         TourStep(
             name="escrow",

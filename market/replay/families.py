@@ -1,11 +1,11 @@
 """The simulated families of a demo, who place orders and make a private sale as people do in the portal."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from chaincode.auction.messages import PlaceOrder
+from chaincode.auction.messages import PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from chaincode.metering.prices import Prices
@@ -36,6 +36,9 @@ SALE_FROM_S, SALE_UNTIL_S = 2 * 3_600, 6 * 3_600
 
 MATCHING_ORDER_WH: Final = 250
 
+REQUEST_EVERY_S, REQUEST_AHEAD_S = 3_600, 2 * 3_600
+"""A family's request takes offers until the next one is published, and is for this much later, s."""
+
 LOOK_S: Final = 0.5
 PATIENCE_S: Final = 180
 """Real time that the agents get for a step of the private sale before the demo goes on without it, s."""
@@ -50,6 +53,13 @@ class OrderingFamilies:
 
     def __init__(self, market: Market, *, after_s: int) -> None:
         self._market, self._ordered_s, self._looked_s = market, after_s, 0
+        self._requesting: list[Household] = []
+
+    def begin_requests(self, visitor: str) -> None:
+        """Let the visitor's neighbours publish requests from now on, and let their agents answer requests."""
+        self._requesting = [each for each in self._market.homes if each.is_hosted and each.home != visitor]
+        for each in self._requesting:
+            self._market.records.change_household(each.home, agent_answers=True)
 
     async def keep_ordering(self) -> NoReturn:
         """Place the orders of each new slot, until cancelled."""
@@ -71,7 +81,27 @@ class OrderingFamilies:
             for rank, home in enumerate(homes, start=1)
             for start_s in (starts if home.agent_orders else [now_s + slot_s, *starts])
         ]
+        if self._requesting and now_s % REQUEST_EVERY_S < slot_s:
+            orders.append(self._request(plans, now_s + REQUEST_AHEAD_S))
         await asyncio.gather(*orders)
+
+    async def _request(self, plans: Mapping[str, Plan], start_s: int) -> None:
+        """Publish a request of the home that plans to draw the most, and only log a failure."""
+        market, settings = self._market, self._market.settings
+        planned_wh, home = max(
+            (_planned_wh(market, plans.get(it.home), start_s), it.home) for it in self._requesting
+        )
+        need = RequestEnergy(
+            market_id=settings.market_id,
+            start_s=start_s,
+            duration_s=settings.slot_s,
+            need_wh=max(planned_wh // PLAN_DIVISOR, SMALLEST_ORDER_WH),
+            offers_s=REQUEST_EVERY_S,
+        )
+        try:
+            await market.member(home).submit("auction:request_energy", need)
+        except WattloomError as error:
+            log.info("a simulated family's request fails", home=home, reason=str(error))
 
     async def _place(self, home: Household, plan: Plan | None, start_s: int, *, eagerness: float) -> None:
         market = self._market

@@ -109,6 +109,27 @@ def estimate_sharing(
     return estimates
 
 
+def forgone_rebate_nano(period: Period, sums: Sums, traded_wh: Sequence[int]) -> int:
+    """Estimate the rebate that a home's traded energy in each slot of a billed day would have earned.
+
+    Without the trade, the home and its partner would both have added that energy to the community's sums.
+    """
+    stated, rebate_nano = prices_of(period), 0.0
+    plans = period.plan_nano_per_wh or [price.inside for price in stated]
+    for bought_wh, price, plan, balance in zip(
+        traded_wh, stated, plans, _balances(period, sums), strict=True
+    ):
+        more_wh = abs(bought_wh)
+        untraded = balance._replace(
+            drawn_wh=balance.drawn_wh + more_wh,
+            spare_wh=balance.spare_wh + more_wh,
+            shared_wh=balance.shared_wh + more_wh,
+        )
+        gained, saved = _rebates(period, price, plan, untraded)
+        rebate_nano += more_wh * (saved if bought_wh > 0 else gained)
+    return round(rebate_nano)
+
+
 def _balances(period: Period, sums: Sums) -> Iterator[_Balance]:
     """Yield the balance of each slot of an earlier day, which is taken to have had the period's key."""
     is_by_use = period.sharing is not None and period.sharing.rounds[-1] is Rule.USE

@@ -102,8 +102,9 @@ async def show(
             for at_s in range(from_s - LEAD_S, from_s, slots.step):
                 await asyncio.gather(*(family.order() for family in families))
                 await replay_until(at_s + slots.step)
-            for market, family in zip(markets, families, strict=True):
+            for each, market, family in zip(examples, markets, families, strict=True):
                 await _book_payment(market, from_s)
+                family.begin_requests(example.cast_of(each)[0])  # not earlier, which would slow the start
                 await family.order()
                 await stack.enter_async_context(running(family.keep_ordering()))
         last_day = first.first + timedelta(days=state.past_days - 1)

@@ -8,12 +8,12 @@ from typing import Final
 import msgspec
 from flask import Blueprint
 
-from market.agents.forecast.sharing_prices import SharingEstimate
+from market.agents.forecast.sharing_prices import SharingEstimate, forgone_rebate_nano
 from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.money.home_bills import DayBill
-from market.portal.trading.sharing import forgone_rebate_nano, sharing_estimates
+from market.portal.money.home_bills import DayBill, TradeKind
+from market.portal.trading.sharing import sharing_estimates
 from market.read_model.records import BookRecord, SessionRecord, Trades
 
 bp = Blueprint("trading", __name__)
@@ -103,8 +103,12 @@ def market() -> PageResponse[MarketDays]:
 
 @bp.app_template_global()
 def forgone_rebate(bill: DayBill) -> int:
-    """Return what sharing would have gained on a bill's traded energy, in nano."""
-    return forgone_rebate_nano(the_portal(), bill)
+    """Return what sharing would have gained on a bill's traded energy, in nano; zero if that is unknown."""
+    views, slots = the_portal().views, the_portal().slots_of(bill.day)
+    period, sums = views.period(slots.start), views.latest_sums(slots.start, slots.stop)
+    kinds = TradeKind.AGREED, TradeKind.PRIVATE
+    traded_wh = [sum(line.energy_wh for line in slot.lines if line.way in kinds) for slot in bill.slots]
+    return forgone_rebate_nano(period, sums[0], traded_wh) if period is not None and sums else 0
 
 
 def _day(portal: Portal, household: Household, day: date) -> TradingDay:

@@ -7,6 +7,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 
 from market.households.household import Boldness
+from market.replay.families import OrderingFamilies
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.key_forms import KNOWN, confirm, revoke, take_over
@@ -74,6 +75,8 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
         assert "The amount is right." in browser.get(f"/money/day/{DAY}/check").text
     page = bob.get(f"/money/day/{DAY}").text
     assert "€0.08 better for you than your tariff alone" in page
+    # Sharing 2 kWh with a need of 2.5 kWh pays (3 * (0.8 * 11 + 0.2 * 16) + 11) / 4 = 11.75 ct, not 6.
+    assert re.search(r"sharing that energy would have gained you about €0\.1[12] over", page)
     assert 'id="agreed">This bill includes what was paid in advance for requests' in page
     assert 'Taken in full</b></span><b class="good">you get €0.20' in bob.get("/market/requests").text
 
@@ -148,6 +151,14 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
     assert offers_by_request(ann) == [[(1_000, 8, 1_000), (1_500, 11, 1_000), (1_000, 13, 0)]]
     assert "takes no more offers" in problem(cid.post("/market/requests/offer", data=asked))
     assert board(cid)["neighbours"] == []
+
+
+def test_the_demos_neighbours_ask_for_energy_and_let_their_agents_answer(street):
+    ann, families = street.browser("ann"), OrderingFamilies(street.market, after_s=NOON_S)
+    families.begin_requests("ann")
+    street.wait(families.order())
+    assert [each["is_open"] for each in board(ann)["neighbours"]] == [True]
+    assert [each.home for each in street.portal.records.households() if each.agent_answers] == ["bob", "cid"]
 
 
 @pytest.mark.long

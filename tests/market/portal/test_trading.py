@@ -52,7 +52,7 @@ def test_a_home_sees_what_it_trades_today(sign_in, portal):
     sharing = browser.get("/market.json").json["sharing"]
     assert today["feed_in_nano_per_wh"][12] < sharing["sell_nano_per_wh"] < today["utility_nano_per_wh"][12]
     assert (
-        f'You get about<br><span class="big good">{sharing["sell_nano_per_wh"] / 10_000:g}</span> ct/kWh'
+        f'You get about<br><span class="big good">{sharing["sell_nano_per_wh"] / 10_000:g}</span><br>ct/kWh'
         in page
     )
     assert "only for energy that was agreed the day before" in page
