@@ -3,12 +3,10 @@
 from collections.abc import Mapping, Sequence
 from typing import TypeVar
 
-from market.agents.forecast.history import expected_of
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.facts import CENT_NANO_PER_WH
-from market.agents.private.trade import most_sold_w
+from market.agents.private.surplus import unsold_surplus_wh
 from market.portal.trading.desk_figures import DeliveryOutlook, DeskSite, SaleBeyondSurplus
-from market.units import WH_PER_KWH
 
 T = TypeVar("T")
 
@@ -56,28 +54,10 @@ def delivery_outlooks(site: DeskSite, starts_s: Sequence[int], duration_s: int) 
 
 def _unsold_surplus_wh(site: DeskSite, slots: range, *, without: str = "") -> dict[int, int]:
     """Return the expected export by slot, less the home's private sales other than the trade `without`."""
-    others = [each for each in site.desk.trades() if each.trade_id != without and not each.is_closed]
-    surplus_wh = {}
-    for start_s, net_wh in _expected_net_wh(site, slots).items():
-        sold_wh = most_sold_w(others, range(start_s, start_s + slots.step)) * slots.step / 3_600
-        surplus_wh[start_s] = max(round(-net_wh - sold_wh), 0)
-    return surplus_wh
-
-
-def _expected_net_wh(site: DeskSite, slots: range) -> dict[int, float]:
-    """Return the expected import minus export by slot start, leaving out slots without a forecast.
-
-    The agent's plan counts where it reaches. Elsewhere the forecast of load and generation counts, unless it
-    lacks the devices that the agent steers: a battery may take all of the sun.
-    """
-    home, net_wh = site.household, dict[int, float]()
-    forecast = expected_of(site.calendar, site.store, [home], site.calendar.day(site.now_s))
-    if forecast.profile is not None and (not home.is_flexible or home.home in forecast.silent):
-        load_kwh, sun_kwh = forecast.profile.at(slots)
-        net_wh.update(zip(slots, (WH_PER_KWH * (load_kwh[0] - sun_kwh[0])).tolist(), strict=True))
-    if (plan := site.store.plans(home.home).get(home.home)) is not None:
-        net_wh.update((plan.from_s + place * slots.step, wh) for place, wh in enumerate(plan.net_wh))
-    return {start_s: net_wh[start_s] for start_s in slots if start_s in net_wh}
+    others = [each for each in site.desk.trades() if each.trade_id != without]
+    return unsold_surplus_wh(
+        site.household, site.store, site.calendar, slots, trades=others, now_s=site.now_s
+    )
 
 
 def _mean_sharing(by_slot: Mapping[int, SharingEstimate], slots: range) -> SharingEstimate | None:
