@@ -1,7 +1,8 @@
 """Public offers from families' pages, over real hold nodes, a backbone and certified meters."""
 
+import asyncio
 import shutil
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 from axe_playwright_python.async_playwright import Axe
@@ -12,7 +13,8 @@ from chaincode.escrow.offers import PageOfOffers, PublicOffer
 from chaincode.escrow.records import PurseRef, PurseView
 from market.agents.private.codes import key_of
 from market.replay.holds import give_money
-from market.service.private_trading import desk_of
+from market.service.key_replacement import replace_key
+from market.service.private_trading import TradingFailed, desk_of
 from market.service.views import keeping_views
 from tests.market.portal.browsers import PHONE, launch_options
 from tests.market.portal.conftest import PASSWORD
@@ -165,3 +167,31 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             await press(buyer, "link", "See the bill")
             assert "You bought 0.440 kWh in private. You have already paid €0.044" in await shown(buyer)
             assert "You have already received €0.044" in await shown(seller, f"/money/day/{FIRST}")
+
+
+@pytest.mark.soak
+async def test_an_offers_money_returns_after_a_new_key_and_after_its_purses_term(tmp_path):
+    async with street(tmp_path) as town:
+        north, families = town.north, {home: town.family(home) for home in ("bea", "carl")}
+        bea, carl = (desk_of(north.town, home) for home in families)
+        for home, family in families.items():
+            await give_money(north, home, EURO)
+            family.post("/publish", start=hour(14), minutes=60, energy_kwh="1", price_ct="15")
+        await town.until(lambda: all(each.offers(stage="published") for each in families.values()))
+        await town.stop()
+        await replace_key(north.town, town.apps[0][0].ledger(), "bea")
+        await town.until(lambda: bea.public_offers()[0].is_closed)
+        [carls] = await listed(north)
+        assert await town.balance_nano("bea") == EURO
+
+        await town.stop()
+        await town.clock.wait_until(hour(32 * 24))
+        async with asyncio.timeout(180):
+            while not carl.public_offers()[0].is_closed:
+                with suppress(TradingFailed):  # until the hold nodes have opened the next term
+                    await town.step()
+                await asyncio.sleep(0.2)
+        assert await money_in(north, carls) == 0
+        await town.clock.wait_until(hour(32 * 24 + 2))  # he has left, so his agent empties the new purse
+        await town.until(carl.is_settled)
+        assert await town.balance_nano("carl") == EURO
