@@ -72,7 +72,9 @@ class CooledHome:
             np.maximum(wh, 0) @ tariff.energy_prices(count) + np.minimum(wh, 0) @ tariff.feed_in_prices(count)
             for wh in (net_wh, uncooled_wh)
         )
-        return Week((cooled - uncooled) / WH_PER_KWH, (net_wh - uncooled_wh).sum() / WH_PER_KWH, indoor_c)
+        return Week(
+            float(cooled - uncooled) / WH_PER_KWH, (net_wh - uncooled_wh).sum() / WH_PER_KWH, indoor_c
+        )
 
 
 def with_agents(homes: Sequence[CooledHome], ledger: StandaloneLedger) -> list[Week]:
