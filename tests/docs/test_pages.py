@@ -14,7 +14,8 @@ PACKAGES = ("benchmarks", "chaincode", "identity", "loadtest", "market", "networ
 SOURCES = (".py", ".proto", ".yaml")
 
 MACHINE = re.compile(
-    r"(?<![\w.~-])/(?:(?:work|root|Users|mnt|media|private)/|home/(?!devices/|keys/)[\w.-]+/)"  # not pages
+    r"(?<![\w.~-])/(?:(?:work|root|Users|mnt|media|private)/"
+    r"|home/(?!appliances/|devices/|keys/)[\w.-]+/)"  # not pages
     r"|(?:pypi\.org|pythonhosted\.org|npmjs\.\w+|crates\.io|goproxy\.\w+|proxy\.golang\.org)"
 )
 ADDRESS = re.compile(r"(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w.])")
