@@ -173,33 +173,45 @@ class _Batteries:
         leasts_kwh = np.maximum(least_kwh, unsold_kwh), np.maximum(least_kwh, np.minimum(unsold_kwh, 0.0))
         power_share = np.where(np.abs(buy - buy[:, :1]) < TIE_PER_KWH, EASY_SHARE, 1.0)
 
-        def rise_wh(value: FloatArray) -> FloatArray:
+        # This loop is most of the cost of a slot, so it works in place on the arrays of all scenarios.
+        rises_wh, out_kwh = np.empty((values.shape[1], *need_kwh.shape)), np.empty(need_kwh.shape)
+        for value, taken_kwh in zip(values.T[:, :, None], rises_wh, strict=True):
             sells_above = value / self.efficiency + self.discharge_wear
             buys_below = value * self.efficiency - self.wear
             down_to_kwh, up_to_kwh = (
                 ahead.expected.meter_kwh(each, buy, sell, self.fee) for each in (sells_above, buys_below)
             )
-            out_kwh = np.minimum(np.maximum(need_kwh - down_to_kwh, 0.0), out_most_kwh) * (buy > sells_above)
-            out_kwh = np.where(self.takes_power & (sell > sells_above), most_kwh, out_kwh)
             share = power_share * (buy < buys_below)
             stores_spare = ~self.takes_power | (sell < buys_below)
-            up_to_kwh = np.where((share > 0) & ahead.expected.is_learned, 0.0, up_to_kwh)
-            taken_kwh = np.maximum(most_kwh * share, (up_to_kwh - need_kwh) * stores_spare) - out_kwh
-            taken_kwh = np.minimum(np.maximum(taken_kwh, np.where(buys_below > 0, *leasts_kwh)), room_kwh)
-            return np.asarray(
-                WH_PER_KWH * np.minimum(taken_kwh * self.efficiency, taken_kwh / self.efficiency)
+            np.subtract(
+                np.where((share > 0) & ahead.expected.is_learned, 0.0, up_to_kwh), need_kwh, out=taken_kwh
             )
-
-        return np.array([rise_wh(each[:, None]) for each in values.T])
+            if not stores_spare.all():
+                taken_kwh *= stores_spare.astype(np.float64)
+            np.maximum(taken_kwh, most_kwh * share, out=taken_kwh)
+            covers_need, feeds_in = buy > sells_above, self.takes_power & (sell > sells_above)
+            if (covers_need | feeds_in).any():
+                np.subtract(need_kwh, np.where(covers_need, down_to_kwh, np.inf), out=out_kwh)
+                np.minimum(np.maximum(out_kwh, 0.0, out=out_kwh), out_most_kwh, out=out_kwh)
+                taken_kwh -= np.where(feeds_in, most_kwh, out_kwh) if feeds_in.any() else out_kwh
+            lowest_kwh = leasts_kwh[0] if (buys_below > 0).all() else np.where(buys_below > 0, *leasts_kwh)
+            np.minimum(np.maximum(taken_kwh, lowest_kwh, out=taken_kwh), room_kwh, out=taken_kwh)
+            np.divide(taken_kwh, self.efficiency, out=out_kwh)
+            taken_kwh *= self.efficiency
+            np.minimum(taken_kwh, out_kwh, out=taken_kwh)
+            taken_kwh *= WH_PER_KWH
+        return rises_wh
 
     def levels_wh(self, rises_wh: FloatArray, is_kept: Bools, held_wh: FloatArray) -> FloatArray:
         """Return the levels (..., N) after the first slot; `is_kept` says where the last slot ends full."""
-        lowest_wh, full_wh = np.minimum(self.reserve_wh + held_wh, self.full_wh), self.full_wh[:, 0]
+        lowest_wh, full_wh = (
+            np.minimum(self.reserve_wh + held_wh, self.full_wh).T.copy(),
+            self.full_wh[:, 0].copy(),
+        )
         levels_wh = np.where(is_kept, full_wh, self.reserve_wh[:, 0])
         for slot in range(rises_wh.shape[-1] - 1, 0, -1):
-            levels_wh = np.minimum(
-                np.maximum(levels_wh - rises_wh[..., slot], lowest_wh[:, slot - 1]), full_wh
-            )
+            levels_wh = levels_wh - rises_wh[..., slot]
+            np.minimum(np.maximum(levels_wh, lowest_wh[slot - 1], out=levels_wh), full_wh, out=levels_wh)
         return np.asarray(levels_wh)
 
 

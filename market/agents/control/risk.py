@@ -46,7 +46,10 @@ def value_edges(possible: FloatArray, *, exact: FloatArray) -> FloatArray:
     even = np.linspace(low, high, SPREAD_EDGES, axis=1)
     spread = np.take_along_axis(possible, np.abs(possible[:, None] - even[:, :, None]).argmin(axis=2), axis=1)
     near = exact[:, :1] + NEAR_PER_KWH * np.array([-1, 1])
-    return np.sort(np.c_[low - BINDING_PER_KWH, spread, exact, near, high + BINDING_PER_KWH], axis=1)
+    edges = np.sort(np.c_[low - BINDING_PER_KWH, spread, exact, near, high + BINDING_PER_KWH], axis=1)
+    return np.asarray(
+        edges[:, np.r_[True, np.diff(edges, axis=1).any(axis=0)]]
+    )  # a repeated one only costs time
 
 
 def levels_at_mean_value(wanted: FloatArray, edges: FloatArray, levels_wh: FloatArray) -> FloatArray:
