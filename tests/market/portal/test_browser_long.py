@@ -11,6 +11,7 @@ pytestmark = pytest.mark.long
 
 PAGES = [
     "/today",
+    "/today?period=week",
     "/market",
     "/market/book",
     "/market/community",

@@ -1,3 +1,4 @@
+import asyncio
 from contextlib import asynccontextmanager
 
 from chaincode.accounts.records import Party
@@ -61,3 +62,15 @@ async def test_a_short_jump_runs_the_timers_that_it_passes(tmp_path):
         await market.clock.wait_until(ref.slot_start_s - 1)
         assert (await market.utility.describe()).newest_block_s == ref.slot_start_s - 1
         assert (await market.utility.evaluate("auction:read_slot", ref, Slot)).status != before.status
+
+
+async def test_a_replay_clock_that_is_already_waiting_skips_only_as_far_as_asked():
+    clock = ReplayClock(0, speed=1)
+    waiting = asyncio.create_task(clock.wait_until(100_000))
+    await asyncio.sleep(0)
+    clock.skip_to(100_000)
+    await waiting
+    later = asyncio.create_task(clock.wait_until(200_000))
+    await asyncio.sleep(0)
+    assert (clock.seconds(), later.done()) == (100_000, False)
+    later.cancel()
