@@ -131,11 +131,11 @@ def check_past(url, family_name, *, homes, past_days):
     assert not [each for each in listed["last_run"]["warnings"] if "logo" in each]
 
 
-def skip_ahead(visit):
-    """Press the banner's button, and wait until the demo has reached the duty."""
-    action = unescape(re.search(r'id="demo-skip" formaction="(.+?)"', visit("/demo/banner"))[1])
-    visit(action, pressed="yes")
-    wait_for(lambda: time.sleep(0.5) or "Skipping" not in visit("/demo/banner"), "the skip ends")
+def skip_to(visit, duty):
+    """Press the banner's button if it skips to a session or bill, as `duty` says, and wait for the end."""
+    if button := re.search(f'formaction="([^"]+)">Skip to the next {duty}', visit("/demo/banner")):
+        visit(unescape(button[1]), pressed="yes")
+        wait_for(lambda: time.sleep(0.5) or "Skipping" not in visit("/demo/banner"), "the skip ends")
 
 
 @pytest.mark.timeout(1_200)
@@ -154,6 +154,14 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
         assert told["service"] == "runs"
         assert [each for each in told["checks"] if each["state"] == "failing"] == []
 
+        anna = signed_in(demo.url, "anna", PASSWORD)
+        skip_to(anna, "session")
+        skip_to(anna, "bill")
+        wait_for(
+            lambda: (anna("/today.json")["saving"] or {}).get("day", "") > "2026-06-01",
+            "the present day is billed",
+        )
+
 
 @pytest.mark.timeout(2_400)
 @pytest.mark.usefixtures("engine_program")
@@ -169,6 +177,7 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
             r"and traded energy, (?:so (\w+) owes \w+ (\S+) EUR for (\S+);|but no statement)", demo.said
         )
         stage = sell_in_private(signed_in(north, "anna", PASSWORD), demo.said)
+        skip_to(signed_in(north, "anna", PASSWORD), "session")
         check_past(north, "anna", homes=homes // 2, past_days=past_days)
         check_past(east, "ben", homes=homes // 2, past_days=past_days)
         assert follow_tour(north) == [*STEPS[:6], "utilities", *STEPS[6:]]
