@@ -139,6 +139,11 @@ def cent_price(nano_per_wh: int) -> str:
     return f"{as_cents(nano_per_wh)} {cents_unit()}"
 
 
+def rounded_cent_price(nano_per_wh: int) -> str:
+    """Format a computed price with its unit and at most two decimals."""
+    return f"{as_cents(nano_per_wh, '0.##')} {cents_unit()}"
+
+
 def exact_kwh(wh: int) -> str:
     """Format an energy in kWh to the watt-hour, without the unit."""
     return str(format_decimal(Decimal(wh) / WH_PER_KWH, "#,##0.000", locale=locale()))
@@ -221,6 +226,7 @@ WORDS: Final = (
     as_cents,
     cents_column,
     cent_price,
+    rounded_cent_price,
     exact_kwh,
     energy,
     weight,
