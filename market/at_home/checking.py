@@ -10,6 +10,7 @@ from market.at_home.folder import HomeFolder
 from market.at_home.settings import HomeError
 from market.devices.check import check_devices
 from market.devices.check_report import CheckReport
+from market.devices.mqtt import MqttDevices
 from market.devices.opening import open_devices
 
 REPORT_FILE: Final = "check-report.json"
@@ -31,6 +32,8 @@ def check_home(
     with closing(
         open_devices(settings.devices, home, folder=folder.path, zone=facts.calendar.zone)
     ) as devices:
+        if isinstance(devices.link, MqttDevices):  # it cannot ask for readings
+            devices.link.wait_for_values(home, stop or threading.Event())
         report = check_devices(devices, tell=tell, stop=stop)
     files.replace(folder.path / REPORT_FILE, report.shareable().encode(), mode=files.PUBLIC)
     return report

@@ -23,10 +23,14 @@ from market.devices.links import (
     device_label,
 )
 from market.households.appliances import OVER_MQTT, Appliance
+from market.households.household import Household
 from market.households.kinds import DeviceName
 
 FRESH_S: Final = 120
 """Maximum age of a published value, s. An older one counts as missing."""
+
+FIRST_VALUES_S: Final = 70
+"""How long a check waits for the first values, s. A bridge publishes each at least once a minute."""
 
 READ_BACK: Final = {
     BATTERY: ("battery_set_w", 250.0),
@@ -81,6 +85,23 @@ class MqttDevices:
     def has_reported(self) -> bool:
         """Whether the home's devices have ever published."""
         return bool(self._values or self._mistakes)
+
+    def wait_for_values(self, home: Household, stop: threading.Event) -> None:
+        """Wait until a new connection has heard of each device, or of a mistake; `FIRST_VALUES_S` at most."""
+        needed = {"grid_w"}
+        if home.battery is not None:
+            needed |= {"battery_w", "stored_wh"}
+        if home.car is not None:
+            needed |= {"car_w", "car_is_plugged_in"}
+        if home.heat_pump is not None:
+            needed |= {"indoor_c", "is_cooling"} if home.heat_pump.cooling else {"indoor_c"}
+        until = time.monotonic() + FIRST_VALUES_S
+        while time.monotonic() < until and not stop.wait(0.1):
+            self._broker.check()
+            self._broker.check_subscription(self._home)
+            with self._lock:
+                if self._mistakes or needed <= self._values.keys():
+                    return
 
     def read(self, at_s: int) -> Telemetry:
         """Return the recently published values; raise `DeviceError` if the grid power is missing."""

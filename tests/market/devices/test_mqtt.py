@@ -3,16 +3,21 @@
 import gc
 import json
 import subprocess
+import threading
 import time
 from contextlib import ExitStack, closing
 from datetime import UTC
+from itertools import chain, repeat
 from unittest.mock import Mock
 
 import pytest
 
 from identity.tls import TlsAuthority
 from market.agents.ports import DeviceError, SetPoints
+from market.at_home import checking
+from market.at_home.folder import HomeFolder
 from market.devices.broker import Broker
+from market.devices.check_report import CheckReport
 from market.devices.mqtt import MqttDevices
 from market.devices.opening import open_devices
 from market.devices.settings import BrokerSettings, DevicesSettings
@@ -257,3 +262,27 @@ def test_tls_and_password_are_checked(tmp_path, stack, change, sentence):
     else:
         with pytest.raises(DeviceError, match=sentence):
             broker.check()
+
+
+def test_a_check_waits_for_the_bridges_next_values(mosquitto, bridge, tmp_path, monkeypatch):
+    folder = HomeFolder.create(tmp_path / "home")
+    folder.settings_file.write_text(
+        'portal = ""\ntariff = {time_zone = "UTC", cents_per_kwh = 30, feed_in_cents_per_kwh = 8}\n'
+        "heat_pump = {cooling = {}}\n"
+        '[devices]\nlink = "mqtt"\n'
+        f'mqtt = {{host = "{LOOPBACK}", port = {mosquitto.port}, security = "none"}}'
+    )
+    readings = {"grid_w": 400, "indoor_c": 25}
+    messages = chain([readings] * 5, repeat(readings | {"is_cooling": True}))
+
+    class PublishingStop(threading.Event):
+        def wait(self, timeout=None):
+            bridge.publish(next(messages), "wattloom/home/telemetry")
+            return super().wait(timeout)
+
+    seen = []
+    monkeypatch.setattr(
+        checking, "check_devices", lambda devices, **_: seen.append(devices.read(EVENING_S)) or CheckReport()
+    )
+    checking.check_home(folder, stop=PublishingStop())
+    assert [(each.indoor_c, each.is_cooling) for each in seen] == [(25, True)]
