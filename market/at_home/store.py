@@ -63,8 +63,12 @@ class HomeStore:
 
     def __init__(self, path: Path, known: Household) -> None:
         self._path, self.known = path, known
+        is_restored = _is_restored(path)
         path.touch(mode=0o600)  # it holds a session's private key
         HOME_STORE.open(path).close()
+        if is_restored:
+            for run in self.appliance_runs([known.home]).get(known.home, ()):
+                self.swap_appliance_run(known.home, run, run.after_restore())
 
     def household(self, home: str) -> Household | None:
         """Return the household with what the family has set on its page; None for another home's name."""
@@ -201,3 +205,8 @@ class HomeStore:
                 yield db
         except sqlite3.Error as error:
             raise StoreFault(f"{self._path}: cannot be used ({error}); is the disk full?") from error
+
+
+def _is_restored(path: Path) -> bool:
+    """Tell whether a file was put in place after its last write, with its old date, as by a restore."""
+    return path.exists() and path.stat().st_ctime > path.stat().st_mtime + 2

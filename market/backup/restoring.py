@@ -112,6 +112,9 @@ def restore(
             town.records()
         ) as records:  # before any other entry, because it tells where the log resumes
             log_restore(town, records, facts.made_at_s)
+            for home, runs in records.appliance_runs([each.home for each in records.households()]).items():
+                for run in runs:
+                    records.swap_appliance_run(home, run, run.after_restore())
         if not facts.is_solo:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)

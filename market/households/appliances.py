@@ -72,7 +72,7 @@ class RunStage(StrEnum):
     """The agent stores this stage before it sends the start."""
     STARTED = "started"
     UNKNOWN = "unknown"
-    """The agent crashed or got no answer while it sent the start."""
+    """The agent crashed or got no answer while it sent the start, or was restored from a backup."""
     ALREADY_ON = "already-on"
     """The appliance's switch was on when the start was due, so the agent sent nothing."""
     MISSED = "missed"
@@ -123,6 +123,13 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
         """Return the run, marked as missed if its time has passed without the agent's start."""
         is_late = self.awaits_start(self.pressed_s) and not self.awaits_start(at_s)
         return replace(self, stage=RunStage.MISSED) if is_late else self
+
+    def after_restore(self) -> "ApplianceRun":
+        """Return the run as it counts in a restored backup: a start that was waiting may have been sent."""
+        if not self.awaits_start(self.pressed_s):
+            return self
+        cause = "the agent was restored from a backup"
+        return replace(self, stage=RunStage.UNKNOWN, start_s=self.expected_start_s, problem=cause)
 
     def is_running(self, at_s: int) -> bool:
         """Tell whether the agent has started it, or is doing so, and the programme has not ended."""

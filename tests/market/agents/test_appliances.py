@@ -1,5 +1,6 @@
 """Appliances: the choice of a start, one start for each press, and their part in the joint plan."""
 
+import os
 from contextlib import closing
 
 import numpy as np
@@ -216,3 +217,13 @@ def test_both_databases_refuse_to_change_a_run_that_is_no_longer_there(tmp_path)
             attempts = (run, starting), (run, starting), (run, None), (None, run)
             assert [store.swap_appliance_run("ann", *each) for each in attempts] == [True] + [False] * 3
             assert store.appliance_runs(["ann", "bob"]) == {"ann": (other, starting)}
+
+
+def test_a_waiting_start_survives_a_restart_at_home_but_not_a_restore(tmp_path):
+    path = tmp_path / "home.db"
+    run = press(HomeStore(path, HOME), 10, 12)
+    assert run_of(HomeStore(path, HOME)) == run
+    os.utime(path, (0, 0))  # a backup program puts the file back with its old date
+    restored = run_of(HomeStore(path, HOME))
+    assert (restored.stage, restored.awaits_start(at(10))) == (RunStage.UNKNOWN, False)
+    assert "restored from a backup" in restored.fault

@@ -15,6 +15,7 @@ from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesHeld
+from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind, ApplianceRun, RunStage
 from market.households.household import Household
 from market.office.invoice_runs.report import last_run
 from market.office.log_verification import verify_log
@@ -27,7 +28,7 @@ from market.town.folder import Town
 from market.town.last_backup import check_backup, note_backup
 from market.town.settings import SettingsError
 from tests.market.backup.support import imported
-from tests.market.backup.towns import balance_nano, bank_files, deliver, restored
+from tests.market.backup.towns import balance_nano, bank_files, deliver, june_town, restored
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of
 from tests.market.service.town import FIRST, OPENS, bill_of, make_town, morning_after, opened, start_s
 from tests.releases.shell import RELEASES, ask, attempt, run, unpack
@@ -313,3 +314,13 @@ def test_a_restore_that_ends_while_it_moves_the_files_does_not_block_the_next(lo
         (folder / "notes").unlink()
     town, _ = restored(lost.after, folder)
     assert not list(town.path.glob(".*"))
+
+
+async def test_a_restore_does_not_repeat_the_start_of_an_appliance(tmp_path):
+    old, dryer = june_town(tmp_path / "old"), Appliance(kind=ApplianceKind.DRYER, started_by=OVER_MQTT)
+    async with opened(old) as market:
+        waiting = ApplianceRun(appliance=dryer, pressed_s=start_s(JULY), ready_by_s=start_s(JULY) + DAY_S)
+        market.records.swap_appliance_run("ann", None, waiting)
+    town, _ = restored(back_up(old, tmp_path).file, tmp_path / "new", on=JULY)
+    with closing(town.records()) as records:
+        assert [each.stage for each in records.appliance_runs(["ann"])["ann"]] == [RunStage.UNKNOWN]
