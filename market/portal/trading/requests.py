@@ -17,10 +17,10 @@ from market.portal.context import own_household, the_portal
 from market.portal.form_fields import read_price
 from market.portal.formats import cent_price
 from market.portal.language import gettext
-from market.portal.money.page import exact_energy
 from market.portal.signing import FormRefused
 from market.portal.trading import order_forms
 from market.portal.trading.books import ledger_now_s, open_slots
+from market.portal.trading.desk_wording import decimals
 from market.portal.trading.request_board import RequestBoard, offers_s, request_board
 from market.service.private_trading import desk_of
 from market.town.order_books import find_misfit
@@ -103,9 +103,8 @@ def offer() -> ResponseReturnValue:
     if draft.price_nano_per_wh > (highest := asked.max_price_nano_per_wh - asked.fee_nano_per_wh):
         raise FormRefused(gettext("Your neighbour pays at most %(price)s.", price=cent_price(highest)))
     if draft.energy_wh > asked.need_wh:
-        raise FormRefused(
-            gettext("Your neighbour needs only %(energy)s.", energy=exact_energy(asked.need_wh))
-        )
+        need = f"{decimals(asked.need_wh / WH_PER_KWH)} kWh"  # a rounded figure may be above the limit
+        raise FormRefused(gettext("Your neighbour needs only %(energy)s.", energy=need))
     terms = PlaceOffer(
         **msgspec.structs.asdict(ref), energy_wh=draft.energy_wh, price_nano_per_wh=draft.price_nano_per_wh
     )

@@ -131,7 +131,7 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
     for browser, wrong, sentence in (
         (ann, {}, "your own request"),
         (bob, {"price_ct": "15"}, "pays at most 14 ct/kWh"),
-        (bob, {"energy_kwh": "3"}, "needs only 2.00 kWh"),
+        (bob, {"energy_kwh": "3"}, "needs only 2 kWh"),
         (bob, {"request": "0000000001.000000"}, "not there any more"),
     ):
         terms = asked | {"energy_kwh": "1", "price_ct": "9"} | wrong
@@ -151,6 +151,16 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
     assert offers_by_request(ann) == [[(1_000, 8, 1_000), (1_500, 11, 1_000), (1_000, 13, 0)]]
     assert "takes no more offers" in problem(cid.post("/market/requests/offer", data=asked))
     assert board(cid)["neighbours"] == []
+
+
+def test_a_neighbour_can_offer_all_the_energy_that_a_request_shows(street):
+    ann, bob = map(street.browser, NAMES[:2])
+    asked = ask(ann, "0.196", "18")
+    [shown_kwh] = re.findall(r"<summary>([\d.]+) kWh", bob.get("/market/requests").text)
+    too_much = bob.post("/market/requests/offer", data=asked | {"energy_kwh": "0.2", "price_ct": "9"})
+    assert "needs only 0.196 kWh" in problem(too_much)
+    assert offer(bob, asked, shown_kwh, "9").status_code == 303
+    assert offers_by_request(ann) == [[(196, 9, 0)]]
 
 
 def test_the_demos_neighbours_ask_for_energy_and_let_their_agents_answer(street):
