@@ -383,7 +383,7 @@ def payment_name(payment: AccountMovement) -> str:
         MovementKind.PAID_OUT: gettext("Paid out to you"),
         MovementKind.TRANSFER: gettext("Transfer"),
         MovementKind.AGREEMENT: gettext("Agreement with a neighbour"),
-        MovementKind.PURSES: gettext("Private trade"),
+        MovementKind.PURSES: gettext("Purse for private trades"),
         MovementKind.SERVICES: gettext("Services to the grid"),
     }
     return names[payment.kind]

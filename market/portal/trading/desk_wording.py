@@ -37,6 +37,8 @@ def stage_name(trade: TradeFigures) -> str:
     """Return the word for a trade's stage, or for a shortfall that the bill has found."""
     if trade.delivered_wh is not None and trade.delivered_wh < (trade.received_wh or 0):
         return gettext("Partly delivered") if trade.delivered_wh else gettext("Not delivered")
+    if trade.stage is TradeStage.PAID and not trade.received_wh:
+        return gettext("Nothing paid")
     return {
         TradeStage.YOUR_TURN: gettext("Your turn"),
         TradeStage.THEIR_TURN: gettext("Awaits an answer"),

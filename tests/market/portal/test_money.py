@@ -167,6 +167,7 @@ def test_the_money_page_has_a_bar_for_the_day_and_one_for_the_month(sign_in):
         (MovementKind.PAID_OUT, "invoice-7", "Earnings moved to your invoice"),
         (MovementKind.PAID_IN, "invoices-1-9", "Costs settled by your invoice"),
         (MovementKind.PAID_OUT, "transfer-4711", "Paid out to you"),
+        (MovementKind.PURSES, "order-1", "Purse for private trades"),
     ],
 )
 def test_only_what_a_bank_has_paid_is_called_paid_out(app, kind, reference, name):

@@ -121,7 +121,9 @@ def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_b
     text = text_of(browser, f"/money/day/{FIRST}")
     assert "€0.00" not in text
     # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half; the tariff would have paid 1.5.
-    assert re.search(r"made this bill €0\.0[23] better for you", text)
+    assert re.search(
+        r"made this bill €0\.0[23] better for you than your tariff alone\. That counts what", text
+    )
 
 
 def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_know_it(sign_in):
@@ -196,6 +198,24 @@ def test_a_sale_says_whether_it_was_delivered_and_has_one_amount(
     assert on_bill in listed
     assert on_page in text
     assert set(re.findall(r"€[\d.]+\d", text)) == {"€0.075", *(["€0.0375"] if delivered_wh == 250 else [])}
+
+
+def test_a_purchase_for_which_the_meter_has_counted_nothing_is_not_called_paid_or_sold(sign_in, town, portal):
+    bob, delivery, desk = sign_in("bob"), hour(FIRST, 20), desk_of(town, "bob")
+    page = paid_trade(town, "bob", Side.BUYER, delivery, 300)
+    trade = desk.trade(page.rpartition("/")[2])
+    desk.put(replace(trade, paid=replace(trade.paid, energy_wh=0, amount_nano=0), received_wh=0))
+    unused = DeclaredTrade(from_s=delivery.start, until_s=delivery.stop, energy_wh=0, is_complete=True)
+    settings, trading = portal.town.settings, replace(portal.town.settings.trading, hold_node="node")
+    with (
+        patch("market.portal.trading.private_trades.declared_by", return_value=[unused]),
+        patch("market.portal.trading.private_trades._list_offers", return_value=[]),
+        patch.object(portal.town, "settings", replace(settings, trading=trading)),
+    ):
+        listed, text = text_of(bob, "/market/private").partition("On your bill")[2], text_of(bob, page)
+    assert "Nothing paid The buyer's meter has counted no energy" in text
+    assert "so nothing was paid. 0.00 kWh" in listed
+    assert "sold" not in listed
 
 
 def test_deposits_stand_apart_on_the_statement(sign_in, town):
