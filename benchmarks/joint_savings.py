@@ -28,8 +28,10 @@ from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
 from chaincode.transactive.joint_records import EnterJoint
 from chaincode.transactive.messages import Receipt, SessionId, SessionView
 from chaincode.transactive.records import Progress
+from market.agents.alone import relive_alone
 from market.agents.batch import begin_slot, close_slots, live_through, observe
 from market.agents.forecast.community import added_by_day, past_days, usual_flow_of
+from market.agents.ledger import StandaloneLedger
 from market.agents.saving import wear_nano
 from market.homes.many_homes import ManyHomes
 from market.households.readings import Source
@@ -63,6 +65,10 @@ class Utility(TownInMemory):
     def plan_alone(self, day: date, at_s: int) -> None:
         """Plan a day among the utility's own homes."""
         self._plan_together(day, at_s)
+
+    def relive_alone(self, day: date) -> None:
+        """Simulate a day without neighbours, from which agents learn as they do in a running market."""
+        relive_alone(self.homes, StandaloneLedger(self.ledger.calendar, self.ledger.tariff), self.store, day)
 
     def period(self, day: date, planned: Period | None = None) -> Period:
         """Return a day's period under the utility's tariff, with the session and the prices of `planned`."""
@@ -183,6 +189,8 @@ class Valley:
             period = each.period(day) if self.way is Way.ALONE else each.ledger.planned[day][1]
             period = replace(period, sharing=None) if self.way is Way.ALONE else period
             meters = each.meters(day)
+            if self.way is not Way.ALONE:
+                each.relive_alone(day)
             each.ledger.sums[day] = sums = sums_of(period, meters)
             rests[each.name] = Rest(period, rest_wh(sums))
             days.append((each, period, sums, meters))
