@@ -72,15 +72,17 @@ def test_a_clerk_enrols_a_meter_which_then_signs_and_delivers_a_day_by_itself(tm
             ).read_text()
             return (tmp_path / "log").read_text()
 
-        def is_signed():
-            messages = [("wattloom/m-1/telemetry", each) for each in ("nonsense", *registers)]
+        def send(*payloads):
+            messages = [("wattloom/m-1/telemetry", each) for each in payloads]
             publish.multiple(messages, hostname="127.0.0.1", port=mosquitto.port)
-            return "a day is signed" in logged()
 
         start("market serve town", "market.service.meters.service")
         start("meter run meter", "market.at_home.meter_process")
         eventually(lambda: "the meter runs" in logged())
-        eventually(is_signed)
+        # A meter that subscribes in the middle of the registers would lack the day's beginning for good.
+        eventually(lambda: send("nonsense") or "a message is left out" in logged())
+        send(*registers)
+        eventually(lambda: "a day is signed" in logged())
         eventually(lambda: "identity service started" in logged())
         [day] = eventually(lambda: logged() and records.signed_days(midnight_s)).values()
         assert day.reading.net_wh == [125] * 96
@@ -97,7 +99,6 @@ def test_a_clerk_enrols_a_meter_which_then_signs_and_delivers_a_day_by_itself(tm
 
             eventually(has_asked)
             eventually(lambda: waiting_key(client, lfdi))
-        assert "a message is left out" in logged()
         for each in reversed(processes):
             each.terminate()
             assert each.wait() == 0
