@@ -14,9 +14,10 @@ class PrivateSlot(NamedTuple):
     Attributes
     ----------
     traded_wh : the energy that purses have paid for
-    delivered_wh : the part of it that the meters confirm
+    delivered_wh : the part of it that the bill counts as exchanged with neighbours
     paid_nano : what purses have paid; None if the home's statement has no price
     returned_nano : what the bill adds for the energy that was not delivered, at the trade's price
+    missed_wh, unmatched_wh, loss_nano : see `Shortfall`; the energy has the sign of `traded_wh`
     """
 
     start_s: int
@@ -24,6 +25,9 @@ class PrivateSlot(NamedTuple):
     delivered_wh: int
     paid_nano: int | None
     returned_nano: int
+    missed_wh: int = 0
+    unmatched_wh: int = 0
+    loss_nano: int = 0
 
     @property
     def nano_per_wh(self) -> int | None:
@@ -39,13 +43,54 @@ class PrivateSlot(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class Shortfall:
+    """Why a bill counts less than a home has bought or sold in private, and the money that this moves.
+
+    Bills do not know who traded with whom, so the two sides of a trade can have different shortfalls.
+
+    Attributes
+    ----------
+    missed_wh : the home's own meter does not show this energy
+    unmatched_wh : the home's share of what all homes on the other side have missed, and no neighbour covered
+    offset_wh : cancels out against the home's opposite trades in the same slots
+    returned_nano : the agreed price that the bill refunds to a buyer, or takes back from a seller
+    loss_nano : what the home's unkept trades of all kinds cost in these slots, beyond their price
+    """
+
+    is_purchase: bool
+    missed_wh: int
+    unmatched_wh: int
+    offset_wh: int
+    returned_nano: int
+    loss_nano: int
+
+    @classmethod
+    def of(cls, slots: Sequence[PrivateSlot], *, is_purchase: bool) -> "Shortfall | None":
+        """Return the shortfall of the purchases or the sales among some slots; None if there is none."""
+        short = [it for it in slots if it.is_purchase == is_purchase and it.delivered_wh != it.traded_wh]
+        if not short:
+            return None
+        missed_wh = sum(abs(each.missed_wh) for each in short)
+        unmatched_wh = sum(abs(each.unmatched_wh) for each in short)
+        whole_wh = sum(abs(each.traded_wh - each.delivered_wh) for each in short)
+        return cls(
+            is_purchase=is_purchase,
+            missed_wh=missed_wh,
+            unmatched_wh=unmatched_wh,
+            offset_wh=whole_wh - missed_wh - unmatched_wh,
+            returned_nano=abs(sum(each.returned_nano for each in short)),
+            loss_nano=sum(each.loss_nano for each in short),
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class PrivateTotals:
     """The sums of a home's private trades over a day or an invoice.
 
     Attributes
     ----------
     bought_wh, sold_wh : the energy that purses have paid for
-    unused_wh, undelivered_wh : the parts of these that the meters do not confirm
+    unused_wh, undelivered_wh : the parts of these that the bills do not count as exchanged
     paid_nano, received_nano : the money that has left and reached the home's purses, where prices are known
     unpriced_wh : the energy, bought or sold, whose price is not known
     """

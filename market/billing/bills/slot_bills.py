@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 
 from chaincode.metering.billing import Billing, HomeEnergy, purses_nano
+from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.records import Period, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from market.billing.bills.community import whole_wh
@@ -37,6 +38,8 @@ class SlotBills:
     private_nano : reverses private trades that did not flow
     paid_nano, cost_nano : what trades have paid before delivery, and what the ledger's bill adds
     declared_wh, purses_nano : private trades whether or not they flowed, and what purses have paid for them
+    missed_wh, unmatched_wh : the parts of `declared_wh` that did not flow because of the home's own meter,
+        and because the other side fell short
     has_private_price : 1 where `purses_nano` is known, else 0
     joint_wh, joint_nano_per_wh : the part of `shared_wh` that is with other utilities' homes, and its mean
         price without the fee
@@ -59,6 +62,8 @@ class SlotBills:
     fee_nano_per_wh: Ints
     declared_wh: Ints
     purses_nano: Ints
+    missed_wh: Ints
+    unmatched_wh: Ints
     has_private_price: Ints
     joint_wh: Ints
     joint_nano_per_wh: Ints
@@ -93,6 +98,9 @@ class SlotBills:
                 delivered_wh=int(self.private_wh[at]),
                 paid_nano=int(self.purses_nano[at]) if self.has_private_price[at] else None,
                 returned_nano=int(self.private_nano[at]),
+                missed_wh=int(self.missed_wh[at]),
+                unmatched_wh=int(self.unmatched_wh[at]),
+                loss_nano=int(self.unkept_nano[at]),
             )
             for at in np.flatnonzero(self.declared_wh | self.purses_nano)
         )
@@ -164,6 +172,8 @@ def _without_trades(billing: Billing, price_rows: Ints, home: HomeEnergy) -> Slo
         fee_nano_per_wh=fee,
         declared_wh=nothing,
         purses_nano=nothing,
+        missed_wh=nothing,
+        unmatched_wh=nothing,
         has_private_price=np.full_like(metered, bool(home.private_nano)),
         joint_wh=_joint_wh(joint, shared + joint, shared_wh),
         joint_nano_per_wh=joint_price,
@@ -186,13 +196,20 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
         flowed_wh = np.where(shared == 0, neighbours_wh, _within(whole_wh(flowed), neighbours_wh))
         worth = np.where(flowed > 0, shortfall - fee, surplus)
         agreed_nano = _priced(flowed, worth) - gain - np.array(purses_nano(home, prices)) - undone
-        private = _within(flowed_wh * private // np.where(traded == 0, 1, traded), flowed_wh)
+        kept = np.array(list(map(kept_wh, home.metered_wh, traded.tolist())), dtype=np.int64)
+        # Private trades have their share of the net trade. If that is zero, nothing was due.
+        kept_private, flowed_private = (
+            np.where(traded == 0, declared, each * declared // np.where(traded == 0, 1, traded))
+            for each in (kept, flowed_wh)
+        )
+        missed, unmatched = declared - kept_private, kept_private - flowed_private
+        private = _within(flowed_private, flowed_wh)
         agreed, shared_wh, cost = flowed_wh - private, neighbours_wh - flowed_wh, total - paid
     else:
         shared = np.array(billing.shares(home), dtype=np.int64)
         rebate = _rebate_nano(shared, price_rows)
         agreed_nano, shared_wh, cost = paid, whole_wh(shared), np.array(billing.costs_nano(home))
-        unkept = undone = np.zeros_like(metered)
+        unkept = undone = missed = unmatched = np.zeros_like(metered)
     joint, _, joint_price = _joint(billing, price_rows, home)
     return SlotBills(
         metered_wh=metered,
@@ -212,6 +229,8 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
         fee_nano_per_wh=fee,
         declared_wh=declared,
         purses_nano=np.array(home.private_nano or [0] * period.slots, dtype=np.int64),
+        missed_wh=missed,
+        unmatched_wh=unmatched,
         has_private_price=np.full_like(metered, bool(home.private_nano)),
         joint_wh=_joint_wh(joint, shared, shared_wh),
         joint_nano_per_wh=joint_price,

@@ -26,8 +26,8 @@ def private_sentences(invoice: Invoice, words: Wording) -> Iterator[str]:
         yield words.say("You have already paid %(amount)s from your purse.", amount=paid)
     if trades.unused_wh:
         yield words.say(
-            "The meters do not show %(kwh)s kWh of it at the agreed time, so we refund the price of that "
-            "part.",
+            "%(kwh)s kWh of it did not reach you from neighbours as agreed, so we refund the price of that "
+            "part. The day's bill in the portal says why.",
             kwh=words.kwh(trades.unused_wh, 3),
         )
     if trades.sold_wh:
@@ -37,8 +37,8 @@ def private_sentences(invoice: Invoice, words: Wording) -> Iterator[str]:
         yield words.say("You have already received %(amount)s in your purse.", amount=received)
     if trades.undelivered_wh:
         yield words.say(
-            "The meters do not show %(kwh)s kWh of it at the agreed time, so you pay back the price of that "
-            "part.",
+            "%(kwh)s kWh of it did not reach neighbours as agreed, so you pay back the price of that part. "
+            "The day's bill in the portal says why.",
             kwh=words.kwh(trades.undelivered_wh, 3),
         )
     if total_cents is None:

@@ -33,7 +33,7 @@ def day_as_pdf(day: str) -> Response:
     ]
     if bill.rebate_nano:
         notes.insert(0, gettext("This includes a rebate of %(amount)s.", amount=money(bill.rebate_nano)))
-    notes += private_notes(bill.private) if bill.private else []
+    notes += private_notes(bill.private, bill.unused, bill.undelivered) if bill.private else []
     heads = ("", gettext("Energy"), gettext("per kWh"), gettext("Amount"))
     lines = [("", *heads), *(_row("", line) for line in bill.lines)]
     slots = [

@@ -25,7 +25,7 @@ from market.office.customers import customer_of
 from market.portal.context import Portal
 from market.read_model.records import AccountMovement, BillRecord, Fact, MovementKind
 from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
-from market.tariffs.private_energy import PrivateSlot, PrivateTotals
+from market.tariffs.private_energy import PrivateSlot, PrivateTotals, Shortfall
 from market.tariffs.tariff import NoPrice, SlotPrices
 from wattloom import DAY_S
 
@@ -83,6 +83,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     takes_part : False for a day that the home has lost by a move
     on_invoice : what the day adds to the invoice; None while the bill is being corrected
     private : its private trades, which purses have paid for beside the total; None if it has none
+    unused, undelivered : why the bill counts less than the home has bought, or sold, in private
     from_other_utilities_wh, to_other_utilities_wh : the part of the shared energy that came from, or went to,
         the homes of other utilities in a joint community
     """
@@ -104,6 +105,8 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     private: PrivateTotals | None = None
     from_other_utilities_wh: int = 0
     to_other_utilities_wh: int = 0
+    unused: Shortfall | None = None
+    undelivered: Shortfall | None = None
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -193,6 +196,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         takes_part=household.takes_part(day),
         on_invoice=share_of(portal, household, bill, vat_rates(portal, household, day), earned_nano),
         private=PrivateTotals.of(private) if private else None,
+        unused=Shortfall.of(private or (), is_purchase=True),
+        undelivered=Shortfall.of(private or (), is_purchase=False),
         from_other_utilities_wh=int(joint_wh.clip(min=0).sum()),
         to_other_utilities_wh=-int(joint_wh.clip(max=0).sum()),
     )

@@ -1,11 +1,13 @@
-"""What a day's bill says about private trades, on its page and in its PDF."""
+"""What a day's bill says about private trades, on its page, in its PDF, and on a trade's page."""
 
 from market.portal.formats import exact_kwh, exact_money
 from market.portal.language import gettext
-from market.tariffs.private_energy import PrivateTotals
+from market.tariffs.private_energy import PrivateTotals, Shortfall
 
 
-def private_notes(trades: PrivateTotals) -> list[str]:
+def private_notes(
+    trades: PrivateTotals, unused: Shortfall | None, undelivered: Shortfall | None
+) -> list[str]:
     """Return sentences on the energy traded privately, the payments for it, and any refunds."""
     notes = []
     if trades.bought_wh:
@@ -14,30 +16,47 @@ def private_notes(trades: PrivateTotals) -> list[str]:
         notes.append(
             gettext("You have already paid %(amount)s from your purse.", amount=exact_money(trades.paid_nano))
         )
-    if trades.unused_wh:
-        notes.append(
-            gettext(
-                "The meters do not show %(energy)s of it at the agreed time, so this bill refunds the price "
-                "of that part.",
-                energy=_energy(trades.unused_wh),
-            )
-        )
+    if unused:
+        notes += shortfall_reasons(unused) + _reversal(unused)
     if trades.sold_wh:
         notes.append(gettext("You sold %(energy)s in private.", energy=_energy(trades.sold_wh)))
     if trades.received_nano:
         received = exact_money(trades.received_nano)
         notes.append(gettext("You have already received %(amount)s in your purse.", amount=received))
-    if trades.undelivered_wh:
-        notes.append(
-            gettext(
-                "The meters do not show %(energy)s of it at the agreed time, so this bill takes back the "
-                "price of that part.",
-                energy=_energy(trades.undelivered_wh),
-            )
-        )
+    if undelivered:
+        notes += shortfall_reasons(undelivered) + _reversal(undelivered)
     if trades.unpriced_wh:
         notes.append(gettext("Purses have paid for this energy, at a price that your utility does not know."))
     return notes
+
+
+def shortfall_reasons(shortfall: Shortfall) -> list[str]:
+    """Return a sentence for each reason why a bill counts less energy than was traded in private."""
+    if shortfall.is_purchase:
+        missed = gettext("Your home did not draw %(energy)s of it at the agreed time.")
+        unmatched = gettext(
+            "Sellers fed in less than they had sold for that time. All buyers share that shortage in "
+            "proportion, whoever their seller is, and your share is %(energy)s."
+        )
+    else:
+        missed = gettext("Your home did not feed in %(energy)s of it at the agreed time.")
+        unmatched = gettext(
+            "Buyers drew less than they had bought for that time. All sellers share the unused energy in "
+            "proportion, whoever their buyer is, and your share is %(energy)s."
+        )
+    offset = gettext("Your other trades at that time cancel out %(energy)s of it.")
+    reasons = {missed: shortfall.missed_wh, unmatched: shortfall.unmatched_wh, offset: shortfall.offset_wh}
+    return [reason % {"energy": _energy(energy_wh)} for reason, energy_wh in reasons.items() if energy_wh]
+
+
+def _reversal(shortfall: Shortfall) -> list[str]:
+    if shortfall.is_purchase:
+        returned = gettext("This bill refunds %(amount)s.")
+    else:
+        returned = gettext("This bill takes back %(amount)s.")
+    loss = gettext("Another line charges %(amount)s for trades that were not kept.")
+    amounts = {returned: shortfall.returned_nano, loss: shortfall.loss_nano}
+    return [sentence % {"amount": exact_money(nano)} for sentence, nano in amounts.items() if nano]
 
 
 def _energy(energy_wh: int) -> str:

@@ -19,7 +19,7 @@ from market.local_time import SlotCalendar
 from market.negotiation.terms import Side
 from market.portal.trading.listed_offers import ListedOffer, OwnOffer, listed_offers, own_offers
 from market.tariffs.errors import NoPrice
-from market.tariffs.private_energy import PrivateSlot
+from market.tariffs.private_energy import PrivateSlot, Shortfall
 from market.tariffs.tariff import Tariff
 
 SITE: Final = "private trades"
@@ -205,8 +205,9 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     fee_nano_per_wh : what a buyer pays its utility on top of the agreed price
     beyond_surplus : set while a sale is negotiated that the home's expected surplus does not cover
     sharing : set while the trade is negotiated: what the home would probably get and pay without it
-    delivered_wh, returned_nano : the energy that the meters confirm, and the price of the rest, which the
-        bill gives back to the buyer; None unless the bills have this trade, and no other in its time
+    delivered_wh, returned_nano : the energy that the home's bills count, and the price of the rest, which
+        they reverse; None unless the bills have this trade, and no other in its time
+    shortfall : why the bills count less than was paid for, if they do
     """
 
     trade: TradeFigures
@@ -218,6 +219,7 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     delivered_wh: int | None = None
     returned_nano: int | None = None
     sharing: SharingEstimate | None = None
+    shortfall: Shortfall | None = None
 
 
 class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -301,8 +303,13 @@ def trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     figures = _in_context(site, trade, {each.key for each in site.desk.public_offers()})
     page = TradePage(trade=figures, has_meter=site.has_meter, money=money)
     if figures.delivered_wh is not None:
-        returned_nano = abs(sum(each.returned_nano for each in site.billed_in(trade.delivery)))
-        page = msgspec.structs.replace(page, delivered_wh=figures.delivered_wh, returned_nano=returned_nano)
+        shortfall = Shortfall.of(site.billed_in(trade.delivery), is_purchase=trade.side is Side.BUYER)
+        page = msgspec.structs.replace(
+            page,
+            delivered_wh=figures.delivered_wh,
+            returned_nano=shortfall.returned_nano if shortfall else 0,
+            shortfall=shortfall,
+        )
     try:
         prices = site.tariff().prices(trade.delivery[:: site.calendar.slot_s])
     except NoPrice:

@@ -9,6 +9,7 @@ from market.agents.private.trade import Obstacle, TradeStage
 from market.negotiation.terms import Side
 from market.portal.formats import cent_price, clock, date_of, exact_money, money, weekday
 from market.portal.language import gettext, locale
+from market.portal.money.private_notes import shortfall_reasons
 from market.portal.trading.desk_figures import MoneyFigures, SaleBeyondSurplus, TradeFigures
 from market.portal.trading.listed_offers import ListedOffer, OfferStage, OwnOffer
 from market.tariffs.invoice_lines import NANO_PER_CENT
@@ -81,10 +82,6 @@ def stage_sentence(trade: TradeFigures) -> str:
         return f"{ended} {free}" if trade.is_held and trade.side is Side.BUYER else ended
     if not trade.received_wh:
         return gettext("The buyer's meter has counted no energy in that time, so nothing was paid.")
-    if trade.delivered_wh == 0:
-        return gettext(
-            "Not delivered, so the bill returns the price of %(amount)s to the buyer.", amount=amount
-        )
     if trade.side is Side.BUYER:
         return gettext("You have paid %(amount)s for %(energy)s.", amount=amount, energy=energy)
     return gettext("You have got %(amount)s for %(energy)s, into a purse.", amount=amount, energy=energy)
@@ -194,5 +191,6 @@ WORDS: Final = (
     obstacle_sentence,
     money_sentence,
     surplus_warning,
+    shortfall_reasons,
 )
 """The functions available to templates."""

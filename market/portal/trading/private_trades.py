@@ -56,7 +56,7 @@ class DeclaredTrade(msgspec.Struct, frozen=True, kw_only=True):
     is_complete : the other side has declared it, too
     is_announced : the trade is an announced sale whose payment the utility has not seen yet
     delivered_wh : the energy that the bills confirm; None unless they have this trade alone in its time
-    has_shortfall : the meters do not show all the energy that the home has traded in this time
+    has_shortfall : the bills do not count all the energy that the home has traded in this time
     """
 
     from_s: int

@@ -2,6 +2,9 @@
 
 On the first day Ann sells Bob 0.5 kWh at 18 ct and delivers half, and Bob sells Cleo 0.4 kWh at 15 ct. On the
 second day Bob sells Cleo 0.4 kWh at a price that the hold node has not stored. Cleo has deposited 20.00.
+
+In the first morning Dora and Finn sell to Emil and Gus at 18 ct. At 7:00 Dora feeds in too little, and at
+8:00 Emil draws too little. At 9:00 Dora falls short again, but Finn has energy to spare.
 """
 
 import asyncio
@@ -18,11 +21,13 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount
 from chaincode.escrow.records import Paid
+from market.agents.private.codes import code_of
 from market.commands.market.deposits import book_deposit
 from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Side
 from market.portal.people.accounts import Role
 from market.portal.trading.private_trades import DeclaredTrade
@@ -44,6 +49,9 @@ from tests.releases.shell import ask, attempt
 
 SECOND = FIRST + timedelta(days=1)
 METERED_WH = {"ann": {10: -250}, "bob": {10: 500, 12: -400}, "cleo": {12: 400, 13: 10, 18: 10_000}}
+METERED_WH |= {"dora": {7: -200, 8: -500, 9: -200}, "emil": {7: 500, 8: 100, 9: 500}}
+METERED_WH |= {"finn": {7: -1_000, 8: -500, 9: -300}, "gus": {7: 1_000, 8: 500}}
+SOLD_WH = {("dora", "emil"): {7: 500, 8: 500, 9: 500}, ("finn", "gus"): {7: 1_000, 8: 500}}
 
 
 def hour(day, number):
@@ -51,7 +59,7 @@ def hour(day, number):
 
 
 def declared(seller, buyer, delivery, energy_wh, price):
-    terms = {"commitment_id": str(delivery.start), "purse": "", "partner": "town", "term": 1}
+    terms = {"commitment_id": f"{seller}{delivery.start}", "purse": "", "partner": "town", "term": 1}
     terms |= {"starts_at_s": delivery.start, "ends_at_s": delivery.stop, "price_nano_per_wh": price}
     sides = ((seller, -energy_wh), (buyer, energy_wh))
     return [PrivateTrade(party_id=f"town.{home}", energy_wh=wh, **terms) for home, wh in sides]
@@ -63,6 +71,9 @@ async def trade_and_bill(town):
         *declared("bob", "cleo", hour(FIRST, 12), 400, 150_000),
         *declared("bob", "cleo", hour(SECOND, 12), 400, None),
     ]
+    for homes, sales in SOLD_WH.items():
+        for at, energy_wh in sales.items():
+            trades += declared(*homes, hour(FIRST, at), energy_wh, 180_000)
     readings = {
         home: Reading(net_wh=[own.get(at, 0) for at in range(24)], quality=[Quality.MEASURED] * 24)
         for home, own in METERED_WH.items()
@@ -116,10 +127,10 @@ def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_b
     ):
         assert "sold in private, paid already at €0.18" in text
         assert "You sold 0.500 kWh in private. You have already received €0.09 in your purse." in text
-        assert "The meters do not show 0.250 kWh of it at the agreed time" in text
+        assert "did not feed in 0.250 kWh of it at the agreed time. This bill takes back €0.045." in text
         assert "reversed" not in text
     text = text_of(browser, f"/money/day/{FIRST}")
-    assert "€0.00" not in text
+    assert not re.search(r"€0\.00\b", text)
     # 9 ct from the purse, less 4.5 taken back and 0.5 for the missed half; the tariff would have paid 1.5.
     assert re.search(
         r"made this bill €0\.0[23] better for you than your tariff alone\. That counts what", text
@@ -149,7 +160,7 @@ def test_the_estimated_saving_counts_what_purses_have_paid_where_that_is_known(s
 
 def paid_trade(town, home, side, delivery, energy_wh, price=180_000):
     """Store a trade as the home's agent does once it is paid and declared, and return its page."""
-    desk, code = desk_of(town, home), desk_of(town, "cleo").new_code()
+    desk, code = desk_of(town, home), code_of(NegotiationKey.generate().public_key)
     terms = {"energy_wh": energy_wh, "price_nano_per_wh": price, "delivery": delivery}
     trade = desk.offer(code, side, at_s=delivery.start - 60, **terms)
     purse = "town." + "0" * 64
@@ -164,18 +175,80 @@ def test_a_trades_page_tells_what_was_delivered_once_the_bill_has_that_trade(sig
     ann, bob = sign_in("ann"), sign_in("bob")
     text = text_of(ann, paid_trade(town, "ann", Side.SELLER, hour(FIRST, 10), 500))
     assert "You have got €0.09 for 0.5 kWh" in text
-    assert "Delivered, by the meters 0.250 kWh Taken back on your bill €0.045 The meters do not show" in text
+    assert "Delivered, on your bill 0.250 kWh Taken back on your bill €0.045" in text
     assert "Refunded on your bill €0.045" in text_of(
         bob, paid_trade(town, "bob", Side.BUYER, hour(FIRST, 10), 500)
     )
     for delivery, energy_wh in ((hour(FIRST, 11), 500), (hour(FIRST, 10), 300)):
-        assert "by the meters" not in text_of(ann, paid_trade(town, "ann", Side.SELLER, delivery, energy_wh))
+        assert "Delivered," not in text_of(ann, paid_trade(town, "ann", Side.SELLER, delivery, energy_wh))
+
+
+OWN_METER, OTHER_SIDE = "Your home did not", "in proportion, whoever their"
+
+
+@pytest.mark.parametrize(
+    ("home", "at", "delivered_wh", "loss_ct_per_kwh", "reason"),
+    [
+        ("dora", 7, 200, 20 - 18, OWN_METER),  # the utility delivers in her place, at 20 ct
+        ("emil", 7, 500 * 1_200 // 1_500, 0, OTHER_SIDE),  # more than his own seller has fed in
+        ("gus", 7, 1_000 * 1_200 // 1_500, 0, OTHER_SIDE),  # although his own seller has fed in everything
+        ("finn", 7, 1_000, 0, None),
+        ("emil", 8, 100, 18, OWN_METER),  # the cap on gains cuts the refund of energy that he has not drawn
+        ("finn", 8, 500 * 600 // 1_000, 0, OTHER_SIDE),
+        ("dora", 9, 200, 0, OWN_METER),
+        ("emil", 9, 500, 0, None),
+    ],
+)
+def test_each_side_of_a_trade_is_told_its_own_amounts_and_their_reason(
+    sign_in, town, home, at, delivered_wh, loss_ct_per_kwh, reason
+):
+    [(side, traded_wh)] = (
+        (Side.SELLER if home == seller else Side.BUYER, sales[at])
+        for (seller, buyer), sales in SOLD_WH.items()
+        if home in (seller, buyer)
+    )
+    browser, rest_wh = sign_in(home), traded_wh - delivered_wh
+    path = paid_trade(town, home, side, hour(FIRST, at), traded_wh)
+    page, text = browser.get(f"{path}.json").json, text_of(browser, path)
+    assert (page["delivered_wh"], page["returned_nano"]) == (delivered_wh, rest_wh * 180_000)
+    assert [each for each in (OWN_METER, OTHER_SIDE) if each in text] == ([reason] if reason else [])
+    assert (f" {rest_wh / 1_000:.3f} kWh" in text.partition("Delivered, on your bill")[2]) == bool(reason)
+    loss = re.findall(r"not kept €([\d.]+)", text)
+    assert list(map(float, loss)) == ([rest_wh * loss_ct_per_kwh / 100_000] if loss_ct_per_kwh else [])
+
+
+@pytest.mark.parametrize(
+    ("home", "total_nano", "said"),
+    [
+        (
+            "dora",  # she pays 20 ct for 300 Wh, gets 6 ct instead of 18 for 200 Wh, and returns 300 Wh
+            1_000 * (300 * 200 + 200 * (180 - 60) + 300 * 180),
+            "did not feed in 0.600 kWh of it .* your share is 0.200 kWh. This bill takes back €0.144",
+        ),
+        (
+            "emil",  # he pays 20 ct instead of 18 for 100 Wh, and gets nothing for 400 Wh
+            1_000 * 100 * (200 - 180),
+            "did not draw 0.400 kWh of it .* your share is 0.100 kWh. This bill refunds €0.09. .* €0.072 for",
+        ),
+        (
+            "gus",
+            1_000 * 200 * (200 - 180),
+            "purse. Sellers fed in less .* 0.200 kWh. This bill refunds €0.036",
+        ),
+    ],
+)
+def test_a_bill_tells_a_homes_own_shortfall_from_its_share_of_the_other_sides(
+    sign_in, home, total_nano, said
+):
+    browser = sign_in(home)
+    assert browser.get(f"/money/day/{FIRST}.json").json["total_nano"] == total_nano
+    assert re.search(said, text_of(browser, f"/money/day/{FIRST}"))
 
 
 @pytest.mark.parametrize(
     ("delivered_wh", "on_bill", "on_page"),
     [
-        (0, "Not delivered, price returned. 0.50 kWh agreed", "Not delivered, so the bill returns"),
+        (0, "Not delivered, price returned. 0.50 kWh agreed", "Not delivered You have got €0.075"),
         (250, "Only 0.25 kWh delivered, price of the rest returned.", "Partly delivered You have got €0.075"),
         (500, "Paid. Your bill leaves this energy out. 0.50 kWh sold", "Paid You have got €0.075"),
     ],

@@ -90,7 +90,7 @@ def test_a_sale_beyond_the_surplus_of_one_slot_is_sent_only_after_a_warning(sign
     assert site.desk.trades() == []
     sent = browser.post(NEW, data=form | {"anyway": "1"}, follow_redirects=True).text
     assert "would lack 0.3 kWh" in sent
-    assert "the seller pays back the price of that part" in sent
+    assert "your bill may reverse a part" in sent
     assert len(site.desk.trades()) == 1
 
 

@@ -2,6 +2,7 @@
 
 from dataclasses import fields, replace
 
+import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace as changed
@@ -12,6 +13,7 @@ from chaincode.metering.sharing import NANO_KWH_PER_WH
 from market.billing.bills import slot_bills as module
 from market.billing.bills.community import whole_wh
 from market.billing.bills.slot_bills import SlotBills, slot_bills
+from market.tariffs.private_energy import Shortfall
 from tests.market.billing.metered_day import NOON, billed_day, example_tariff
 
 TARIFF = example_tariff()
@@ -36,6 +38,15 @@ def test_homes_without_trades_get_the_bills_of_the_contract(homes, trading, feed
         for name, row in rows(plain).items():
             assert list(getattr(found, name)) == list(row), name
         assert found.cost_nano.tolist() == billing.costs_nano(home)
+
+
+def test_a_private_sale_that_a_purchase_by_order_cancels_is_not_blamed_on_any_meter():
+    home, *_ = billed_day(TARIFF, {NOON: (-300, 200, -500)}, {NOON: (500, 0, 500)}, {NOON: (-200, -200, 0)})
+    slots = slot_bills(home.period, home.sums, home.statement.energy(home.trades)).private_slots(
+        np.arange(24)
+    )
+    found = Shortfall.of(slots, is_purchase=False)
+    assert (found.missed_wh, found.unmatched_wh, found.offset_wh, found.returned_nano) == (0, 0, 200, 0)
 
 
 def test_corrected_sums_of_the_same_period_are_not_taken_from_the_cache():

@@ -50,9 +50,9 @@ def test_a_sale_that_is_half_delivered_says_what_is_paid_back_and_why():
     assert "Sold in private, already paid 2.500 kWh 0.18 EUR/kWh 0.00" in text
     assert "Price returned for private energy that was not delivered or used 0.45" in text
     assert "You have already received 0.90 EUR in your purse." in text
-    assert "do not show 2.500 kWh of it at the agreed time, so you pay back the price" in text
+    assert "2.500 kWh of it did not reach neighbours as agreed, so you pay back the price" in text
     assert "worse" not in text  # 0.90 less 0.45 and 0.04 for the missed part, where the tariff pays 0.18
-    assert "do not show 2.500 kWh of it at the agreed time, so we refund the price" in printed(buyer)
+    assert "2.500 kWh of it did not reach you from neighbours as agreed, so we refund" in printed(buyer)
 
 
 @pytest.mark.parametrize("by_meter", [True, False])
