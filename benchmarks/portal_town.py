@@ -97,6 +97,8 @@ def _add_days(connection: Connection, table: Table, days: int) -> None:
     if not times:
         return
     rows = connection.execute(select(table)).mappings().all()
+    if not rows:  # homes that only plan together have no firm trades
+        return
     end = min(row[times[0]] for row in rows) + DAY_IN[times[0]]
     earlier = [
         {**row, **{name: row[name] - back * DAY_IN[name] for name in times}}
