@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, Protocol
 from babel.numbers import format_decimal, get_currency_symbol
 
 from market.local_time import local_time
-from market.portal.formats import clock, the_place
+from market.portal.formats import cents_unit, clock, the_place
 from market.portal.language import locale
 from market.units import NANO, WH_PER_KWH
 
@@ -94,9 +94,9 @@ def money(*rows_nano: Sequence[int]) -> Axis:
 
 
 def prices(*rows_nano_per_wh: Sequence[int]) -> Axis:
-    """Return an axis in the currency per kWh."""
-    per_unit, unit = NANO // WH_PER_KWH, f"{_currency()}/kWh"
-    return values(*rows_nano_per_wh, unit=unit, per_unit=per_unit, least=per_unit // 20, decimals=2)
+    """Return an axis in cents per kWh."""
+    per_unit = NANO // WH_PER_KWH // 100
+    return values(*rows_nano_per_wh, unit=cents_unit(), per_unit=per_unit, least=5 * per_unit)
 
 
 def labelled(top: str) -> Axis:

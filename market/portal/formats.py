@@ -97,19 +97,19 @@ def exact_money(nano: int) -> str:
 
 
 def price(nano_per_wh: int) -> str:
-    """Format a price in nano per Wh as money per kWh, rounded to cents."""
-    return money(nano_per_wh * WH_PER_KWH)
+    """Format the price of a kWh in cents with at most two decimals, such as 13.25 ct."""
+    return exact_price(round(nano_per_wh, -2))
 
 
 def exact_price(nano_per_wh: int) -> str:
-    """Return the price of a kWh with all its digits, as a limit needs them."""
-    currency, per_kwh = the_place().currency, Decimal(nano_per_wh * WH_PER_KWH) / NANO
-    return str(format_currency(per_kwh, currency, locale=locale(), decimal_quantization=False))
+    """Format the price of a kWh in cents with all its digits, for a price that is agreed or charged."""
+    return f"{as_cents(nano_per_wh)} {cent_sign()}"
 
 
-def cent_sign() -> str:
-    """Return the sign of the currency's hundredth, such as ct."""
-    return MINOR_UNITS[currency][0] if (currency := the_place().currency) in MINOR_UNITS else "ct"
+def cent_sign(currency: str | None = None) -> str:
+    """Return the sign of a currency's hundredth, such as ct; by default, that of the site's currency."""
+    currency = the_place().currency if currency is None else currency
+    return MINOR_UNITS[currency][0] if currency in MINOR_UNITS else "ct"
 
 
 def cent_name() -> str:
@@ -124,9 +124,7 @@ def cents_unit() -> str:
 
 def as_cents(nano_per_wh: int | None, digits: str = "0.####") -> str:
     """Format a price as a form takes it: in cents per kWh, with all its digits and without the unit."""
-    if nano_per_wh is None:
-        return ""
-    return str(format_decimal(Decimal(100 * nano_per_wh * WH_PER_KWH) / NANO, digits, locale=locale()))
+    return "" if nano_per_wh is None else _price_in_cents(nano_per_wh, digits, locale())
 
 
 def cents_column(nano_per_wh: int) -> str:
@@ -251,6 +249,11 @@ def _cents(nano: int) -> int:
 @lru_cache(CACHED)
 def _money(amount: float, currency: str, of: str) -> str:
     return str(format_currency(amount, currency, locale=of))
+
+
+@lru_cache(CACHED)
+def _price_in_cents(nano_per_wh: int, digits: str, of: str) -> str:
+    return str(format_decimal(Decimal(100 * nano_per_wh * WH_PER_KWH) / NANO, digits, locale=of))
 
 
 @lru_cache(CACHED, typed=True)

@@ -14,6 +14,7 @@ from flask import g
 
 from chaincode.api import Int64Array
 from market.portal.context import the_portal
+from market.portal.formats import as_cents, cent_sign
 from market.portal.language import gettext, locale
 from market.read_model.indexer import PARTY
 from market.tariffs.tariff import TariffError
@@ -89,9 +90,11 @@ def field_text(name: str, value: object) -> str:
         return str(value)
     for end, places, unit in SCALES:
         if name.endswith(end):
-            is_energy = unit == " kWh"
-            exact = _exact(value, places, "#,##0" if is_energy else "#,##0.00")
-            return f"{exact} {'kWh' if is_energy else _currency() + unit.replace(' per ', '/')}".strip()
+            if unit == " kWh":
+                return f"{_exact(value, places, '#,##0')} kWh"
+            if unit == " per kWh":
+                return f"{_exact(value, places - 2, '#,##0')} {cent_sign(_currency())}/kWh"
+            return f"{_exact(value, places, '#,##0.00')} {_currency()}".strip()
     if name.endswith("_s"):
         return moment(value) if value in TIMES_S else f"{value} s"
     return next((f"{count(value)} {unit}" for end, unit in UNITS.items() if name.endswith(end)), str(value))
@@ -137,9 +140,8 @@ def all_decimals(amount: Decimal) -> str:
 
 
 def per_kwh(nano_per_wh: int) -> str:
-    """Format a price per kWh with four decimals and its currency."""
-    price = format_decimal(Decimal(nano_per_wh).scaleb(-6), "#,##0.0000", locale=locale())
-    return f"{price} {_currency()}".strip()
+    """Format a price per kWh in cents, with two decimals so that a table's rows line up."""
+    return f"{as_cents(nano_per_wh, '#,##0.00')} {cent_sign(_currency())}"
 
 
 def count(value: int) -> str:

@@ -1,16 +1,19 @@
 """A day's bill as a PDF: its lines, every slot, and its position on the ledger."""
 
+from decimal import Decimal
 from typing import Final
 
+from babel.numbers import format_currency
 from flask import Blueprint, Response, abort
 
 from market.portal.answers import download
 from market.portal.context import own_household, the_portal
-from market.portal.formats import amount, clock, money, price
-from market.portal.language import gettext, language
+from market.portal.formats import amount, clock, money
+from market.portal.language import gettext, language, locale
 from market.portal.money.home_bills import BillLine, TradeKind, day_bill
 from market.portal.money.page import date_of_address, exact_energy, line_name, line_price
 from market.portal.money.private_notes import private_notes
+from market.units import NANO, WH_PER_KWH
 
 bp = Blueprint("bill_pdf", __name__)
 
@@ -58,7 +61,15 @@ def day_as_pdf(day: str) -> Response:
 
 def _row(time: str, line: BillLine) -> tuple[str, ...]:
     if line.way is TradeKind.PRIVATE and line.energy_wh:
-        name = f"{line_name(line)} {line_price(line)}"
+        name = f"{line_name(line)} {line_price(line, _exact_price)}"
         return time, name, exact_energy(line.energy_wh), "", amount(line.amount_nano)
-    energy = (exact_energy(line.energy_wh), price(line.nano_per_wh)) if line.energy_wh else ("", "")
+    energy = (
+        (exact_energy(line.energy_wh), money(line.nano_per_wh * WH_PER_KWH)) if line.energy_wh else ("", "")
+    )
     return time, line_name(line), *energy, amount(line.amount_nano)
+
+
+def _exact_price(nano_per_wh: int) -> str:
+    """Format the price of a kWh in the currency itself, as all documents do, with all its digits."""
+    per_kwh = Decimal(nano_per_wh * WH_PER_KWH) / NANO
+    return str(format_currency(per_kwh, the_portal().currency, locale=locale(), decimal_quantization=False))

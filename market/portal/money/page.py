@@ -4,7 +4,7 @@ import csv
 import io
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import date, timedelta
 from itertools import groupby
 from pathlib import Path
@@ -29,7 +29,7 @@ from market.office.yearly_statements import yearly_statements
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
-from market.portal.formats import exact_price, is_nothing, price, short_day
+from market.portal.formats import exact_price, is_nothing, short_day
 from market.portal.language import gettext, locale
 from market.portal.money.home_bills import (
     BillLine,
@@ -331,14 +331,14 @@ def line_name(line: BillLine) -> str:
 
 
 @bp.app_template_global()
-def line_price(line: BillLine) -> str:
+def line_price(line: BillLine, shown: Callable[[int], str] = exact_price) -> str:
     """Format the price of a bill line's energy; for a private trade, the price paid from the purse."""
     if line.way is not TradeKind.PRIVATE:
-        return gettext("at %(price)s", price=price(line.nano_per_wh))
+        return gettext("at %(price)s", price=shown(line.nano_per_wh))
     if line.private_nano_per_wh is None:
         agreed = gettext("at a price that your utility does not know")
     else:
-        agreed = gettext("at %(price)s", price=exact_price(line.private_nano_per_wh))
+        agreed = gettext("at %(price)s", price=shown(line.private_nano_per_wh))
     has_fee = line.energy_wh > 0 and line.nano_per_wh > 0
     return gettext("%(price)s; this bill has only the fee", price=agreed) if has_fee else agreed
 

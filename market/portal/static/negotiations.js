@@ -1,6 +1,6 @@
 // Shows what `wattloom negotiate list --json` has written. The file is read here and sent nowhere.
 const card = document.getElementById("negotiations");
-const { currency, zone, locale } = card.dataset;
+const { priceUnit, zone, locale } = card.dataset;
 const words = JSON.parse(card.dataset.words);
 const [list, status] = ["ul", "[role=status]"].map((name) => card.querySelector(name));
 const MOST_BYTES = 1_000_000;
@@ -15,7 +15,7 @@ function row({ side, state, terms }) {
   const when = new Date(1000 * terms.starts_at_s).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short", timeZone: zone });
   const what = words[side]
     .replace("%(energy)s", `${(terms.energy_wh / 1000).toLocaleString(locale)} kWh`)
-    .replace("%(price)s", (terms.price_nano_per_wh / 1e6).toLocaleString(locale, { style: "currency", currency }));
+    .replace("%(price)s", `${(terms.price_nano_per_wh / 1e4).toLocaleString(locale, { maximumFractionDigits: 4 })} ${priceUnit}`);
   return element("li", element("span", when, element("br"), element("small", what)), element("b", words[state]));
 }
 

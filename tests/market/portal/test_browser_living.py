@@ -103,7 +103,11 @@ def test_negotiations_are_shown_and_never_leave_the_browser(page, tmp_path):
     terms = {"energy_wh": 1_500, "price_nano_per_wh": 180_000, "starts_at_s": 1_718_000_000}
     for name, told, shown in (
         ("other.json", {}, "This is no list of negotiations"),
-        ("talks.json", [{"side": "buyer", "state": "your-turn", "terms": terms}], "you buy 1.5 kWh at €0.18"),
+        (
+            "talks.json",
+            [{"side": "buyer", "state": "your-turn", "terms": terms}],
+            "you buy 1.5 kWh at 18 ct/kWh",
+        ),
     ):
         (tmp_path / name).write_text(json.dumps(told))
         page.get_by_label("Open the list").set_input_files(tmp_path / name)

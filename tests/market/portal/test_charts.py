@@ -2,6 +2,7 @@
 
 import re
 from datetime import timedelta
+from decimal import Decimal
 from types import SimpleNamespace
 from zoneinfo import ZoneInfo
 
@@ -14,8 +15,9 @@ from msgspec import structs
 from chaincode.api import Int64Array
 from chaincode.metering.records import AgreedSums, Rule
 from chaincode.metering.sharing import offers_wh, sum_up
-from market.portal import axes, charts
+from market.portal import axes, charts, formats
 from market.portal.console.overview import log_chart
+from market.portal.console.words import field_text, per_kwh
 from market.portal.formats import EXTENSION
 from market.portal.money.community import is_spread, used_by_neighbours_wh
 from market.portal.money.home_bills import day_bill
@@ -26,9 +28,9 @@ MIDNIGHT_S = 1_774_738_800  # 29 March 2026 in Vienna, a day of 23 hours
 SHORT_DAY = SimpleNamespace(start_s=MIDNIGHT_S, slot_s=900, slots=92)
 
 
-def request_in(language="en"):
+def request_in(language="en", currency="EUR"):
     app = Flask("market.portal")
-    app.extensions[EXTENSION] = SimpleNamespace(zone=ZoneInfo("Europe/Vienna"), currency="EUR")
+    app.extensions[EXTENSION] = SimpleNamespace(zone=ZoneInfo("Europe/Vienna"), currency=currency)
     wording.speak(app)
     return app.test_request_context(headers={"Accept-Language": language})
 
@@ -45,8 +47,32 @@ def test_value_axes_have_round_ticks_and_a_unit_in_the_readers_language():
             "25.000",
         )
     assert (labels(power), power.bottom, power.top) == (["-0,5", "0,0", "0,5", "1,0", "1,5"], -500, 1_500)
-    assert (labels(prices), prices.unit) == (["0,00", "0,10", "0,20", "0,30", "0,40"], "€/kWh")
+    assert (labels(prices), prices.unit) == (["0", "10", "20", "30", "40"], "ct/kWh")
     assert labels(money)[:2] == ["1,00", "0,80"], "earnings have no minus sign"
+
+
+@pytest.mark.parametrize(
+    ("language", "currency", "wanted"),
+    [
+        ("en", "EUR", ["13.2537 ct", "13.25 ct", "13.25 ct", "13.2537 ct/kWh"]),
+        ("de", "CHF", ["13,2537 Rp.", "13,25 Rp.", "13,25 Rp.", "13,2537 Rp./kWh"]),
+    ],
+)
+def test_unit_prices_are_in_cents_and_the_exact_ones_keep_every_digit(language, currency, wanted):
+    with request_in(language, currency):
+        shown = [each(132_537) for each in (formats.exact_price, formats.price, per_kwh)]
+        assert [*shown, field_text("price_pico_per_kwh", 132_537 * 10**6)] == wanted
+
+
+def test_each_line_of_a_days_bill_has_its_unrounded_price_in_cents(portal, sign_in):
+    browser, path = sign_in("home0001"), f"/money/day/{portal.today() - timedelta(days=1)}"
+    slots = browser.get(path).text.partition('<details class="hour">')[2]
+    lines = [line for slot in browser.get(f"{path}.json").json["slots"] for line in slot["lines"]]
+    cents_and_kwh = [
+        (Decimal(each["amount_nano"]) / 10**7, Decimal(each["energy_wh"]) / 1_000) for each in lines
+    ]
+    wanted = [round(cents / kwh, 4) for cents, kwh in cents_and_kwh if kwh]
+    assert [Decimal(each) for each in re.findall(r"at ([\d.]+) ct<", slots)] == wanted != []
 
 
 def test_an_axis_includes_zero_and_every_value_with_a_few_distinct_labels():

@@ -121,11 +121,11 @@ def text_of(browser, path):
 
 def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_back(sign_in):
     browser = sign_in("ann")
-    for text in (
-        text_of(browser, f"/money/day/{FIRST}"),
-        read_pdf(browser.get(f"/money/day/{FIRST}.pdf").data),
+    for text, price in (
+        (text_of(browser, f"/money/day/{FIRST}"), "18 ct"),
+        (read_pdf(browser.get(f"/money/day/{FIRST}.pdf").data), "€0.18"),
     ):
-        assert "sold in private, paid already at €0.18" in text
+        assert f"sold in private, paid already at {price}" in text
         assert "You sold 0.500 kWh in private. You have already received €0.09 in your purse." in text
         assert "did not feed in 0.250 kWh of it at the agreed time. This bill takes back €0.045." in text
         assert "reversed" not in text

@@ -70,7 +70,7 @@ def test_the_chart_reaches_into_the_night_and_shows_only_charging_that_the_sun_d
     assert ahead["price_nano_per_wh"][11:13] == [280_000, 200_000]
     assert ahead["battery_from_grid_w"] == [0] * 14 + [4_000] * 2 + [0] * 8  # 3,800 Wh are stored at 95 %
     assert ("Battery charges from the grid" in page, "Car charges from the grid" in page) == (True, False)
-    assert "02:00\N{EN DASH}03:00</th><td>€0.20</td><td>58%</td><td>4.0 kWh" in page.replace("\xa0", " ")
+    assert "02:00\N{EN DASH}03:00</th><td>20 ct</td><td>58%</td><td>4.0 kWh" in page.replace("\xa0", " ")
 
 
 @pytest.mark.parametrize(
