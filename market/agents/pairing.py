@@ -135,6 +135,13 @@ class BalanceWorth(msgspec.Struct, frozen=True, kw_only=True):
     saved_nano: int
 
 
+class Answering(msgspec.Struct, frozen=True, kw_only=True):
+    """The market whose requests for energy an agent may answer, and how early its order books close."""
+
+    market_id: str
+    gate_closure_s: Annotated[int, Meta(ge=0, le=3_600)]
+
+
 class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The facts about its market that an agent at home needs.
 
@@ -145,6 +152,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     battery_resale : whether batteries may buy energy to sell it to neighbours
     spot_nano_per_wh : what plans assume for each quarter hour of the days around today
     balance_worth : None while too little is known, and from a utility of release 0.2.0
+    answering : None unless the family lets its agent answer requests
     """
 
     organisation: str
@@ -159,6 +167,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     tariff: Tariff
     spot_nano_per_wh: dict[date, list[int]]
     balance_worth: BalanceWorth | None = None
+    answering: Answering | None = None
 
     @property
     def calendar(self) -> SlotCalendar:

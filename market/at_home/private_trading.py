@@ -12,15 +12,13 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Final, TypeVar
 
-from msgspec.structs import replace
-
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Page, Record
 from chaincode.escrow.offers import PageOfOffers, PublicOffer
 from chaincode.existence.records import Spend
-from chaincode.metering.records import Period, PeriodRef, Sums, SumsRef
+from chaincode.metering.records import Period, PeriodRef, Sums
 from identity.credentials import AgentIdentity
-from market.agents.forecast.sharing_prices import SharingEstimate, compared_days, estimate_sharing
+from market.agents.forecast.sharing_prices import SharingEstimate, estimate_sharing, read_compared_sums
 from market.agents.pairing import Nothing
 from market.agents.private import facts
 from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
@@ -198,21 +196,13 @@ class OwnTrading:
     async def _read_sharing(self) -> tuple[list[Period], list[Sums]]:
         """Return the periods in which a trade may begin, and the latest sums of the days before."""
         calendar, organisation = self._link.facts.calendar, self._link.facts.organisation
-        today, periods, earlier = calendar.day(self._link.clock.now_s()), [], []
+        now_s, periods = self._link.clock.now_s(), []
         for ahead in range(3):
-            start_s = calendar.slots_of(today + timedelta(days=ahead)).start
+            start_s = calendar.slots_of(calendar.day(now_s) + timedelta(days=ahead)).start
             asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
             if (period := await self._find("metering:read_period", asked, Period)) is not None:
                 periods.append(period)
-        for day in compared_days(today):
-            first = SumsRef(organisation=organisation, slot_start_s=calendar.slots_of(day).start, version=1)
-            versions: list[Sums] = []
-            while sums := await self._find(
-                "metering:read_sums", replace(first, version=len(versions) + 1), Sums
-            ):
-                versions.append(sums)
-            earlier += versions[-1:]
-        return periods, earlier
+        return periods, await read_compared_sums(self._link.client, organisation, calendar, now_s)
 
     async def _find(self, function: str, asked: Record, kind: type[RecordT]) -> RecordT | None:
         """Run a query; return None if the ledger lacks the record, or its rules lack the function."""

@@ -20,6 +20,7 @@ from market.agents.grid.services import OwnServices, note_skipped
 from market.agents.ledger import OwnLedger, StandaloneLedger, exchange_over
 from market.agents.private.trader import STEP_S
 from market.at_home.alone.process import AloneProcess, OwnSite
+from market.at_home.answers import ANSWERS_S, answer_requests
 from market.at_home.balance_link import BALANCE_S, BalanceLink
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink
@@ -69,6 +70,7 @@ class HomeProcess(AgentProcess[MarketLink]):
         if self._devices is not None and not self._dry_run:
             jobs += [self._jobs.repeat("session", self._take_part, SESSION_S, waits=True)]
             jobs += [self._jobs.repeat("balance", self._follow_balance, BALANCE_S)]
+            jobs += [self._jobs.repeat("requests", self._answer_requests, ANSWERS_S)]
             jobs += [self._jobs.repeat("statistics", self._record_bills, BILLS_S)]
         return jobs
 
@@ -93,6 +95,15 @@ class HomeProcess(AgentProcess[MarketLink]):
         while True:
             await self._jobs.attempt("private trades", self._trading.step)
             await asyncio.sleep(STEP_S)
+
+    async def _answer_requests(self) -> None:
+        await self._first_answer.wait()  # the family may have turned this off while its agent was off
+
+        def follows_plan(from_s: int, until_s: int) -> bool:
+            button = self._agent.override
+            return not self._status().unsteered and not (button and button.overlaps(from_s, until_s))
+
+        await answer_requests(self._link, follows_plan=follows_plan)
 
     async def _estimate_saving(self) -> None:
         """Once a day, simulate yesterday without the community: the page estimates the saving from that."""

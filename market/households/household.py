@@ -90,6 +90,8 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         move-in was taken back has its last day before its first
     trades_from : its agent makes no trades for days before this one; its surplus is still shared
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
+    orders_follow_sharing : those orders are priced no worse than sharing is expected to be. Unset, they keep
+        the fixed price of release 0.4.0, so that an upgrade changes no bill
     learns_house : its plans use a model learned from its readings; left out of JSON if unset
     agent_answers : its agent may answer neighbours' requests with offers; left out of JSON if unset
     own_agent : public key of its agent, hexadecimal, if that runs at home; the utility then knows no devices
@@ -117,6 +119,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
     appliances: tuple[Appliance, ...] | UnsetType = UNSET
     learns_house: bool | UnsetType = UNSET
+    orders_follow_sharing: bool | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:

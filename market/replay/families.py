@@ -9,15 +9,17 @@ from chaincode.auction.messages import PlaceOrder, RequestEnergy
 from chaincode.auction.records import OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from chaincode.metering.prices import Prices
+from market.agents.answers import SMALLEST_ORDER_WH
+from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
 from market.agents.private.desk import TradeDesk
 from market.agents.private.trade import DeskTrade
 from market.agents.store import Plan
 from market.households.household import Household
 from market.negotiation import terms as negotiation
 from market.replay.holds import NEIGHBOUR_PRICE_NANO_PER_WH
-from market.service.duties.orders import SMALLEST_ORDER_WH
 from market.service.market import Market
 from market.service.private_trading import HostedHome, desk_of
+from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -54,6 +56,7 @@ class OrderingFamilies:
     def __init__(self, market: Market, *, after_s: int) -> None:
         self._market, self._ordered_s, self._looked_s = market, after_s, 0
         self._requesting: list[Household] = []
+        self._sharing: dict[int, SharingEstimate] = {}
 
     def begin_requests(self, visitor: str) -> None:
         """Let the visitor's neighbours publish requests from now on, and let their agents answer requests."""
@@ -76,6 +79,10 @@ class OrderingFamilies:
         starts = range(max(self._ordered_s, now_s) + slot_s, now_s + AHEAD_S + 1, slot_s)
         self._ordered_s, self._looked_s = now_s + AHEAD_S, now_s
         homes, plans = [each for each in market.homes if each.is_hosted], market.records.plans()
+        self._sharing = {}
+        with suppress(ClientError):  # the orders then fail too, and log that
+            for day in {market.day(now_s + slot_s), market.day(now_s + AHEAD_S)}:
+                self._sharing |= await market.sharing_estimates(day)
         orders = [
             self._place(home, plans.get(home.home), start_s, eagerness=rank / len(homes))
             for rank, home in enumerate(homes, start=1)
@@ -108,9 +115,8 @@ class OrderingFamilies:
         energy_wh = int(_planned_wh(market, plan, start_s) / PLAN_DIVISOR)
         if abs(energy_wh) >= SMALLEST_ORDER_WH and home.trades_on(market.day(start_s)):
             # A home whose agent orders too would trade its energy twice, so it waits for a better price.
-            await _order(
-                market, home.home, start_s, energy_wh, -eagerness if home.agent_orders else eagerness
-            )
+            eagerness = -eagerness if home.agent_orders else eagerness
+            await _order(market, home.home, start_s, energy_wh, eagerness, self._sharing.get(start_s))
 
 
 async def trade_by_orders(seller: tuple[Market, str], buyer: tuple[Market, str], *, at_s: int) -> None:
@@ -122,29 +128,39 @@ async def trade_by_orders(seller: tuple[Market, str], buyer: tuple[Market, str],
     )
 
 
-async def _order(market: Market, home: str, start_s: int, energy_wh: int, eagerness: float) -> None:
+async def _order(
+    market: Market,
+    home: str,
+    start_s: int,
+    energy_wh: int,
+    eagerness: float,
+    sharing: SharingEstimate | None = None,
+) -> None:
     """Place an order with a home's own key, and only log a failure; see `_terms`."""
     try:
         if (period := await market.period(market.day(start_s))) is not None:
-            terms = _terms(energy_wh, prices_of(period)[market.place(start_s)[1]], eagerness)
+            terms = _terms(energy_wh, prices_of(period)[market.place(start_s)[1]], eagerness, sharing)
             order = PlaceOrder(market_id=market.settings.market_id, slot_start_s=start_s, terms=terms)
             await market.member(home).submit("auction:place_order", order)
     except WattloomError as error:  # such as for a home whose key the visitor has moved into the browser
         log.info("a simulated family's order fails", home=home, reason=str(error))
 
 
-def _terms(energy_wh: int, prices: Prices, eagerness: float) -> OrderTerms:
+def _terms(energy_wh: int, prices: Prices, eagerness: float, sharing: SharingEstimate | None) -> OrderTerms:
     """Return a bid, or for negative energy an ask.
 
-    `eagerness`, from -1 to 1, moves its price away from the neighbours' price and towards the other side, by
+    `eagerness`, from -1 to 1, moves its price away from that of sharing and towards the other side, by
     up to a third of the range between the utility's two prices.
     """
     concession = eagerness * (prices.highest - prices.surplus) / 3
-    price = prices.inside + (prices.fee + concession if energy_wh > 0 else -concession)
+    sell, buy = fair_prices(prices, sharing)
+    fee = prices.fee if energy_wh > 0 else 0
+    price = buy + concession + fee if energy_wh > 0 else sell - concession
+    rounded = round(price / PRICE_STEP_NANO_PER_WH) * PRICE_STEP_NANO_PER_WH
     return OrderTerms(
         side=Side.BUY if energy_wh > 0 else Side.SELL,
         energy_wh=abs(energy_wh),
-        price_nano_per_wh=round(price / PRICE_STEP_NANO_PER_WH) * PRICE_STEP_NANO_PER_WH,
+        price_nano_per_wh=min(max(rounded, prices.surplus + fee), prices.highest + fee),
     )
 
 

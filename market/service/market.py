@@ -16,6 +16,7 @@ from chaincode.transactive.grid_records import DayLimits
 from identity.credentials import AgentIdentity
 from market import inventory
 from market.agents.forecast.community import KnownFlow, UsualFlow
+from market.agents.forecast.sharing_prices import SharingEstimate, read_estimates
 from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.ledger import shared_prices_of, tariffs_of
 from market.billing.bills.billed import read_traded
@@ -189,6 +190,11 @@ class Market:
         plans, nothing = self._plans[key], np.zeros(len(slots), dtype=np.int64)
         rows = [plans.get(each.home, nothing) for each in (self.homes if homes is None else homes)]
         return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
+
+    async def sharing_estimates(self, day: date) -> dict[int, SharingEstimate]:
+        """Return what sharing would probably pay in each slot of a day; nothing if the day is not open."""
+        settings, now_s = self.settings, int(self.clock.seconds())
+        return await read_estimates(self.reader, settings.organisation, settings.calendar, day, now_s=now_s)
 
     async def period(self, day: date, *, to_bill: bool = False) -> Period | None:
         """Return the metering period of a day; None if it began before anybody opened it.

@@ -98,7 +98,7 @@ class KnownFlow:
         for past, utility in wanted:
             if (past, utility) not in self.sums:
                 first = SumsRef(organisation=utility, slot_start_s=calendar.slots_of(past).start, version=1)
-                if (found := await _find(client, "metering:read_sums", first, Sums)) is not None:
+                if (found := await find_record(client, "metering:read_sums", first, Sums)) is not None:
                     self.sums[past, utility] = found
         self.day, self.usual = day, usual_flow_of(added_by_day(self.sums), calendar, homes=homes)
         return self.usual
@@ -131,11 +131,11 @@ def _total(rows: Iterable[Iterable[int]]) -> Int64Array:
 async def planners(client: LedgerClient, organisation: str, start_s: int) -> tuple[int, list[str]]:
     """Return the number of homes in a day's session, and their utilities; 0 and none without a session."""
     ref = PeriodRef(organisation=organisation, slot_start_s=start_s)
-    period = await _find(client, "metering:read_period", ref, Period)
+    period = await find_record(client, "metering:read_period", ref, Period)
     if period is None or not period.session_id:
         return 0, []
     session = SessionId(session_id=period.session_id)
-    view = await _find(client, "transactive:read_session", session, SessionView)
+    view = await find_record(client, "transactive:read_session", session, SessionView)
     if view is None or not view.progress.participants:
         return 0, []
     if not view.session.is_joint:
@@ -144,7 +144,10 @@ async def planners(client: LedgerClient, organisation: str, start_s: int) -> tup
     return view.progress.participants, [each.organisation for each in joint.entrants]
 
 
-async def _find(client: LedgerClient, function: str, asked: Record, kind: type[RecordT]) -> RecordT | None:
+async def find_record(
+    client: LedgerClient, function: str, asked: Record, kind: type[RecordT]
+) -> RecordT | None:
+    """Run a query; return None if the ledger does not have the record, or no longer."""
     try:
         return await client.evaluate(function, asked, kind)
     except Refused as refusal:

@@ -7,15 +7,18 @@ public sums of the ledger, so it is the same for all homes, and ignores a home's
 
 from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
+from itertools import count
 from statistics import fmean
 from typing import Final, NamedTuple, Self
 
 import msgspec
 
 from chaincode.metering.prices import Prices, community_price, prices_of
-from chaincode.metering.records import Period, Rule, Sums
+from chaincode.metering.records import Period, PeriodRef, Rule, Sums, SumsRef
 from chaincode.metering.sharing import NANO_KWH_PER_WH, sold_nano_kwh
+from market.agents.forecast.community import find_record
 from market.agents.forecast.forecasts import by_clock
+from market.endpoint import LedgerClient
 from market.local_time import SlotCalendar
 from wattloom import DAY_S
 
@@ -107,6 +110,47 @@ def estimate_sharing(
             days=len(days),
         )
     return estimates
+
+
+def fair_prices(price: Prices, sharing: SharingEstimate | None) -> tuple[int, int]:
+    """Return the prices nearest to the stated one at which a seller and a buyer lose nothing against sharing.
+
+    Both are without the grid fee, and lie between the utility's prices, as an order book requires.
+    """
+    if sharing is None or not price.is_worth_sharing:
+        return price.inside, price.inside
+    sell, buy = (
+        min(max(each, price.surplus), price.highest) for each in sharing.nearest_prices(price.inside)
+    )
+    return sell, buy
+
+
+async def read_estimates(
+    client: LedgerClient, organisation: str, calendar: SlotCalendar, day: date, *, now_s: int
+) -> dict[int, SharingEstimate]:
+    """Return a day's estimates from the ledger, which equal the portal's; none if the day is not open."""
+    ref = PeriodRef(organisation=organisation, slot_start_s=calendar.slots_of(day).start)
+    if (period := await find_record(client, "metering:read_period", ref, Period)) is None:
+        return {}
+    return estimate_sharing(period, await read_compared_sums(client, organisation, calendar, now_s), calendar)
+
+
+async def read_compared_sums(
+    client: LedgerClient, organisation: str, calendar: SlotCalendar, now_s: int
+) -> list[Sums]:
+    """Return the latest version of the sums of each compared day that has any."""
+    earlier: list[Sums] = []
+    for day in compared_days(calendar.day(now_s)):
+        versions: list[Sums] = []
+        for version in count(1):
+            ref = SumsRef(
+                organisation=organisation, slot_start_s=calendar.slots_of(day).start, version=version
+            )
+            if (sums := await find_record(client, "metering:read_sums", ref, Sums)) is None:
+                break
+            versions.append(sums)
+        earlier += versions[-1:]
+    return earlier
 
 
 def forgone_rebate_nano(period: Period, sums: Sums, traded_wh: Sequence[int]) -> int:

@@ -191,7 +191,7 @@ def _equip(example: Replayed) -> None:
         records.change_household(each, car=HomeCar(), heat_pump=pump)
     records.change_household(_sunny_first(example, records)[0], appliances=APPLIANCES)
     for each in _ordering(_sunny_first(example, records)):
-        records.change_household(each, agent_orders=True)
+        records.choose_orders(each, allowed=True)
     if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:
         for each in at_home:
             move_home(example.town, records, each)

@@ -152,7 +152,7 @@ def change_home(
     if connection_kw is not None:
         home = records.change_household(name, connection_kw=connection_kw)
     if agent_orders is not None:
-        home = records.change_household(name, agent_orders=agent_orders)
+        home = records.choose_orders(name, allowed=agent_orders)
     log_home(town, records, before, home)
     records.close()
     typer.echo(f"{name}: takes part until {home.until or 'further notice'}, with the meter {home.meter}")

@@ -310,6 +310,8 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
             if (prices := portal.town.spot_prices.expected(day)) is not None:
                 spot[day] = prices.tolist()
         tariff = replace(tariff, spot=tariff.spot.with_source("portal"))  # a URL may be secret
+    gate_closure_s = 60 * settings.trading.gate_closure_minutes
+    answering = pairing.Answering(market_id=settings.market_id, gate_closure_s=gate_closure_s)
     return MarketFacts(
         organisation=settings.organisation,
         chain_id=settings.chain_id,
@@ -331,4 +333,5 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
         tariff=tariff,
         spot_nano_per_wh=spot,
         balance_worth=portal.records.balance_worth(int(portal.now_s())),
+        answering=answering if household.agent_answers else None,
     )

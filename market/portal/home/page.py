@@ -58,7 +58,7 @@ def go_away() -> ResponseReturnValue:
 @bp.post("/home/orders")
 def choose_orders() -> ResponseReturnValue:
     """Let the agent place orders if the box is ticked, and else none."""
-    the_portal().records.change_household(own_household().home, agent_orders="agent_orders" in request.form)
+    the_portal().records.choose_orders(own_household().home, allowed="agent_orders" in request.form)
     return redirect(url_for("home.show", saved="orders", _anchor="orders"), code=303)
 
 

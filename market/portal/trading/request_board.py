@@ -7,13 +7,13 @@ import msgspec
 from chaincode.auction.messages import PageOfOffers, PageOfSlot, RequestRef, RequestSummary
 from chaincode.auction.records import Offer, Request, RequestStatus
 from chaincode.auction.requests import summarise_request
+from market.agents.answers import asking_price
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal.context import Portal
 from market.portal.signing import client_of
 from market.portal.trading.books import SHOWN_ORDERS, SHOWN_S, ledger_now_s, open_slots
 from market.portal.trading.sharing import sharing_estimates
-from market.service.duties.answers import asking_price
 from market.town.order_books import find_misfit
 from network.client import Client, ClientError, list_all
 

@@ -1,47 +1,33 @@
-"""Let hosted agents answer their neighbours' requests for energy, if their families have turned that on.
-
-An agent answers in the last slot before a request closes, when its forecast is best. It offers only surplus
-that it expects and has not promised elsewhere, at a price above what sharing would probably pay.
-"""
+"""Let hosted agents answer their neighbours' requests for energy, as `market.agents.answers` describes."""
 
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from datetime import date
 from hashlib import sha256
-from itertools import count
-from typing import Final
 
-from chaincode.auction.messages import ExposureRef, PageOfOffers, PageOfSlot, PlaceOffer, RequestSummary
-from chaincode.auction.records import Exposure, Offer, RequestStatus
-from chaincode.metering.records import Sums, SumsRef
+from chaincode.auction.messages import ExposureRef, PageOfOffers, RequestSummary
+from chaincode.auction.records import Exposure, Offer
 from chaincode.registry.records import AgentIds, Mandates
 from identity.errors import KeyFileError
-from market.agents.forecast.community import GONE
+from market.agents.answers import (
+    SMALLEST_ORDER_WH,
+    asking_price,
+    closing_requests,
+    offer_for,
+    requested_slots,
+)
 from market.agents.forecast.sharing_prices import (
-    STEP_NANO_PER_WH,
     SharingEstimate,
-    compared_days,
-    estimate_sharing,
 )
 from market.agents.private.surplus import unsold_surplus_wh
 from market.households.household import Household
-from market.service.duties.orders import ORDER_WITHIN_S, SMALLEST_ORDER_WH
+from market.service.duties.orders import ORDER_WITHIN_S
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from market.town.agenda import DutyResult
 from market.town.key_faults import UNREADABLE_KEY
 from network.client import Refused, list_all_async
-
-AHEAD_SLOTS: Final = 10
-"""Agents look at the requests of so many slots beyond the gate closure, which covers the portal's choices."""
-
-
-def asking_price(asked: RequestSummary, sharing: SharingEstimate) -> int | None:
-    """Return the price halfway between sharing and a request's limit; None unless it beats sharing."""
-    lowest = max(sharing.sell_nano_per_wh, asked.lowest_nano_per_wh)
-    gain = (asked.highest_nano_per_wh - lowest) // 2 // STEP_NANO_PER_WH * STEP_NANO_PER_WH
-    return lowest + gain if gain > 0 else None
 
 
 async def answer_requests(market: Market, at_s: int) -> DutyResult:
@@ -50,15 +36,12 @@ async def answer_requests(market: Market, at_s: int) -> DutyResult:
     if not homes:
         return DutyResult()
     settings = market.settings
-    end_s = at_s + (AHEAD_SLOTS + 1) * settings.slot_s + 60 * settings.trading.gate_closure_minutes
-    answers = _Answers(market, range(at_s + settings.slot_s, end_s, settings.slot_s))
+    gate_closure_s = 60 * settings.trading.gate_closure_minutes
+    answers = _Answers(market, requested_slots(at_s, slot_s=settings.slot_s, gate_closure_s=gate_closure_s))
     # The margin leaves the next slot's duty no request that closes before its offers could arrive.
-    closing = range(int(market.clock.seconds()), at_s + settings.slot_s + ORDER_WITHIN_S)
-    for start_s in answers.slots:
-        page = PageOfSlot(market_id=settings.market_id, slot_start_s=start_s)
-        async for asked in list_all_async(market.utility, "auction:list_requests", page, RequestSummary):
-            if asked.status is RequestStatus.BIDDING and asked.until_s in closing:
-                await answers.answer(asked, homes)
+    closing_s = range(int(market.clock.seconds()), at_s + settings.slot_s + ORDER_WITHIN_S)
+    async for asked in closing_requests(market.utility, settings.market_id, answers.slots, closing_s):
+        await answers.answer(asked, homes)
     failures = sorted(answers.failures.items())
     return DutyResult("; ".join(f"{number} offers not made: {reason}" for reason, number in failures))
 
@@ -76,10 +59,9 @@ class _Answers:
         """Let one home after another offer, until the need is covered; each request has another order."""
         market, day = self._market, self._market.day(asked.slot_start_s)
         if day not in self._sharing:
-            self._sharing[day] = await _read_estimates(market, day)
+            self._sharing[day] = await market.sharing_estimates(day)
         sharing = self._sharing[day].get(asked.slot_start_s)
-        is_in_one_slot = asked.start_s + asked.duration_s <= asked.slot_start_s + self.slots.step
-        if sharing is None or not is_in_one_slot or (price := asking_price(asked, sharing)) is None:
+        if sharing is None or (price := asking_price(asked, sharing)) is None:
             return
         page = PageOfOffers(market_id=asked.market_id, request_id=asked.request_id)
         auditor = market.member("auditor")  # a utility may not list the offers in another utility's market
@@ -116,47 +98,22 @@ class _Answers:
             market_id=asked.market_id, slot_start_s=asked.slot_start_s, party_id=market.town.party(home.home)
         )
         promised = await market.member("auditor").evaluate("auction:read_exposure", own, Exposure)
-        if mandate is None or mandate.lowest_nano_per_wh > asked.highest_nano_per_wh or promised.buying_wh:
-            return 0
-        # A plan may already allow for the sales that are firm. Counting them twice errs on the safe side.
-        left_wh = min(surplus_wh, mandate.limit_wh * self.slots.step / 3_600) - promised.selling_wh
-        energy_wh = min(int(left_wh * asked.duration_s / self.slots.step), wanted_wh)
-        if energy_wh < SMALLEST_ORDER_WH:
-            return 0
-        offer = PlaceOffer(
-            market_id=asked.market_id,
-            slot_start_s=asked.slot_start_s,
-            request_id=asked.request_id,
-            energy_wh=energy_wh,
-            price_nano_per_wh=max(price, mandate.lowest_nano_per_wh),
+        offer = offer_for(
+            asked,
+            price,
+            wanted_wh=wanted_wh,
+            surplus_wh=surplus_wh,
+            promised=promised,
+            mandate=mandate,
+            slot_s=self.slots.step,
         )
+        if offer is None:
+            return 0
         await market.agent(home.home).submit("auction:place_offer", offer)
-        return energy_wh if offer.price_nano_per_wh == price else 0  # a neighbour may still offer for less
+        return offer.energy_wh if offer.price_nano_per_wh == price else 0  # a neighbour may still ask less
 
     def _expected_surplus_wh(self, home: Household) -> dict[int, int]:
         market = self._market
         trades, now_s = desk_of(market.town, home.home).trades(), int(market.clock.seconds())
         calendar = market.settings.calendar
         return unsold_surplus_wh(home, market.records, calendar, self.slots, trades=trades, now_s=now_s)
-
-
-async def _read_estimates(market: Market, day: date) -> dict[int, SharingEstimate]:
-    """Return the same estimates as the portal shows, from the ledger; none for a day that is not open."""
-    if (period := await market.period(day)) is None:
-        return {}
-    days = compared_days(market.day(int(market.clock.seconds())))
-    earlier = [sums for each in days if (sums := await _latest_sums(market, each)) is not None]
-    return estimate_sharing(period, earlier, market.settings.calendar)
-
-
-async def _latest_sums(market: Market, day: date) -> Sums | None:
-    latest, start_s = None, market.slots_of(day).start
-    for version in count(1):
-        ref = SumsRef(organisation=market.settings.organisation, slot_start_s=start_s, version=version)
-        try:
-            latest = await market.utility.evaluate("metering:read_sums", ref, Sums)
-        except Refused as refusal:
-            if refusal.code not in GONE:
-                raise
-            break
-    return latest

@@ -12,6 +12,8 @@ from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from identity.errors import KeyFileError
+from market.agents.answers import SMALLEST_ORDER_WH
+from market.agents.forecast.sharing_prices import fair_prices
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
@@ -20,8 +22,6 @@ from market.town.order_books import ask_misfit
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
 from wattloom.logs import log
-
-SMALLEST_ORDER_WH: Final = 50
 
 ORDER_WITHIN_S: Final = 300
 """Validity of a slot's order transactions, s of machine time from when the slot's duty was due."""
@@ -62,20 +62,26 @@ async def place_orders(
 async def _orders_of(
     market: Market, slot_start_s: int, wanted_wh: Mapping[str, int]
 ) -> dict[str, PlaceOrder]:
-    """Build an order for each home that trades, priced at the rate for energy shared among neighbours."""
+    """Build an order for each home that trades, priced like energy that is shared among neighbours."""
     day = market.day(slot_start_s)
     period = await market.period(day)
     if period is None:
         return {}
     price = prices_of(period)[market.place(slot_start_s)[1]]
+    sell_nano_per_wh = buy_nano_per_wh = price.inside
+    if any(each.orders_follow_sharing for each in market.homes):
+        sharing = (await market.sharing_estimates(day)).get(slot_start_s)
+        sell_nano_per_wh, buy_nano_per_wh = fair_prices(price, sharing)
     orders: dict[str, PlaceOrder] = {}
     for each in market.homes:
         energy_wh = wanted_wh.get(each.home, 0)
         if abs(energy_wh) >= SMALLEST_ORDER_WH and each.trades_on(day):
+            fair = buy_nano_per_wh if energy_wh > 0 else sell_nano_per_wh
+            before_fee = fair if each.orders_follow_sharing else price.inside
             terms = OrderTerms(
                 side=Side.BUY if energy_wh > 0 else Side.SELL,
                 energy_wh=abs(energy_wh),
-                price_nano_per_wh=price.inside + (price.fee if energy_wh > 0 else 0),
+                price_nano_per_wh=before_fee + (price.fee if energy_wh > 0 else 0),
             )
             orders[each.home] = PlaceOrder(
                 market_id=market.settings.market_id, slot_start_s=slot_start_s, terms=terms

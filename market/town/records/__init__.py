@@ -109,6 +109,12 @@ class Records(BillRecords, PlanRecords, JournalRecords, MeterRecords, PointRecor
             put_rows(connection, households, [{"home": home, "household": msgspec.json.encode(changed)}])
         return changed
 
+    def choose_orders(self, home: str, *, allowed: bool) -> Household:
+        """Let a home's agent place orders or not. With this choice, the fixed price of release 0.4.0 ends."""
+        return self.change_household(
+            home, agent_orders=allowed, orders_follow_sharing=allowed or msgspec.UNSET
+        )
+
     def erase(self, home: str) -> None:
         """Erase a home from every table; the log of changes keeps its entries, without their texts."""
         with self._database.erasing() as connection:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import date
 
 import pytest
-from msgspec import structs
+from msgspec import UNSET, structs
 
 from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
@@ -179,7 +179,10 @@ def test_a_home_lets_its_agent_order_and_tells_those_orders_from_its_own(sign_in
     assert 'Traded in full</b></span><b class="good">you get €0.03' in seller.get("/market/orders").text
     assert str(late) in exported(buyer)["accounts.json"]
 
+    portal.records.change_household("home0002", agent_orders=True, orders_follow_sharing=UNSET)  # as in 0.4.0
+    assert "still orders at a fixed price" in buyer.get("/home").text
     saved = buyer.post("/home/orders", data={"agent_orders": "1"}, follow_redirects=True)
+    assert "still orders at a fixed price" not in saved.text
     assert 'name="agent_orders" value="1" checked' in saved.text
     go_on(1)
     assert "Your agent buys" in buyer.get("/market/orders").text

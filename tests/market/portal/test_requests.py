@@ -6,8 +6,12 @@ from datetime import date
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 
+from chaincode.auction.messages import PageOfSlot
+from chaincode.auction.records import Order
 from market.households.household import Boldness
 from market.replay.families import OrderingFamilies
+from market.service.duties.orders import place_orders
+from network.client import list_all_async
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.key_forms import KNOWN, confirm, revoke, take_over
@@ -215,3 +219,22 @@ def test_a_trade_by_request_is_made_in_a_browser_and_followed_to_the_bill(street
         assert ("2.00 kWh" in line, "€0.21" in line) == (True, True)  # at 6.62 ct and the fee of 4 ct
         ann.get_by_role("link", name="Check this bill").click()
         ann.get_by_text("The amount is right.").wait_for()
+
+
+def test_an_agent_orders_no_worse_than_sharing_once_its_family_has_saved_the_choice(street):
+    market, records = street.market, street.portal.records
+    records.change_household("ann", agent_orders=True)  # as release 0.4.0 has stored it
+    for name in ("bob", "cid"):
+        street.browser(name).post("/home/orders", data={"agent_orders": "1"})
+    street.go_on_until(9)
+
+    async def cents_by_home():
+        await place_orders(
+            market, NOON_S, {"ann": 100, "bob": -100, "cid": 100}, due_s=int(market.clock.seconds())
+        )
+        page = PageOfSlot(market_id="town", slot_start_s=NOON_S)
+        orders = list_all_async(market.utility, "auction:list_orders", page, Order)
+        return {each.party_id: each.terms.price_nano_per_wh / CENT_NANO_PER_WH async for each in orders}
+
+    # With surplus alone, a buyer would share at (3 * 6 + 11) / 4 = 7.25 ct, not 11. The grid fee is 4 ct.
+    assert street.wait(cents_by_home()) == {"town.ann": 11 + 4, "town.bob": 7.25, "town.cid": 7.25 + 4}
