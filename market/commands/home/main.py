@@ -241,8 +241,11 @@ def leave(folder: Folder) -> None:
 
     home = HomeFolder(folder)
     with home.lock():
+        model = home.settings().model
         joining.leave(home)
     typer.echo(f"your utility runs your agent again; {folder} holds your readings until you delete it")
+    if model != model.portable():
+        warn("some settings, such as cooling, have not moved; check your devices in the portal")
 
 
 @app.command()

@@ -52,7 +52,8 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
     with patch("market.at_home.utility.time") as clock:
         clock.time.return_value = time.time() - 3 * 3_600
         assert "clock is 3 hours behind" in wattloom_home("leave", folder).output
-    assert wattloom_home("leave", folder).exit_code == 0
+    left = wattloom_home("leave", folder)
+    assert (left.exit_code, "have not moved" in left.output) == (0, False)
     assert portal.records.household(HOME) == before
     for command in ("status", "run"):
         assert "has moved back" in wattloom_home(command, folder).output
@@ -72,7 +73,8 @@ def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_re
     settings = HomeFolder(folder).settings()
     assert settings.devices.evcc.url == evcc.url
     assert settings.battery == HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
-    assert wattloom_home("leave", folder).exit_code == 0
+    left = wattloom_home("leave", folder)
+    assert (left.exit_code, "have not moved" in left.output) == (0, True)
     assert portal.records.household(HOME).battery == HomeBattery(capacity_kwh=10, power_kw=4)
 
 
