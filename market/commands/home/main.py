@@ -6,7 +6,7 @@ import os
 import sys
 import threading
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 
 import msgspec
 import typer
@@ -26,6 +26,30 @@ app = Commands("home", help="Run a home's own agent, which plans privately and s
 Folder = Annotated[Path, typer.Argument(help="Folder of the home's agent, such as my-home.")]
 
 TOKEN: Final = "keys/home-assistant.token"  # noqa: S105 - a file's name
+
+
+class _MarketOptions(NamedTuple):
+    """The options of `init` that choose a market, or none."""
+
+    portal: str
+    code: str
+    gateways: list[str]
+    portal_ca: Path | None
+    alone: bool
+
+    @property
+    def wants_market(self) -> bool:
+        """Whether an option is given that only makes sense in a market."""
+        return bool(self.portal or self.code or self.gateways or self.portal_ca)
+
+
+class _DeviceOptions(NamedTuple):
+    """The options of `init` that link devices; `answers` are those of --set, without the tariff's."""
+
+    home_assistant: str
+    evcc: str
+    token_file: Path | None
+    answers: dict[str, str]
 
 
 @app.command()
@@ -109,62 +133,25 @@ def init(
     """
     from market.at_home import joining
     from market.at_home.folder import SETTINGS, HomeFolder
-    from market.at_home.page.settings import PageSettings
     from market.at_home.settings import read_settings
-    from market.commands.home.reserve_setup import with_asked_reserve
 
     may_ask, given = sys.stdin.isatty() if ask is None else ask, _pairs(answers or [])
     of_tariff = {name: given.pop(name) for name in list(given) if name.startswith("tariff.")}
-    if alone and (portal or code or gateway or portal_ca):
-        fail("--alone runs without a market; leave out --portal, --code, --gateway and --portal-ca")
-    if evcc and (home_assistant or token_file):
-        fail("--evcc takes the place of --home-assistant and --token-file; leave one side out")
-    if (given or token_file) and not (home_assistant or evcc or may_ask):
-        fail("--set and --token-file need --home-assistant URL as well")
+    market = _MarketOptions(portal, code, gateway or [], portal_ca, alone)
+    devices = _DeviceOptions(home_assistant, evcc, token_file, given)
+    _refuse_conflicts(market, devices, may_ask=may_ask)
     before = read_settings(folder / SETTINGS) if (folder / SETTINGS).exists() else None
-    if not (alone or portal):
-        portal = _portal(before, wants_market=bool(code or gateway or portal_ca), may_ask=may_ask)
-    if portal and of_tariff:
-        fail("--set tariff.NAME needs --alone; in a market, the utility's tariff holds")
-    if portal:
-        settings = _with_portal(before, portal, gateway or [], portal_ca)
-    else:
-        settings = _with_tariff(before, HomeFolder.create(folder), of_tariff, may_ask=may_ask)
-    if page:
-        try:
-            settings = msgspec.structs.replace(
-                settings, page=PageSettings(listen=page, names=settings.page.names)
-            )
-        except ValueError as error:
-            fail(f"--page: {str(error).removeprefix('listen: ')}")
+    settings = _with_page(_with_portal_or_tariff(before, folder, market, of_tariff, may_ask=may_ask), page)
     home = HomeFolder.create(folder)
     with home.lock():
-        is_new = not settings.is_alone and not joining.is_paired(home, settings)
-        if is_new:
+        is_joining = not settings.is_alone and not joining.is_paired(home, settings)
+        if is_joining:
             settings = joining.pair(home, settings, code or _asked("Pairing code", "--code", may_ask=may_ask))
-        if may_ask and not (home_assistant or evcc):
-            question = "URL of Home Assistant, such as http://homeassistant.local:8123 (Enter for none)"
-            home_assistant = typer.prompt(question, default="", show_default=False)
-        known_battery = settings.battery
-        if home_assistant:
-            settings = _with_devices(home, settings, home_assistant, token_file, given, may_ask=may_ask)
-        elif evcc:
-            from market.commands.home.evcc_setup import with_evcc
-
-            settings = with_evcc(settings, home.path, evcc, given, may_ask=may_ask)
-        if may_ask and (home_assistant or evcc) and "battery.reserve_share" not in given:
-            settings = with_asked_reserve(settings, known_battery)
-        was_alone = before is not None and before.is_alone
-        if is_new and was_alone:  # first, so that a pairing that fails leaves the home running alone
-            joining.start(home, settings, tell)
-        if settings != before and settings.is_alone:
-            joining.go_alone(home, settings)
-        elif settings != before:
-            home.put_settings(settings)
-        if is_new and not was_alone:
-            joining.start(home, settings, tell)
-    if was_alone and is_new and settings.devices is not None and settings.devices.mqtt is not None:
-        warn(f"the MQTT topics now have {home.facts().member.home} in place of home; tell your devices")
+        settings = _with_devices(home, settings, devices, may_ask=may_ask)
+        if is_joining:
+            _join(home, before, settings)
+        else:
+            _save(home, before, settings)
     _say_what_is_next(home, settings)
 
 
@@ -315,6 +302,37 @@ def _asked(question: str, option: str, *, may_ask: bool, is_secret: bool = False
     return str(typer.prompt(question, hide_input=is_secret)).strip()
 
 
+def _refuse_conflicts(market: _MarketOptions, devices: _DeviceOptions, *, may_ask: bool) -> None:
+    """End the command if options exclude each other, or if one lacks another that it needs."""
+    if market.alone and market.wants_market:
+        fail("--alone runs without a market; leave out --portal, --code, --gateway and --portal-ca")
+    if devices.evcc and (devices.home_assistant or devices.token_file):
+        fail("--evcc takes the place of --home-assistant and --token-file; leave one side out")
+    if (devices.answers or devices.token_file) and not (devices.home_assistant or devices.evcc or may_ask):
+        fail("--set and --token-file need --home-assistant URL as well")
+
+
+def _with_portal_or_tariff(
+    before: "HomeSettings | None",
+    folder: Path,
+    market: _MarketOptions,
+    of_tariff: dict[str, str],
+    *,
+    may_ask: bool,
+) -> "HomeSettings":
+    """Return the folder's settings, or new ones, for a market's portal or for the family's own tariff."""
+    from market.at_home.folder import HomeFolder
+
+    portal = market.portal
+    if not (market.alone or portal):
+        portal = _portal(before, wants_market=market.wants_market, may_ask=may_ask)
+    if not portal:
+        return _with_tariff(before, HomeFolder.create(folder), of_tariff, may_ask=may_ask)
+    if of_tariff:
+        fail("--set tariff.NAME needs --alone; in a market, the utility's tariff holds")
+    return _with_portal(before, portal, market.gateways, market.portal_ca)
+
+
 def _portal(before: "HomeSettings | None", *, wants_market: bool, may_ask: bool) -> str:
     """Return the URL of the portal if no option names one; empty for a home without a market."""
     if before is not None and not (before.is_alone and wants_market):
@@ -363,7 +381,42 @@ def _with_portal(
     return msgspec.structs.replace(before or HomeSettings(portal=portal), **changes)
 
 
+def _with_page(settings: "HomeSettings", address: str) -> "HomeSettings":
+    """Return settings with the address of the family's page, if one is given."""
+    from market.at_home.page.settings import PageSettings
+
+    if not address:
+        return settings
+    try:
+        return msgspec.structs.replace(settings, page=PageSettings(listen=address, names=settings.page.names))
+    except ValueError as error:
+        fail(f"--page: {str(error).removeprefix('listen: ')}")
+
+
 def _with_devices(
+    home: "HomeFolder", settings: "HomeSettings", options: _DeviceOptions, *, may_ask: bool
+) -> "HomeSettings":
+    """Return settings with the devices of Home Assistant or evcc; unchanged if neither is named."""
+    from market.commands.home.reserve_setup import with_asked_reserve
+
+    url, given = options.home_assistant, options.answers
+    if may_ask and not (url or options.evcc):
+        question = "URL of Home Assistant, such as http://homeassistant.local:8123 (Enter for none)"
+        url = typer.prompt(question, default="", show_default=False)
+    if url:
+        linked = _with_home_assistant(home, settings, url, options.token_file, given, may_ask=may_ask)
+    elif options.evcc:
+        from market.commands.home.evcc_setup import with_evcc
+
+        linked = with_evcc(settings, home.path, options.evcc, given, may_ask=may_ask)
+    else:
+        return settings
+    if may_ask and "battery.reserve_share" not in given:
+        return with_asked_reserve(linked, settings.battery)
+    return linked
+
+
+def _with_home_assistant(
     home: "HomeFolder",
     settings: "HomeSettings",
     url: str,
@@ -401,6 +454,32 @@ def _with_devices(
     before = settings.devices or DevicesSettings(link=HOME_ASSISTANT, home_assistant=entities)
     devices = msgspec.structs.replace(before, link=HOME_ASSISTANT, home_assistant=entities)
     return msgspec.structs.replace(settings, devices=devices, **msgspec.structs.asdict(model))
+
+
+def _save(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSettings") -> None:
+    """Write the settings if they have changed."""
+    from market.at_home import joining
+
+    if settings == before:
+        return
+    if settings.is_alone:
+        joining.go_alone(home, settings)
+    else:
+        home.put_settings(settings)
+
+
+def _join(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSettings") -> None:
+    """Save the settings of a home that has just been paired, and take over its agent from the utility."""
+    from market.at_home import joining
+
+    if before is None or not before.is_alone:
+        _save(home, before, settings)
+        joining.start(home, settings, tell)
+        return
+    joining.start(home, settings, tell)  # first, so that a pairing that fails leaves the home running alone
+    _save(home, before, settings)
+    if settings.devices is not None and settings.devices.mqtt is not None:
+        warn(f"the MQTT topics now have {home.facts().member.home} in place of home; tell your devices")
 
 
 def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
