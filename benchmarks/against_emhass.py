@@ -28,7 +28,6 @@ from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
 from market.at_home.alone.tariff import OwnTariff
 from market.communities.measurements import read_homes
-from market.homes.community_solver import CommunitySolver
 from market.households.devices import DeviceState
 from market.households.household import HomeBattery, Household
 from market.local_time import Ints, SlotCalendar, time_zone
@@ -120,7 +119,8 @@ def steer_by_agent(
 ) -> list[dict[str, Any]]:
     """Let the agent watch the days before `slots`, and steer in `slots`; return the inputs of each plan."""
     devices = SimulatedDevices(HOME, around, state=START, at_s=around.starts.start)
-    agent, slot_s = Agent(HOME, ledger, MemoryStore([HOME]), devices), slots.step
+    agent = Agent(HOME, ledger, MemoryStore([HOME]), devices, uses_batches=False)  # as at home
+    slot_s = slots.step
     observe([agent], around.starts.start)
     for start_s in range(around.starts.start, slots.start, slot_s):
         observe([agent], start_s + slot_s)
@@ -227,7 +227,6 @@ def main(
     as_planned: Annotated[bool, typer.Option(help="Also apply EMHASS's battery power as planned.")] = False,
 ) -> None:
     """Print a line of JSON for each season and roof: the homes' costs under each way to steer."""
-    CommunitySolver.uses_batches = False  # as at home
     others = [INVERTER, WITH_INVERTER, *([AS_PLANNED] if as_planned else [])]
     with running_emhass(emhass_python, SLOT_S) as plan:
         for season, (first, priced) in SEASONS.items():

@@ -31,7 +31,7 @@ from market.communities.measurements import read_homes
 from market.endpoint import Endpoint
 from market.grid.limits import read_limits, set_group, state_limits
 from market.homes.checks import FloatArray
-from market.homes.community_solver import CommunitySolver, compile_solvers
+from market.homes.community_solver import compile_solvers
 from market.homes.home import Home, SlotTariff
 from market.homes.many_homes import ManyHomes, load_and_sun_kwh
 from market.households.devices import DeviceState, Outlook
@@ -230,18 +230,14 @@ class _Day:
             start_congestion_pico_per_kwh=start.congestion_pico_per_kwh,
         )
         await open_masked(host, opening)
-        CommunitySolver.uses_batches = many is not None  # an agent at home solves without them
-        runs = [self._take_part(clients, each) for each in at_home]
+        runs = [self._take_part(clients, each, uses_batches=many is not None) for each in at_home]
         if many is not None:
             runs.append(self._participant(clients, "coordinator").run(SESSION, many, **start.plans_kwh))
-        try:
-            return await asyncio.gather(*runs)
-        finally:
-            CommunitySolver.uses_batches = True
+        return await asyncio.gather(*runs)
 
-    async def _take_part(self, clients: dict[str, AsyncClient], home: Home) -> DayPlan:
+    async def _take_part(self, clients: dict[str, AsyncClient], home: Home, *, uses_batches: bool) -> DayPlan:
         """Go on after a call without an answer, as an agent at home does."""
-        group = ManyHomes([home])
+        group = ManyHomes([home], uses_batches=uses_batches)
         while True:
             try:
                 return await self._participant(clients, home.home_id).run(SESSION, group)

@@ -67,6 +67,7 @@ class Agent:
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     override : the family's last button, which may have ended
     runs : the last run of each appliance, as the store had them at the last step
+    uses_batches : whether its plans use the numba batch solver; see `CommunitySolver`
     busy : held while devices are read or steered; that goes on in its thread when a step is cancelled
     """
 
@@ -78,10 +79,11 @@ class Agent:
         devices: Devices | None = None,
         *,
         hold_s: int = HOLD_S,
+        uses_batches: bool = True,
     ) -> None:
         self._household, self.model_fault = steerable(household)
         self.ledger, self.store, self.devices = ledger, store, devices
-        self.hold_s = hold_s
+        self.hold_s, self.uses_batches = hold_s, uses_batches
         self.busy = threading.Lock()
         self.plan = store.plans(household.home).get(household.home)
         self.telemetry: Telemetry | None = None

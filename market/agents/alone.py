@@ -24,7 +24,14 @@ from market.households.readings import Source
 from wattloom.processes import check_stop
 
 
-def relive_alone(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, day: date) -> None:
+def relive_alone(
+    homes: Sequence[Household],
+    ledger: StandaloneLedger,
+    store: Store,
+    day: date,
+    *,
+    uses_batches: bool = True,
+) -> None:
     """Simulate a past day of homes alone, and store the result as readings of `Source.ALONE`.
 
     Homes with nothing to steer are left out, and so are those with gaps in the day's telemetry.
@@ -32,10 +39,12 @@ def relive_alone(homes: Sequence[Household], ledger: StandaloneLedger, store: St
     flexible = [each for each in homes if each.is_flexible]
     for first in range(0, len(flexible), TOGETHER):
         check_stop()
-        _relive(flexible[first : first + TOGETHER], ledger, store, day)
+        _relive(flexible[first : first + TOGETHER], ledger, store, day, uses_batches=uses_batches)
 
 
-def _relive(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, day: date) -> None:
+def _relive(
+    homes: Sequence[Household], ledger: StandaloneLedger, store: Store, day: date, *, uses_batches: bool
+) -> None:
     calendar = ledger.calendar
     slots = calendar.slots_of(day)
     lived = {each.home: reading for each in homes if (reading := day_of(each, store, slots, Source.LIVE))}
@@ -55,7 +64,7 @@ def _relive(homes: Sequence[Household], ledger: StandaloneLedger, store: Store, 
         state = state_at_midnight(home, store, ledger, day, Source.ALONE)
         is_cooling = 2 * sum(real.is_cooling) > len(slots)
         devices = SimulatedDevices(home, around, state=state, at_s=slots.start, is_cooling=is_cooling)
-        agents.append(Agent(home, ledger, memory, devices))
+        agents.append(Agent(home, ledger, memory, devices, uses_batches=uses_batches))
     observe(agents, slots.start)
     for start_s in slots:
         plan_slot(agents, start_s, are_shown=False)

@@ -97,7 +97,7 @@ class AgentProcess(ABC, Generic[SiteT]):
         self._is_check_advised = False
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
         self._agent = self._agent_type(
-            link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s
+            link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s, uses_batches=False
         )
         self._agent.override = link.store.note(OVERRIDE, Override)
         self._jobs = Jobs(link.clock)

@@ -34,7 +34,6 @@ from market.at_home.store import HANDED_OVER
 from market.at_home.utility import WrongClock
 from market.devices.statistics import SettledSlot
 from market.grid.baselines import Baseline
-from market.homes.community_solver import CommunitySolver
 from market.households.readings import Source
 from network.client.release import UPGRADE, find_too_old, newer_rules
 from wattloom import DAY_S
@@ -113,7 +112,7 @@ class HomeProcess(AgentProcess[MarketLink]):
             self._simulated_day, start_s = day, calendar.slots_of(day).start
             if not link.store.readings(start_s, start_s + 1, source=Source.ALONE):
                 alone = StandaloneLedger(calendar, link.tariff, link.facts.battery_resale)
-                relive_alone([link.store.known], alone, link.store, day)
+                relive_alone([link.store.known], alone, link.store, day, uses_batches=False)
 
     async def _follow_balance(self) -> None:
         """Report to the live balance, except on a simulated clock, where every signal would be stale."""
@@ -243,7 +242,6 @@ async def run_until(
     serve: Serve | None = None,
 ) -> None:
     """Run a home's agent until `stop` is set."""
-    CommunitySolver.uses_batches = False
     folder.status_file.unlink(missing_ok=True)
     settings = folder.settings()
     folder.align_history(settings)

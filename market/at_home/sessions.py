@@ -78,7 +78,7 @@ class OwnSessions:
         if not (problems := day_problems([agent], slots, at_s=clock.now_s())):
             return  # the home has no history to forecast from yet
         participant = Participant(link.client, link.facts.party_id, self)
-        found = await participant.run(session_id, ManyHomes(problems))
+        found = await participant.run(session_id, ManyHomes(problems, uses_batches=agent.uses_batches))
         prices = [] if found.prices_per_kwh is None else found.prices_per_kwh.tolist()
         ended = SessionDay(day=day, standing=found.standing, prices_per_kwh=prices)
         flow_wh = [] if found.flows_wh is None else found.flows_wh[0].tolist()

@@ -6,7 +6,7 @@ The optimum of that one problem is what every coordination is measured against.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING
 
 import cvxpy as cp
 import numpy as np
@@ -25,14 +25,15 @@ class CommunitySolver:
     """Solves the problems of N homes with T slots and any devices, in the order given. Not thread-safe.
 
     Solves are warm-started from the last answers, which is quicker and moves them by about 1e-10 kWh.
+
+    Parameters
+    ----------
+    uses_batches : whether to use the numba batch solver; an agent at home uses PIQP instead, to save memory
     """
 
-    uses_batches: ClassVar[bool] = True
-    """Whether to use the numba batch solver; a process with one home uses PIQP instead, to save memory."""
-
-    def __init__(self, solvers: Sequence[HomeSolver]) -> None:
+    def __init__(self, solvers: Sequence[HomeSolver], *, uses_batches: bool = True) -> None:
         self.homes = tuple(solver.home for solver in solvers)
-        self._solvers = tuple(solvers)
+        self._solvers, self._uses_batches = tuple(solvers), uses_batches
 
     @cached_property
     def _batch(self) -> "ExchangeBatch":
@@ -41,9 +42,9 @@ class CommunitySolver:
         return ExchangeBatch([solver.standard for solver in self._solvers], warm=True)
 
     @classmethod
-    def of(cls, homes: Sequence[Home]) -> "CommunitySolver":
+    def of(cls, homes: Sequence[Home], *, uses_batches: bool = True) -> "CommunitySolver":
         """Build a community solver, with a new `HomeSolver` for each home."""
-        return cls([HomeSolver(home) for home in homes])
+        return cls([HomeSolver(home) for home in homes], uses_batches=uses_batches)
 
     @property
     def shape(self) -> tuple[int, int]:
@@ -64,7 +65,7 @@ class CommunitySolver:
         SolveFailed : no solver proved a home's optimum; names the home and, without any plan, the reason
         """
         trades, proven = np.zeros(self.shape), np.zeros(len(self.homes), dtype=np.bool_)
-        if self.uses_batches:
+        if self._uses_batches:
             trades, proven = self._batch.solve(prices_per_kwh, anchors_kwh, rho)
         own_prices = np.broadcast_to(prices_per_kwh, anchors_kwh.shape)
         for i in np.flatnonzero(~proven):
@@ -94,7 +95,7 @@ class CommunitySolver:
     def _plans(self, trade_kwh: FloatArray, *, exact: bool = True) -> list[Callable[[], Schedule]]:
         """Return for each home a function that gives its plan for a fixed trade, or raises `SolveFailed`."""
         asked = list(zip(self._solvers, trade_kwh, strict=True))
-        if not self.uses_batches:
+        if not self._uses_batches:
             return [partial(solver.solve_fixed_otherwise, trade) for solver, trade in asked]
         from market.homes.batch.batches import optima  # as in `_batch`
 

@@ -12,7 +12,6 @@ import scipy.sparse as sp
 
 from market.homes.batch.standard_form import standardise
 from market.homes.checks import FloatArray, SolveFailed
-from market.homes.community_solver import CommunitySolver
 from market.homes.envelope import Envelope
 from market.homes.home import Home, Schedule
 from market.homes.program import QuadraticProgram
@@ -65,10 +64,13 @@ class _Solution(NamedTuple):
 
 
 class FlowSolver:
-    """Solves N homes for trades and meter flows; a home's decision is T trades followed by T flows."""
+    """Solves N homes for trades and meter flows; a home's decision is T trades followed by T flows.
 
-    def __init__(self, homes: Sequence[Home]) -> None:
-        self.homes, self._slots = tuple(homes), homes[0].slots
+    For `uses_batches`, see `CommunitySolver`.
+    """
+
+    def __init__(self, homes: Sequence[Home], *, uses_batches: bool = True) -> None:
+        self.homes, self._slots, self._uses_batches = tuple(homes), homes[0].slots, uses_batches
         self._solvers = [HomeSolver(replace(home, envelope=home.envelope or Envelope())) for home in homes]
 
     @cached_property
@@ -85,7 +87,7 @@ class FlowSolver:
         """
         nothing = np.zeros((len(self.homes), self._slots))
         plans, proven = [np.zeros(0)] * len(self.homes), np.zeros(len(self.homes), dtype=np.bool_)
-        if CommunitySolver.uses_batches:
+        if self._uses_batches:
             from market.homes.batch.batches import optima  # as in `_batch`
 
             plans, proven = optima([each.keeping(nothing[0]) for each in self._solvers], exact=False)
@@ -102,7 +104,7 @@ class FlowSolver:
         Raises `SolveFailed` if no solver proves a home's optimum.
         """
         found, proven = np.zeros(anchors_kwh.shape), np.zeros(len(self.homes), dtype=np.bool_)
-        if CommunitySolver.uses_batches:
+        if self._uses_batches:
             found, proven = self._batch.solve(prices_per_kwh, anchors_kwh, rho)
         for row in np.flatnonzero(~proven):
             solver = self._solvers[row]

@@ -9,7 +9,7 @@ answer to a price is one of the three pieces' own answers, or a kink. Its flow i
 """
 
 from collections.abc import Callable, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 
 import numpy as np
 
@@ -97,15 +97,20 @@ class ManyHomes:
     """Solves N homes of T slots: inflexible ones in closed form, others by solver. Not thread-safe.
 
     With `failed`, a home whose answer to prices fails raises nothing. It is entered there with the reason,
-    and from then on trades nothing, with the flow of devices at rest.
+    and from then on trades nothing, with the flow of devices at rest. For `uses_batches`, see
+    `CommunitySolver`.
 
     Attributes
     ----------
     fixed_rows, steered_rows : the places of the homes in `fixed`, and of the others
     """
 
-    def __init__(self, homes: Sequence[Home], *, failed: dict[str, str] | None = None) -> None:
+    def __init__(
+        self, homes: Sequence[Home], *, failed: dict[str, str] | None = None, uses_batches: bool = True
+    ) -> None:
         self.homes, self._slots, self._failed = tuple(homes), homes[0].slots, failed
+        self._trade_solver = partial(CommunitySolver.of, uses_batches=uses_batches)
+        self._flow_solver = partial(FlowSolver, uses_batches=uses_batches)
         fixed = np.array([is_fixed(home) for home in homes])
         self.fixed_rows, self.steered_rows = np.flatnonzero(fixed), np.flatnonzero(~fixed)
         self.fixed = FixedHomes([homes[row] for row in self.fixed_rows.tolist()], self._slots)
@@ -131,7 +136,7 @@ class ManyHomes:
                 trades[rows] = self._trading.solve_exchange(prices_per_kwh, anchors_kwh[rows], rho)
             except HOME_FAULTS:
                 if not self._leave_out(
-                    lambda homes, at: CommunitySolver.of(homes).solve_exchange(
+                    lambda homes, at: self._trade_solver(homes).solve_exchange(
                         prices_per_kwh, anchors_kwh[at], rho
                     )
                 ):
@@ -150,7 +155,7 @@ class ManyHomes:
                 found[rows] = self._flowing.solve_exchange(prices_per_kwh[rows], anchors_kwh[rows], rho)
             except HOME_FAULTS:
                 if not self._leave_out(
-                    lambda homes, at: FlowSolver(homes).solve_exchange(
+                    lambda homes, at: self._flow_solver(homes).solve_exchange(
                         prices_per_kwh[at], anchors_kwh[at], rho
                     )
                 ):
@@ -183,13 +188,13 @@ class ManyHomes:
         for first in range(0, self.steered_rows.size, BATCH):
             check_stop()
             rows = self.steered_rows[first : first + BATCH]
-            flows[rows] = FlowSolver([self.homes[row] for row in rows]).alone_kwh
+            flows[rows] = self._flow_solver([self.homes[row] for row in rows]).alone_kwh
         return flows
 
     @cached_property
     def _trading(self) -> CommunitySolver:
-        return CommunitySolver.of([self.homes[row] for row in self._answering])
+        return self._trade_solver([self.homes[row] for row in self._answering])
 
     @cached_property
     def _flowing(self) -> FlowSolver:
-        return FlowSolver([self.homes[row] for row in self._answering])
+        return self._flow_solver([self.homes[row] for row in self._answering])

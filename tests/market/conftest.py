@@ -12,8 +12,6 @@ from flask import Flask
 from jinja2 import FileSystemBytecodeCache
 from werkzeug.routing import Rule
 
-from market.homes.community_solver import CommunitySolver
-
 ANY_TABLE = "SELECT 1 FROM sqlite_master"
 
 
@@ -25,13 +23,6 @@ def _shortcuts(tmp_path_factory):
         patch.setattr(Rule, "_compile_builder", _compile_on_first_use(Rule._compile_builder))
         patch.setattr(Flask, "jinja_options", {"bytecode_cache": templates})
         yield
-
-
-@pytest.fixture(autouse=True)
-def _solve_in_batches_again():
-    """Undo the choice of solver that an agent at home makes for its whole process."""
-    yield
-    CommunitySolver.uses_batches = True
 
 
 def _upgrade_from_dump(upgrade):

@@ -135,7 +135,12 @@ def _weigh_apart(
     def weighed(rows: Sequence[int]) -> list[AgentPromise]:
         forecast = forecast_homes([agents[row] for row in rows], starts)
         return weigh(
-            [asked[row] for row in rows], agents[0].ledger, forecast, exchange.of(list(rows)), starts
+            [asked[row] for row in rows],
+            agents[0].ledger,
+            forecast,
+            exchange.of(list(rows)),
+            starts,
+            uses_batches=agents[0].uses_batches,
         )
 
     def declined(row: int, reason: str) -> AgentPromise:

@@ -56,12 +56,14 @@ def weigh(
     forecast: BatchForecast,
     exchange: Exchange,
     starts: range,
+    *,
+    uses_batches: bool,
 ) -> list[AgentPromise]:
     """Evaluate one event for N homes, and return their promises with the best power as `weighed_w`.
 
     A promise that is already firm keeps its power, and only gets its battery reserve. Raises `TariffError`.
     """
-    planner = _TrialPlanner(candidates, ledger, forecast, exchange, starts)
+    planner = _TrialPlanner(candidates, ledger, forecast, exchange, starts, uses_batches=uses_batches)
     promises = [each.promise for each in candidates]
 
     # 1. Plan each home without the event: the reference for cost and comfort.
@@ -96,11 +98,13 @@ class _TrialPlanner:
         forecast: BatchForecast,
         exchange: Exchange,
         starts: range,
+        *,
+        uses_batches: bool,
     ) -> None:
         self.event = event = candidates[0].promise.event
         self._candidates, self._forecast, self._starts = candidates, forecast, starts
         self._tariffs, self._may_resell = ledger.tariffs(forecast.homes, starts), ledger.resale
-        self._aims_wh = exchange.aims_wh
+        self._aims_wh, self._uses_batches = exchange.aims_wh, uses_batches
         self._envelopes = exchange.envelopes or Envelopes.wide(len(candidates), len(starts))
         starts_s = np.array(starts)
         during, before = (starts_s >= event.start_s) & (starts_s < event.end_s), starts_s < event.start_s
@@ -138,6 +142,7 @@ class _TrialPlanner:
             resale=self._may_resell,
             envelopes=self._envelopes.of(rows),
             obligations=[each.obligation for each in trials],
+            uses_batches=self._uses_batches,
         )
 
     def priced(self, trial: _Trial, planned: SolvedPlan, without: SolvedPlan) -> AgentPromise | None:

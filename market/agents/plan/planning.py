@@ -33,6 +33,7 @@ def plan_on(
     resale: bool = False,
     envelopes: Envelopes | None = None,
     obligations: Sequence[Obligation | None] = (),
+    uses_batches: bool = True,
 ) -> list[SolvedPlan]:
     """Solve each of N homes' plans separately; a home without a solution gets a `failure`, not an error.
 
@@ -43,6 +44,7 @@ def plan_on(
     resale : whether batteries may give neighbours energy that they have bought
     envelopes : each home's share of the grid's limits
     obligations : what each home's promises to the grid ask of it; empty: none has any
+    uses_batches : see `CommunitySolver`
     """
     outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
     spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
@@ -74,7 +76,7 @@ def plan_on(
             )
         except BadHome as refusal:
             _mark_failed(found[row], households[row], str(refusal))
-    for row, plan in _solve_for_chargers(homes, households).items():
+    for row, plan in _solve_for_chargers(homes, households, uses_batches=uses_batches).items():
         if isinstance(plan, SolveFailed):
             _mark_failed(found[row], households[row], str(plan))
             continue
@@ -95,20 +97,20 @@ def plan_on(
 
 
 def _solve_for_chargers(
-    homes: Mapping[int, Home], households: Sequence[Household]
+    homes: Mapping[int, Home], households: Sequence[Household], *, uses_batches: bool
 ) -> dict[int, Schedule | SolveFailed]:
     """Return each row's plan; one that charges a car below its minimum power is solved again."""
-    plans = dict(zip(homes, _solve(list(homes.values())), strict=True))
+    plans = dict(zip(homes, _solve(list(homes.values()), uses_batches=uses_batches), strict=True))
     again = {
         row: home
         for row, plan in plans.items()
         if (car := households[row].car) is not None and not isinstance(plan, SolveFailed)
         if (home := with_min_power(homes[row], plan, car.least_w)) is not None
     }
-    return plans | dict(zip(again, _solve(list(again.values())), strict=True))
+    return plans | dict(zip(again, _solve(list(again.values()), uses_batches=uses_batches), strict=True))
 
 
-def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:
+def _solve(homes: Sequence[Home], *, uses_batches: bool) -> list[Schedule | SolveFailed]:
     """Return each home's best plan, or why it has none."""
     if not homes:
         return []
@@ -116,11 +118,12 @@ def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:
 
     def alone(home: Home) -> Schedule | SolveFailed:
         try:
-            return CommunitySolver.of([home]).stand_alone()[0]
+            return CommunitySolver.of([home], uses_batches=uses_batches).stand_alone()[0]
         except SolveFailed as failure:
             return failure
 
-    plans = CommunitySolver.of(homes).keep(np.zeros((len(homes), homes[0].slots)), exact=False)
+    community = CommunitySolver.of(homes, uses_batches=uses_batches)
+    plans = community.keep(np.zeros((len(homes), homes[0].slots)), exact=False)
     return [plan or alone(home) for home, plan in zip(homes, plans, strict=True)]
 
 

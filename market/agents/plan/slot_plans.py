@@ -202,6 +202,7 @@ def _solved(
         resale=some.agents[0].ledger.resale,
         envelopes=some.envelopes,
         obligations=[obligations[row] for row in rows],
+        uses_batches=some.agents[0].uses_batches,
     )
 
 

@@ -36,6 +36,10 @@ def town(tmp_path_factory):
         yield town
 
 
+def has_loaded_numba(agent):
+    return "llvmlite" in Path(f"/proc/{agent.process.pid}/maps").read_text()
+
+
 def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_device_forced(town):
     agent = town.pair("home0001", car=ALWAYS_THERE)
     forced = agent.folder.path / "forced"
@@ -50,7 +54,7 @@ def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_devic
         agent.until_step(lambda step: says("the portal at", "the ledger at")(step) and step.set_points)
         shown = wattloom_home("status", agent.folder.path)
         assert (shown.exit_code, "cannot be reached" in shown.output, forced.exists()) == (1, True, True)
-        assert "llvmlite" not in Path(f"/proc/{agent.process.pid}/maps").read_text()
+        assert not has_loaded_numba(agent)
         agent.stop()
         assert not forced.exists()
         agent.start()
@@ -143,6 +147,7 @@ def test_an_agent_weighs_an_event_by_its_baseline_and_the_ledger_has_its_promise
 
     [pledge] = agent.until(is_promised, "a weighed promise")
     assert (pledge.verdict, pledge.baseline_wh) == (PromiseVerdict.DEVICES_LIMIT, [1_000])
+    assert not has_loaded_numba(agent)
     agent.stop()
     [promise] = json.loads(town.grid(f"event evening {start} --json"))["promises"]
     assert 500 <= promise["power_w"] <= 5_000

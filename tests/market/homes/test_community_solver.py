@@ -85,14 +85,13 @@ def test_neighbours_rescue_a_home_that_cannot_live_alone():
 
 
 def test_without_batches_homes_get_the_same_answers(monkeypatch):
-    def answers():
-        solver = CommunitySolver.of([prosumer()])
+    def answers(**options):
+        solver = CommunitySolver.of([prosumer()], **options)
         prices, nothing = np.linspace(0.1, 0.3, solver.shape[1]), np.zeros(solver.shape)
         [kept], [refused] = solver.keep(nothing), solver.keep(nothing - 1e3)
         return [*solver.solve_exchange(prices, nothing, 0.1)[0], kept.objective, float(refused is None)]
 
     usual = answers()
-    monkeypatch.setattr(CommunitySolver, "uses_batches", False)
     monkeypatch.delattr("market.homes.batch.batches.optima")
     monkeypatch.delattr("market.homes.batch.batches.ExchangeBatch")
-    assert answers() == pytest.approx(usual, abs=1e-5)
+    assert answers(uses_batches=False) == pytest.approx(usual, abs=1e-5)

@@ -50,3 +50,17 @@ def test_held_homes_keep_their_plan(but, held):
     many.hold(plan_kwh, plan_kwh, but=but)
     answers = many.solve_exchange(np.zeros(SLOTS), plan_kwh, 0.1)
     assert np.flatnonzero((answers == plan_kwh).all(axis=1)).tolist() == held
+
+
+def test_without_batches_homes_answer_alike_and_never_use_the_batch_solver(monkeypatch):
+    homes, prices = [home_of(0, steers=True)], np.linspace(0.1, 0.3, SLOTS)
+
+    def answers(many):
+        trades = many.solve_exchange(prices, np.zeros((1, SLOTS)), 0.1)
+        with_flows = many.solve_with_flows(np.tile(prices, (1, 2)), np.zeros((1, 2 * SLOTS)), 0.1)
+        return np.hstack([trades, with_flows, many.alone_kwh.sum(axis=1, keepdims=True)])
+
+    usual = answers(ManyHomes(homes))
+    monkeypatch.delattr("market.homes.batch.batches.optima")
+    monkeypatch.delattr("market.homes.batch.batches.ExchangeBatch")
+    assert answers(ManyHomes(homes, uses_batches=False)) == pytest.approx(usual, abs=5e-3)
