@@ -167,6 +167,7 @@ def show(tariff: AnyTariff, at: Day = None, as_json: AsJson = False) -> None:
     """Show what a kWh costs at each hour of a day, without VAT."""
     found = read_tariff(tariff)
     day = datetime.now(found.zone).date() if at is None else at.date()
+    warn_of_end(tariff, day)
     hours = prices_of_day(found, day)
     others = [
         *(
@@ -235,6 +236,7 @@ def bill(
     """
     terms = read_tariff(tariff)
     first, days = days_of(period)
+    warn_of_end(tariff, first)
     measured = read_homes(
         readings,
         day=first,
@@ -265,6 +267,13 @@ def bill(
         show_table(("home", "charges", "VAT", "income", "to pay"), rows)
     else:
         show_table(LINE_COLUMNS, lines_of(invoices[home]))
+
+
+def warn_of_end(name_or_file: str, day: date) -> None:
+    """Warn if a published tariff is chosen for a day that is near its end, or after it."""
+    if name_or_file in published_names():
+        for warning in ends_soon(read_tariff(name_or_file), day):
+            warn(warning)
 
 
 def days_of(period: str) -> tuple[date, int]:

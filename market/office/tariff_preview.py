@@ -20,7 +20,7 @@ from market.office.today import market_today
 from market.tariffs.files import published_names
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.marketable import require_marketable, require_rules
-from market.tariffs.mistakes import doubts
+from market.tariffs.mistakes import doubts, ends_soon
 from market.tariffs.stored_prices import Stage
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.town.agenda import AHEAD
@@ -144,7 +144,7 @@ def enter_tariff(
         changes=changes,
         replaces=replaces,
         recent=_recent_bills(town, records, _as_on(tariff, changes[-1].first if changes else first), today),
-        warnings=list(doubts(tariff)),
+        warnings=[*doubts(tariff), *ends_soon(tariff, today)],
         digest=hashlib.sha256(msgspec.json.encode([text, first, changes, replaces])).hexdigest(),
     )
     if not apply or digest not in (None, preview.digest):

@@ -18,6 +18,7 @@ from market.billing.pdf.logo import logo_warnings
 from market.billing.pdf.particulars import missing_particulars
 from market.commands.bill.guard import refuse_market_with_invoices
 from market.commands.bill.ledger import TariffName, read_record
+from market.commands.tariff import warn_of_end
 from market.tariffs.files import read_tariff
 from market.units import WH_PER_KWH, money
 from network.ledger_options import LedgerOptions
@@ -67,6 +68,7 @@ def invoices(
     if gap.may_cover(month):
         fail(f"--month {month:%Y-%m}: {LOST}")
     terms, known = read_tariff(tariff), read_customers(customers)
+    warn_of_end(tariff, month.date())
     loaded = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
     if not loaded:
         fail(f"{statements}: has no statements; name the folder of `wattloom bill settle --to`")

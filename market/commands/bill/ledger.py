@@ -32,7 +32,7 @@ from market.billing.bills.statement import BillCheck, Statement, audit, check_bi
 from market.commands.bill.guard import refuse_market_with_invoices
 from market.commands.bill.proof_report import check_offline, write_proof
 from market.commands.meter_file_options import Connections, Layouts
-from market.commands.tariff import days_of
+from market.commands.tariff import days_of, warn_of_end
 from market.data.curves.plausibility import parse_connections
 from market.data.curves.recording import Answers
 from market.holds.declarations import PrivateTrade
@@ -98,6 +98,7 @@ def open_period(
     """Put a period's prices and sharing key on the ledger, before the period begins (utility)."""
     terms = read_tariff(tariff)
     first, days = days_of(period)
+    warn_of_end(tariff, first)
     request = make_period(
         terms,
         SharingKey() if key is None else read_key(key),

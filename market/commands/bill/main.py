@@ -16,7 +16,7 @@ from market.commands import meter_file_options as options
 from market.commands.bill.draw import draw
 from market.commands.bill.invoices import invoices
 from market.commands.bill.ledger import LEDGER_COMMANDS, KeyFile, PeriodName, Readings, TariffName
-from market.commands.tariff import LINE_COLUMNS, as_facts, days_of, lines_of
+from market.commands.tariff import LINE_COLUMNS, as_facts, days_of, lines_of, warn_of_end
 from market.data.curves.plausibility import parse_connections
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, Invoice, make_invoice
@@ -96,6 +96,7 @@ def make(
     """
     terms = read_tariff(tariff)
     first, days = days_of(period)
+    warn_of_end(tariff, first)
     answers = options.answers_of(
         time_zone,
         label,

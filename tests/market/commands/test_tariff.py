@@ -47,6 +47,12 @@ def test_the_end_of_a_tariff_is_reported_from_60_days_before(today, verb):
     assert [each.split()[2] for each in warnings] == ([verb] if verb else [])
 
 
+@pytest.mark.parametrize(("day", "is_warned"), [("2025-10-31", False), ("2025-12-01", True)])
+def test_showing_a_day_near_the_end_of_a_published_tariff_warns(day, is_warned):
+    shown = call("show", "at-upper-austria-2025", "--at", day)
+    assert (shown.exit_code, "the tariff ends on 2025-12-31" in shown.stderr) == (0, is_warned)
+
+
 def test_fixed_charges_are_shown_by_the_month_or_day_that_they_are_due_for():
     shown = call("show", "au-energyaustralia-2017", "--at", "2017-08-01").stdout
     assert " a day" in shown

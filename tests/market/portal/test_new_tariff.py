@@ -119,6 +119,15 @@ def test_staff_preview_a_tariff_and_enter_it(staff, town):
     assert "30 cents gilt ab 2024-06-20" in german.text
 
 
+def test_the_command_and_the_console_warn_of_a_tariff_that_ends_soon(staff, town):
+    ending, lasting = (f"{NEW}valid_until: {day}\n" for day in ("2024-07-31", "2024-12-31"))
+    assert "the tariff ends on 2024-07-31" in command(town, ending).stderr
+    assert json.loads(command(town, lasting, "--json").stdout)["warnings"] == []
+    german = staff.post("/office/tariff", data={"text": ending}, headers={"Accept-Language": "de"})
+    assert "der Tarif endet am 2024-07-31" in german.text
+    assert "tragen Sie die aktuellen Preise" in german.text
+
+
 def test_a_preview_that_another_change_has_outdated_enters_nothing(staff, town):
     shown = staff.post("/office/tariff", data={"text": NEW})
     command(town, fixed(25, june(15)), "--write")

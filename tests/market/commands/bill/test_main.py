@@ -42,6 +42,13 @@ def test_a_community_is_billed_by_one_command(tmp_path):
     assert "bob" not in lines
 
 
+@pytest.mark.parametrize(("day", "is_warned"), [("2026-06-01", False), ("2026-12-01", True)])
+def test_billing_near_the_end_of_a_published_tariff_warns(tmp_path, day, is_warned):
+    readings = write_readings(tmp_path, day, {"ann": (1, 0), "bob": (0, 1)})
+    printed = run("make", readings, "--tariff", "de-leipzig-2026", "--period", day)
+    assert ("the tariff ends on 2026-12-31" in printed) == is_warned
+
+
 @pytest.mark.parametrize(
     ("key", "sentence"),
     [
