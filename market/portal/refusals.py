@@ -2,7 +2,7 @@
 
 A message falls into clauses at line ends, "; " and ": ". Each is matched against the templates of
 `refusals.de.po`, where `{0}` is a value that stays as it is, and `{0:clause}` one that is translated in turn.
-`console/checks.de.po` has those of health checks.
+`console/checks.de.po` has those of health checks and of the journal's notes.
 A clause without a template stays English. The result is plain text, which templates escape as usual.
 """
 

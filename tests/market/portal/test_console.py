@@ -258,6 +258,7 @@ def test_the_console_says_its_checks_certificates_and_contracts_in_german(consol
     overview = text("/console")
     for check in console.auditor.get("/console.json").json["checks"]:
         assert f"{check['part'].capitalize()}: {check['name'].replace('_', ' ')}" not in overview
+        assert check["name"] not in ("invoices", "tariff") or check["sentence"] not in overview
     assert "Markt: Aufzeichnungen" in overview
     assert "die Datenbank antwortet" in overview
     network = text("/console/network")

@@ -10,6 +10,7 @@ import pytest
 from market.portal import community_words
 from market.portal.language import PORTAL
 from market.portal.refusals import LONGEST_LINE, VALUE, translate_message
+from market.service.health.moment import some_of
 from market.translation import read_entries
 
 ROOT = Path(__file__).parents[3]
@@ -119,6 +120,55 @@ def test_every_health_check_has_its_german():
     ends = {each: translate_message(each, "de").rpartition(": ")[2] for each in clauses}
     lacking = sorted(english for english, end in ends.items() if english.endswith(end))
     assert not lacking, "add to market/portal/console/checks.de.po:\n" + "\n".join(lacking)
+
+
+def test_every_reason_for_a_void_session_has_its_german():
+    source = "".join(file.read_text() for file in ROOT.glob("chaincode/transactive/*.py"))
+    reasons = set(re.findall(r'void_session\(.*reason="(.+?)"', source))
+    assert len(reasons) > 4
+    assert reasons <= CHECKS.keys()
+
+
+def test_every_note_of_an_invoice_run_has_its_german():
+    [tree] = modules(("market/office/invoice_runs/report.py",)).values()
+    [function] = [each for each in ast.walk(tree) if getattr(each, "name", "") == "duty_result"]
+    texts = [text for statement in function.body[1:] for text in texts_in(statement)]
+    notes = [each for each in texts if len(re.findall("[a-z]{2,}", each)) >= 3]
+    assert len(notes) > 4
+    assert [each for each in notes if translate_message(each, "de") == each] == []
+
+
+@pytest.mark.parametrize(
+    ("english", "german"),
+    [
+        ("2026-05: 10 invoices, 0 of them corrections", "2026-05: 10 Rechnungen, davon 0 Korrekturen"),
+        ("2026-05: 21 invoices, 1 of them corrections", "2026-05: 21 Rechnungen, davon 1 Korrektur"),
+        ("Power from the hills from 2026-05-31", "Power from the hills ab 2026-05-31"),
+        (
+            "bill, 2 times from 2026-06-02 08:00 on: it was too late; before that: no gateway answers",
+            "Abrechnung, 2-mal seit 2026-06-02 08:00: es war zu spät; davor: kein Gateway antwortet",
+        ),
+        (
+            f"for 2026-06-03: did not join: {some_of('abcdefg')}",
+            "für den 2026-06-03: nicht beigetreten: a, b, c, d, e und 2 weitere",
+        ),
+        (
+            f"no readings of {some_of('abcdefg')} on 2026-06-01",
+            "keine Messwerte von a, b, c, d, e und 2 weitere am 2026-06-01",
+        ),
+    ],
+)
+def test_composed_findings_and_notes_of_the_journal_are_translated(english, german):
+    assert translate_message(english, "de") == german
+
+
+@pytest.mark.parametrize("days", range(1, 8))
+def test_a_list_of_unbilled_days_is_translated_to_its_end(days):
+    english = some_of([f"2026-06-0{day} (2 of 5 homes)" for day in range(1, days + 1)])
+    german = (
+        english.replace("of 5 homes", "von 5 Haushalten").replace("and", "und").replace("more", "weitere")
+    )
+    assert translate_message(f"not billed: {english}", "de") == f"nicht abgerechnet: {german}"
 
 
 def test_no_translation_is_left_over():
