@@ -318,3 +318,10 @@ def test_a_community_that_has_billed_keeps_its_currency(portal, staff):
     assert (answer.status_code, portal.town.stated_tariff().currency) == (422, "EUR")
     assert "the accounts are in EUR" in answer.text
     assert staff.post("/office/prices", data={"text": text}).status_code == 303
+
+
+def test_the_preview_of_prices_warns_of_a_tariff_that_has_ended(staff):
+    text = staff.get("/office/prices.json").json["text"]
+    ended = re.sub("(?m)^valid_from: .*", "valid_from: 2024-01-01\nvalid_until: 2024-12-31", text)
+    pages = [staff.post("/office/prices", data={"text": each, "preview": "1"}).text for each in (text, ended)]
+    assert ["the tariff ended on 2024-12-31" in each for each in pages] == [False, True]
