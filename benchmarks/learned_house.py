@@ -16,10 +16,9 @@ from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.forecast.house_fit import AHEAD_S, FIT_DAYS, stretches_of
 from market.agents.ledger import StandaloneLedger
-from market.agents.simulated import SimulatedDevices, Surroundings
+from market.agents.simulated import SimulatedDevices
 from market.agents.simulated_house import TwoMassHouse
 from market.agents.store import MemoryStore
-from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.homes.checks import FloatArray
 from market.households.cooling import Cooling
 from market.households.devices import HeatPump
@@ -29,7 +28,7 @@ from market.households.readings import Source
 from market.local_time import SlotCalendar
 from market.replay.town import EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
-from market.units import to_wh
+from tests.market.agents.random_weather import surroundings
 from wattloom import DAY_S
 
 SEASONS: Final = {
@@ -40,23 +39,6 @@ SEASONS: Final = {
 
 NEAR_K: Final = 0.3
 """How far outside the comfort band the rooms must be for a slot to count as uncomfortable."""
-
-
-def surroundings(calendar: SlotCalendar, starts: range, mean_c: float, *, seed: int) -> Surroundings:
-    """Return random weather and use. Only a home with an even seed has solar panels."""
-    chance, slot_h = np.random.default_rng([seed, 2]), starts.step / 3600
-    hours = np.arange(len(starts)) * slot_h
-    hour_of_day, noons = hours.astype(int) % 24, np.arange(12, hours[-1] + 24, 24)
-
-    def daily(values: FloatArray) -> FloatArray:
-        return np.asarray(np.interp(hours, noons, values))
-
-    sky = daily(chance.uniform(0.2, 1.0, noons.size))
-    outdoor_c = daily(chance.normal(mean_c, 3.0, noons.size)) - 6 * sky * np.cos(np.pi * (hours - 3) / 12)
-    sunshine = SUN_KWH[hour_of_day] / SUN_KWH.max() * sky
-    load_kwh = LOAD_KWH[hour_of_day] * slot_h * chance.lognormal(-(0.45**2) / 2, 0.45, hours.size)
-    sun_kwh = (seed % 2 == 0) * 5 * slot_h * sunshine * chance.uniform(0.7, 1.3, hours.size)
-    return Surroundings(starts, calendar.zone, to_wh(load_kwh), to_wh(sun_kwh), outdoor_c, sunshine)
 
 
 def run(season: str, *, houses: int = 10, days: int = 7, slot_minutes: int = 15) -> dict[str, Any]:

@@ -1,6 +1,5 @@
 """Days of readings from a simulated house whose thermostat follows a clock."""
 
-from benchmarks.learned_house import surroundings
 from market.agents.agent import Agent
 from market.agents.batch import close_slots
 from market.agents.ledger import StandaloneLedger
@@ -11,6 +10,7 @@ from market.households.cooling import Cooling
 from market.households.devices import HeatPump
 from market.households.household import Household
 from market.households.readings import Source
+from tests.market.agents.random_weather import surroundings
 from tests.market.agents.support import CALENDAR, HOUR_S, at
 
 TWO_WEEKS = range(at(-14 * 24), at(0), HOUR_S)
