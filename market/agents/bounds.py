@@ -4,14 +4,14 @@ The record types accept wider ranges, because programs and earlier releases may 
 """
 
 from collections.abc import Mapping
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.households.devices import MOST_WISH_WH, HeatPump, HomeCar
-from market.households.household import HomeBattery, Household
+from market.households.devices import MOST_WISH_WH
+from market.households.household import Household
 from market.households.kinds import KINDS
 from wattloom.form import WrongField
 
@@ -23,30 +23,14 @@ CONNECTION_KW: Final = 0.01, 1_000
 _HOUSEHOLD: Final = msgspec.json.Decoder(Household)
 
 
-class Equipped(Protocol):
-    """Any record that holds a home's devices."""
-
-    @property
-    def battery(self) -> HomeBattery | None:
-        """The home's battery."""
-
-    @property
-    def car(self) -> HomeCar | None:
-        """The home's car."""
-
-    @property
-    def heat_pump(self) -> HeatPump | None:
-        """The home's heat pump."""
-
-
-def require_bounds(model: Equipped) -> None:
-    """Raise `WrongField` for the first number of a model that is out of bounds."""
-    for device, bounds in BOUNDS.items():
-        if (has := getattr(model, device)) is not None:
-            for name, (least, most) in bounds.items():
-                _require((device, name), getattr(has, name), least, most)
-    if (pump := model.heat_pump) is not None:
-        _require(("heat_pump", "high_c"), pump.high_c, pump.low_c, BOUNDS["heat_pump"]["high_c"][1])
+def require_bounds(model: msgspec.Struct) -> None:
+    """Raise `WrongField` for the first number that is out of bounds in a record with a home's devices."""
+    for kind in KINDS:
+        if (has := getattr(model, kind.name)) is not None:
+            for name, (least, most) in kind.bounds.items():
+                _require((kind.name, name), getattr(has, name), least, most)
+            for low, high in kind.bands:
+                _require((kind.name, high), getattr(has, high), getattr(has, low), kind.bounds[high][1])
 
 
 def steerable(home: Household) -> tuple[Household, str]:

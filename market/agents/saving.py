@@ -10,6 +10,7 @@ import numpy as np
 
 from market.agents.store import Store
 from market.households.household import Household
+from market.households.kinds import energy_by_load
 from market.households.readings import Reading, Source
 from market.local_time import Ints
 from market.units import NANO, WH_PER_KWH
@@ -81,7 +82,7 @@ def wear_nano(household: Household, day: Reading) -> int:
 
 
 def meter_alone_wh(alone: Reading, lived: Reading) -> Ints:
-    """Return the net import of a day simulated alone, with car and heat pump scaled to their real energy.
+    """Return the net import of a day simulated alone, with each steered load scaled to its real energy.
 
     A simulated car comes home every day and a simulated house is an average one. Without this, a real car
     that stayed away would count as a saving.
@@ -89,14 +90,11 @@ def meter_alone_wh(alone: Reading, lived: Reading) -> Ints:
     if not (alone.steered_wh or lived.steered_wh):
         return np.array(alone.net_wh, dtype=np.int64)
     net_wh = np.array(alone.net_wh, dtype=np.float64)
-    for simulated_wh, real_wh in zip(_car_and_heat_pump(alone), _car_and_heat_pump(lived), strict=True):
+    for simulated_wh, real_wh in zip(_loads_wh(alone), _loads_wh(lived), strict=True):
         total_wh = simulated_wh.sum()
         net_wh += (simulated_wh * real_wh.sum() / total_wh if total_wh else real_wh) - simulated_wh
     return np.rint(net_wh).astype(np.int64)
 
 
-def _car_and_heat_pump(day: Reading) -> tuple[Ints, Ints]:
-    steered_wh, pump_wh = (
-        np.array([*row, *[0] * (len(day.net_wh) - len(row))]) for row in (day.steered_wh, day.heat_pump_wh)
-    )
-    return steered_wh - pump_wh, pump_wh
+def _loads_wh(day: Reading) -> list[Ints]:
+    return [np.array([*row, *[0] * (len(day.net_wh) - len(row))]) for row in energy_by_load(day).values()]

@@ -4,14 +4,15 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from market.data.curves.quality import Quality
+from market.households.kinds import ENERGY_ROWS, STATE_ROWS
 from market.households.readings import Reading
 from market.local_time import SlotCalendar
 from market.tariffs.spot import QUARTER_S
 
-ENERGIES: Final = ("net_wh", "load_wh", "sun_wh", "steered_wh", "heat_pump_wh")
+ENERGIES: Final = ("net_wh", "load_wh", "sun_wh", "steered_wh", *ENERGY_ROWS)
 """The rows of a `Reading` that add up over time."""
 
-STATES: Final = ("stored_wh", "car_wh", "indoor_c", "outdoor_c", "is_cooling")
+STATES: Final = (*STATE_ROWS, "outdoor_c", "is_cooling")
 """The rows that hold a value at the end of each slot."""
 
 _Quarter = dict[str, Any]

@@ -24,7 +24,7 @@ from market.devices.links import (
 )
 from market.households.appliances import OVER_MQTT, Appliance
 from market.households.household import Household
-from market.households.kinds import DeviceName
+from market.households.kinds import KINDS, DeviceName
 
 FRESH_S: Final = 120
 """Maximum age of a published value, s. An older one counts as missing."""
@@ -88,13 +88,9 @@ class MqttDevices:
 
     def wait_for_values(self, home: Household, stop: threading.Event) -> None:
         """Wait until a new connection has heard of each device, or of a mistake; `FIRST_VALUES_S` at most."""
-        needed = {"grid_w"}
-        if home.battery is not None:
-            needed |= {"battery_w", "stored_wh"}
-        if home.car is not None:
-            needed |= {"car_w", "car_is_plugged_in"}
-        if home.heat_pump is not None:
-            needed |= {"indoor_c", "is_cooling"} if home.heat_pump.cooling else {"indoor_c"}
+        needed = {"grid_w", *(field for kind in KINDS if kind.is_in(home) for field in kind.needed_readings)}
+        if home.heat_pump is not None and home.heat_pump.cooling:
+            needed.add("is_cooling")
         until = time.monotonic() + FIRST_VALUES_S
         while time.monotonic() < until and not stop.wait(0.1):
             self._broker.check()

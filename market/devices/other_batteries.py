@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from market.agents.ports import SetPoints, Telemetry
 from market.devices.plausibility import NOISE_W, SKEW_S, Doubts
+from market.households.kinds import loads_w
 
 IDLE_W: Final = 50.0
 """Other batteries count as idle below this power, W."""
@@ -40,7 +41,7 @@ class OtherBatteries:
             self._supplied_s = now.at_s
         elif other_w > IDLE_W:
             self._took_s = now.at_s
-        used_w = now.sun_w + _need_w(now) - (now.car_w or 0.0) - (now.heat_pump_w or 0.0)
+        used_w = now.sun_w + _need_w(now) - loads_w(now)
         if self._lasts("unnamed", (set_w or 0.0) > 0 and used_w < -NOISE_W, now.at_s, SKEW_S):
             self._unnamed_s = now.at_s
 

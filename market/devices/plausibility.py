@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Telemetry
-from market.households.kinds import KINDS
+from market.households.kinds import BATTERY, KINDS, LOADS
 
 if TYPE_CHECKING:
     from market.households.household import Household
@@ -125,11 +125,10 @@ def _check_ranges(now: Telemetry, household: Household) -> None:
     ranges = (
         ("grid power", now.grid_w, -most_w, most_w, "W"),
         ("solar power", now.sun_w, -NOISE_W, most_w, "W"),
-        ("battery power", now.battery_w, -battery_w, battery_w, "W"),
+        (BATTERY.power_label, now.battery_w, -battery_w, battery_w, "W"),
         ("the other batteries' power", now.other_batteries_w, -most_w, most_w, "W"),
         ("the battery's level", now.stored_wh, 0.0, stored_wh, "Wh"),
-        ("charging power", now.car_w, -NOISE_W, most_w, "W"),
-        ("the heat pump's power", now.heat_pump_w, -NOISE_W, most_w, "W"),
+        *((kind.power_label, kind.power_w(now), -NOISE_W, most_w, "W") for kind in LOADS),
         ("the indoor temperature", now.indoor_c, 1.0, 45.0, "°C"),
         ("the outdoor temperature", now.outdoor_c, -60.0, 60.0, "°C"),
     )

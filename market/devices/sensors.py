@@ -10,6 +10,7 @@ from market.agents.ports import DeviceError, SetPoints
 from market.devices.broker import Broker
 from market.devices.guard import GuardStatus
 from market.devices.links import SET_POINT_OF
+from market.households.kinds import KINDS
 
 EXPIRE_AFTER_S: Final = 1_800
 STATE_LETTERS: Final = 255
@@ -66,17 +67,20 @@ def show_sensors(broker: Broker, home: str, figures: Figures, status: GuardStatu
 
 def _sensors(currency: str) -> dict[str, dict[str, Any]]:
     price = {"unit_of_measurement": f"{currency}/kWh", "state_class": "measurement"}
-    power = {"unit_of_measurement": "W", "device_class": "power", "state_class": "measurement"}
+    by_unit = {
+        "W": {"unit_of_measurement": "W", "device_class": "power", "state_class": "measurement"},
+        "°C": {"unit_of_measurement": "°C", "device_class": "temperature"},
+    }
     return {
         "price_per_kwh": {"name": "Price", **price},
         "feed_in_per_kwh": {"name": "Feed-in price", **price},
         "rebate": {"name": "Rebate", "unit_of_measurement": currency, "device_class": "monetary"},
-        "battery_w": {"name": "Battery set point", **power},
-        "car_w": {"name": "Car set point", **power},
-        "heat_pump_c": {
-            "name": "Heat pump set point",
-            "unit_of_measurement": "°C",
-            "device_class": "temperature",
+        **{
+            kind.set_point_field: {
+                "name": f"{kind.label.capitalize()} set point",
+                **by_unit[kind.set_point_unit],
+            }
+            for kind in KINDS
         },
         "status": {"name": "Status"},
         "problem": {"name": "Problem", "entity_category": "diagnostic"},

@@ -1,4 +1,4 @@
-"""The settings of a home's car and heat pump, and their parts of its optimisation problem."""
+"""The settings of a home's car and heat pump, and the car's part of its optimisation problem."""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, time, timedelta, tzinfo
@@ -12,9 +12,8 @@ from market.homes import checks
 from market.homes.checks import FloatArray
 from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
-from market.homes.devices.hvac import Hvac
 from market.households.cooling import Cooling
-from market.households.house import HOUSE_K_PER_KW, HOUSE_KWH_PER_K, HouseModel
+from market.households.house import HouseModel
 from market.local_time import Ints, local_time
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
@@ -210,24 +209,6 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     def usual_c(self, *, is_cooling: bool) -> float:
         """Return the temperature that the thermostat is assumed to keep when nobody steers it."""
         return self.cooling.preferred_c if self.cooling and is_cooling else self.low_c
-
-    def over(self, outdoor_c: FloatArray, *, indoor_c: float | None, dearest_per_kwh: float) -> Hvac:
-        """Return the heat pump's device model; leaving the comfort band costs more than any energy saves."""
-        return Hvac(
-            outdoor_c=outdoor_c,
-            reference_c=self.low_c,
-            low_c=self.low_c,
-            high_c=self.high_c,
-            start_c=self.low_c if indoor_c is None else indoor_c,
-            capacity_kwh_per_k=HOUSE_KWH_PER_K,
-            resistance_k_per_kw=HOUSE_K_PER_KW,
-            cop_heating=HEAT_PER_KWH,
-            power_kw=self.power_kw,
-            discomfort_per_k2_h=0.0,
-            penalty_per_k_h=2 * HOUSE_KWH_PER_K * dearest_per_kwh,
-            mode="heating",
-            name="heat_pump",
-        )
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from market.agents.control.targets import SlotTargets
 from market.agents.ports import SetPoints, Telemetry
 from market.households.household import HomeBattery, Household
+from market.households.kinds import KINDS
 
 SURPLUS_W: Final = 200.0
 """A battery on hold is left to its inverter while the home has this much to spare, so that it stores sun."""
@@ -60,11 +61,11 @@ def overridden(
         if home.car is not None and seen.car_is_plugged_in:
             waiting_w = max(1_000 * home.car.power_kw - (seen.car_w or 0.0), 0.0)
         meters_w = [each + _normal_w(battery, seen, each) for each in (rest_w, rest_w + waiting_w)]
-        return (
-            None
-            if all(lower_w <= each <= upper_w for each in meters_w)
-            else replace(planned, heat_pump_c=None)
-        )
+        if all(lower_w <= each <= upper_w for each in meters_w):
+            return None
+        # Only set points of power can keep a limit, so the other devices pause all the same.
+        paused = {kind.set_point_field: None for kind in KINDS if kind.set_point_unit != "W"}
+        return replace(planned, **paused)
     if battery is None:
         return planned
     full_w, room_w = (

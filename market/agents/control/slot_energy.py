@@ -1,11 +1,12 @@
 """Integrate telemetry into the energy of a slot, and append finished slots to the day's reading."""
 
-from dataclasses import dataclass
-from typing import Final, TypeVar
+from dataclasses import dataclass, field
+from typing import Any, Final, TypeVar
 
 from market.agents.ports import Telemetry
 from market.data.curves.quality import Quality
 from market.households.devices import DeviceState
+from market.households.kinds import LOADS, DeviceKind
 from market.households.readings import Reading
 
 LEAST_HEARD: Final = 0.5
@@ -61,6 +62,7 @@ class SlotEnergy:
     ----------
     last : the newest telemetry
     load_wh : the use that nobody steers
+    drawn_wh : what each kind of load has taken
     plugged_wh : what the car has taken since the slot began, or since it `was_unplugged` in it
     aim : None while the home steers by its present power
     """
@@ -70,8 +72,7 @@ class SlotEnergy:
     net_wh: float = 0.0
     load_wh: float = 0.0
     sun_wh: float = 0.0
-    car_wh: float = 0.0
-    heat_pump_wh: float = 0.0
+    drawn_wh: dict[DeviceKind, float] = field(default_factory=lambda: dict.fromkeys(LOADS, 0.0))
     plugged_wh: float = 0.0
     was_unplugged: bool = False
     aim: SlotAim | None = None
@@ -89,9 +90,10 @@ class SlotEnergy:
         self.net_wh += seen.grid_w * hours
         self.load_wh += seen.load_w * hours
         self.sun_wh += seen.sun_w * hours
-        self.car_wh += (seen.car_w or 0.0) * hours
+        for kind in LOADS:
+            if power_w := kind.power_w(seen):
+                self.drawn_wh[kind] += power_w * hours
         self.plugged_wh += (seen.car_w or 0.0) * hours
-        self.heat_pump_wh += (seen.heat_pump_w or 0.0) * hours
         if self.aim is not None:
             self.aim.add(seen, for_s, heard_s=self.heard_s)
 
@@ -115,20 +117,25 @@ def with_slot(day: Reading, place: int, energy: SlotEnergy, before: DeviceState,
     """Return the day's reading with a finished slot put at index `place`; gaps are marked missing."""
     last, is_known = energy.last, energy.heard_s >= LEAST_HEARD * slot_s
     scale = slot_s / energy.heard_s if is_known else 0.0
-    has_car, has_pump = last.car_w is not None, last.heat_pump_w is not None
-    pump_wh = whole_wh(scale * energy.heat_pump_wh)
-    steered_wh = whole_wh(scale * energy.car_wh) + pump_wh
-    car_wh = energy.taken_wh(before.car_wh) if has_car else None
+    drawn_wh = {kind: whole_wh(scale * wh) for kind, wh in energy.drawn_wh.items()}
+    heard_wh = {kind: wh for kind, wh in drawn_wh.items() if kind.power_w(last) is not None}
+    steered_wh = sum(drawn_wh.values())
+    car_wh = None if last.car_w is None else energy.taken_wh(before.car_wh)
     stored_wh = before.stored_wh if last.stored_wh is None else whole_wh(last.stored_wh)
     indoor_c = None if last.indoor_c is None else round(last.indoor_c, 3)
     is_whole = is_known and not day.quality and len(day.net_wh) >= place
+    energy_rows: dict[str, list[Any]] = {
+        row: with_value(getattr(day, row), place, heard_wh.get(kind), 0)
+        for kind in LOADS
+        if (row := kind.energy_field)
+    }
     return Reading(
+        **energy_rows,
         net_wh=with_value(day.net_wh, place, whole_wh(scale * energy.net_wh), 0),
         load_wh=with_value(day.load_wh, place, whole_wh(scale * energy.load_wh) + steered_wh, 0),
         sun_wh=with_value(day.sun_wh, place, whole_wh(scale * energy.sun_wh), 0),
         stored_wh=with_value(day.stored_wh, place, stored_wh, before.stored_wh),
-        steered_wh=with_value(day.steered_wh, place, steered_wh if has_car or has_pump else None, 0),
-        heat_pump_wh=with_value(day.heat_pump_wh, place, pump_wh if has_pump else None, 0),
+        steered_wh=with_value(day.steered_wh, place, steered_wh if heard_wh else None, 0),
         car_wh=with_value(day.car_wh, place, car_wh, before.car_wh),
         indoor_c=with_value(day.indoor_c, place, indoor_c, indoor_c or 0.0),
         outdoor_c=with_value(day.outdoor_c, place, last.outdoor_c, last.outdoor_c or 0.0),

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.targets import CarTargets, SlotTargets
+from market.households.kinds import CAR
 
 HOLD_UP_TO_W: Final = 200.0
 """A battery stays in hold mode up to this solar surplus, W, so that its mode does not flicker at dawn."""
@@ -58,7 +59,7 @@ class ModeChoice(NamedTuple):
 def for_rest_of_slot(targets: SlotTargets, energy: SlotEnergy | None, *, left_h: float) -> SlotTargets:
     """Return the targets for the rest of the slot, corrected for what switched devices have done so far."""
     if targets.car is not None and targets.car.least_w:
-        slot_h, taken_wh = (targets.end_s - targets.start_s) / 3600, energy.car_wh if energy else 0.0
+        slot_h, taken_wh = (targets.end_s - targets.start_s) / 3600, energy.drawn_wh[CAR] if energy else 0.0
         targets = replace(targets, car=_car_targets(targets.car, taken_wh, slot_h))
     if energy is None or targets.battery is None or not targets.battery.battery.has_modes_only:
         return targets

@@ -15,8 +15,8 @@ from market.homes.devices.hvac import Hvac
 from market.homes.devices.walled_hvac import WalledHvac
 from market.homes.home import Schedule
 from market.households.cooling import Cooling
-from market.households.devices import DeviceState, Outlook
-from market.households.house import HouseModel
+from market.households.devices import HEAT_PER_KWH, DeviceState, Outlook
+from market.households.house import HOUSE_K_PER_KW, HOUSE_KWH_PER_K, HouseModel
 from market.households.household import Household
 from market.households.kinds import HEAT_PUMP
 from market.units import to_wh
@@ -36,7 +36,21 @@ class HeatPumpPlanner(KindPlanner):
         pump, outdoor_c = household.heat_pump, setting.outlook.outdoor_c
         if pump is None or outdoor_c is None:
             return None
-        model = pump.over(outdoor_c, indoor_c=setting.state.indoor_c, dearest_per_kwh=setting.dearest_per_kwh)
+        model = Hvac(
+            outdoor_c=outdoor_c,
+            reference_c=pump.low_c,
+            low_c=pump.low_c,
+            high_c=pump.high_c,
+            start_c=pump.low_c if setting.state.indoor_c is None else setting.state.indoor_c,
+            capacity_kwh_per_k=HOUSE_KWH_PER_K,
+            resistance_k_per_kw=HOUSE_K_PER_KW,
+            cop_heating=HEAT_PER_KWH,
+            power_kw=pump.power_kw,
+            discomfort_per_k2_h=0.0,
+            penalty_per_k_h=2 * HOUSE_KWH_PER_K * setting.dearest_per_kwh,  # more than any energy saves
+            mode="heating",
+            name=self.kind.name,
+        )
         if (house := setting.outlook.house) is not None:
             model = _in_house(model, house, setting.outlook)
         if setting.state.is_cooling:

@@ -5,7 +5,7 @@ The assumptions are stored with the plan, so a restarted host keeps and renews t
 
 from collections.abc import Sequence
 from itertools import accumulate
-from operator import sub
+from operator import attrgetter, sub
 from typing import Final, NamedTuple, TypeVar
 from zlib import crc32
 
@@ -19,7 +19,7 @@ from market.agents.store import Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.households.devices import DeviceState
 from market.households.household import Household
-from market.households.kinds import has_loads
+from market.households.kinds import ENERGY_ROWS, KINDS, STATE_ROWS, has_loads
 from market.local_time import Ints
 from market.units import WH_PER_KWH, to_wh
 
@@ -48,6 +48,10 @@ SHOWN: Final = Tolerances(age_s=4 * 3_600, need_wh=10_000, stored_share=0.5)
 INDOOR_K: Final = 0.1
 OUTDOOR_K: Final = 1.0
 
+_SETTINGS_OF: Final = attrgetter(
+    *(field for kind in KINDS for field in (kind.name, *kind.wish_fields)), "connection_kw"
+)
+
 
 def steers(home: Household, tariff: SlotTariff) -> bool:
     """Tell whether set points depend on the solver's plan: with a car, a heat pump or a peak charge."""
@@ -69,8 +73,7 @@ def bases_of(
         if not home.is_flexible or home.agent_orders or (is_limited[row] and steers(home, tariffs[row])):
             found.append(None)
             continue
-        devices = home.battery, home.car, home.car_wish, home.heat_pump, home.connection_kw
-        setup = msgspec.json.encode((devices, state.car_is_plugged_in, outlook.outdoor_c is None))
+        setup = msgspec.json.encode((_SETTINGS_OF(home), state.car_is_plugged_in, outlook.outdoor_c is None))
         earlier, later = (crc32(setup, each) for each in priced[tariffs[row]])
         found.append(
             PlanBasis(
@@ -123,7 +126,7 @@ def kept(
 
 def _shifted(plan: Plan, basis: PlanBasis, now: PlanBasis, slot_s: int) -> tuple[Plan, PlanBasis]:
     """Shift a plan by one slot. In the new last slot battery and car rest, and the temperature stays."""
-    pump_wh = plan.heat_pump_wh[-1] if plan.heat_pump_wh else 0
+    running_wh = sum(row[-1] for name in ENERGY_ROWS if (row := getattr(plan, name)))
     basis = PlanBasis(
         made_s=basis.made_s,
         start=plan.state_at(now.made_s, slot_s),
@@ -135,12 +138,9 @@ def _shifted(plan: Plan, basis: PlanBasis, now: PlanBasis, slot_s: int) -> tuple
     moved = replace(
         plan,
         from_s=now.made_s,
-        net_wh=_shifted_row(plan.net_wh, now.need_wh[-1] + pump_wh),
-        stored_wh=_shifted_row(plan.stored_wh),
-        car_wh=_shifted_row(plan.car_wh),
-        indoor_c=_shifted_row(plan.indoor_c),
-        steered_wh=_shifted_row(plan.steered_wh, pump_wh),
-        heat_pump_wh=_shifted_row(plan.heat_pump_wh),
+        net_wh=_shifted_row(plan.net_wh, now.need_wh[-1] + running_wh),
+        steered_wh=_shifted_row(plan.steered_wh, running_wh),
+        **{name: _shifted_row(getattr(plan, name)) for name in (*STATE_ROWS, *ENERGY_ROWS)},
         actions=[each for each in plan.actions if each.until_s > now.made_s],
         basis=basis,
     )

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -23,6 +24,7 @@ from market.agents.store import AgentFault, Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.homes.isolation import each_apart
 from market.households.devices import DeviceState
+from market.households.kinds import ENERGY_ROWS, STATE_ROWS
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 from wattloom.logs import log
@@ -235,11 +237,7 @@ def _plan_of(
     return Plan(
         from_s=start_s,
         net_wh=net_wh,
-        stored_wh=planned.stored_wh,
-        car_wh=planned.car_wh,
-        indoor_c=planned.indoor_c,
-        steered_wh=planned.steered_wh,
-        heat_pump_wh=planned.heat_pump_wh,
+        **_device_rows(planned),
         is_cooling=planned.start.is_cooling,
         actions=planned.actions,
         order_wh=order_wh,
@@ -249,12 +247,9 @@ def _plan_of(
 
 def _as_planned(plan: Plan, state: DeviceState, *, unbound_wh: Ints) -> SolvedPlan:
     """Return the parts of a kept plan that the targets are computed from."""
-    return SolvedPlan(
-        start=state,
-        beyond_wh=(plan.net_wh - unbound_wh).tolist(),
-        stored_wh=plan.stored_wh,
-        steered_wh=plan.steered_wh,
-        car_wh=plan.car_wh,
-        indoor_c=plan.indoor_c,
-        heat_pump_wh=plan.heat_pump_wh,
-    )
+    return SolvedPlan(start=state, beyond_wh=(plan.net_wh - unbound_wh).tolist(), **_device_rows(plan))
+
+
+def _device_rows(plan: Plan | SolvedPlan) -> dict[str, Any]:
+    """Return the rows that a stored plan and a solved one have in common, by name."""
+    return {name: getattr(plan, name) for name in ("steered_wh", *STATE_ROWS, *ENERGY_ROWS)}

@@ -13,6 +13,7 @@ from market.at_home.page.figures import AgentDay, agent_day
 from market.at_home.page.status import PageBackend
 from market.at_home.status import SILENT_S
 from market.devices.home_assistant.api import HomeAssistant
+from market.households.kinds import KIND_OF
 from market.translation import LOCALES, later, translate
 from market.units import NANO, WH_PER_KWH
 
@@ -154,7 +155,7 @@ def _plan(figures: AgentDay) -> tuple[str, dict[str, Any]]:
 def _name(action: Action) -> str:
     if action.is_cooling:
         return f"{action.device}_cool"
-    verb = "heat" if action.device == "heat_pump" else "discharge" if action.energy_wh < 0 else "charge"
+    verb = "discharge" if action.energy_wh < 0 else KIND_OF[action.device].verb
     return f"{action.device}_{verb}"
 
 

@@ -21,6 +21,7 @@ from market.devices.home_assistant.setup import (
     next_question,
 )
 from market.devices.settings import HomeAssistantSettings
+from market.households.kinds import KINDS
 from wattloom.form import WrongField
 
 SHOWN: Final = 8
@@ -52,7 +53,8 @@ def pick_devices(
         entities, model = finish(found, answers, known, folder, link)
     except WrongField as wrong:
         raise HomeError(f"--set {wrong}") from wrong
-    if model.heat_pump and not (entities.outdoor or entities.weather) and NO_OUTDOOR not in advised:
+    needs_weather = any(kind.needs_weather and kind.is_in(model) for kind in KINDS)
+    if needs_weather and not (entities.outdoor or entities.weather) and NO_OUTDOOR not in advised:
         typer.echo(NO_OUTDOOR)
     return entities, model
 

@@ -15,6 +15,7 @@ from market.devices.home_assistant.units import WATTS, measured
 from market.devices.plausibility import NOISE_W
 from market.devices.settings import HomeAssistantSettings
 from market.households.devices import DeviceState
+from market.households.kinds import LOADS
 from market.households.readings import Reading
 
 STEP_S: Final = 300
@@ -47,7 +48,7 @@ def recorded_days(
 
     A slot is missing unless its readings are there and add up. May raise `DeviceError`.
     """
-    battery, car, pump = settings.battery, settings.car, settings.heat_pump
+    battery = settings.battery
     with api.commands() as ask:
 
         def power_w(entity_id: str | None, minus: str | None = None, *, sign: int = 1) -> Powers:
@@ -64,17 +65,19 @@ def recorded_days(
         if battery is not None:
             sign = 1 if battery.power_positive == "charging" else -1
             battery_w = power_w(battery.power, battery.power_minus, sign=sign)
-        car_w, pump_w = (power_w(each.power if each else None) for each in (car, pump))
+        loads_w = {kind: power_w(named.power) for kind in LOADS if (named := getattr(settings, kind.name))}
     steps = {}
     for at_s in grid_w.keys() & battery_w.keys():
         # Inverters and chargers are unavailable while they sleep, so their gaps count as zero.
+        drawn_w: dict[str, Any] = {
+            kind.power_field: max(row.get(at_s, 0.0), 0.0) for kind, row in loads_w.items() if row
+        }
         seen = Telemetry(
             at_s=at_s,
             grid_w=grid_w[at_s],
             sun_w=max(sun_w.get(at_s, 0.0), 0.0),
             battery_w=battery_w[at_s],
-            car_w=max(car_w.get(at_s, 0.0), 0.0) if car_w else None,
-            heat_pump_w=max(pump_w.get(at_s, 0.0), 0.0) if pump_w else None,
+            **drawn_w,
         )
         used_w = seen.grid_w + seen.sun_w - battery_w[at_s]
         if used_w > -NOISE_W and max(used_w, seen.sun_w) < 3_000 * connection_kw:
