@@ -7,7 +7,7 @@ each layer: see "Add a kind of device" in `docs/reference/market-internals.md`.
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import zip_longest
-from typing import Final, Literal, Protocol, TypeVar
+from typing import Any, Final, Literal, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -143,19 +143,11 @@ def has_loads(equipped: object) -> bool:
 
 
 def loads_w(powers: object) -> float:
-    """Return the total power of the loads in a `Telemetry`; a missing reading counts as zero."""
+    """Return the total power of the loads in a record such as `Telemetry`; a missing one counts as 0."""
     return sum(kind.power_w(powers) or 0 for kind in LOADS)
 
 
-class SteeredRows(Protocol):
-    """A plan or a reading."""
-
-    @property
-    def steered_wh(self) -> list[int]:
-        """What all loads take in each slot."""
-
-
-def energy_by_load(rows: SteeredRows, *, rest: DeviceKind = CAR) -> dict[DeviceKind, list[int]]:
+def energy_by_load(rows: Any, *, rest: DeviceKind = CAR) -> dict[DeviceKind, list[int]]:  # noqa: ANN401
     """Split the `steered_wh` of a plan or a reading among the loads, Wh per slot; rows may end early.
 
     The load `rest` gets what the others' rows leave over. The car's energy is stored only in that way.

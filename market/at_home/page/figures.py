@@ -17,6 +17,7 @@ from market.at_home.alone.saving import OwnSavings
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.households.consent import Purpose
 from market.households.household import Household
+from market.households.kinds import LOADS
 from market.portal.home.house_card import HouseCard, house_card
 from market.portal.today.ahead import prices_ahead
 from market.portal.today.figures import PowerNow, TodayPage
@@ -143,14 +144,13 @@ def _from(action: Action, from_s: int) -> Action:
 
 
 def _moment(seen: Telemetry) -> PowerNow:
-    car_w, heat_pump_w = round(seen.car_w or 0), round(seen.heat_pump_w or 0)
+    drawn_w = {kind.power_field: round(kind.power_w(seen) or 0) for kind in LOADS}
     return PowerNow(
         from_s=seen.at_s,
         until_s=seen.at_s,
         sun_w=round(seen.sun_w),
-        use_w=round(seen.load_w) + car_w + heat_pump_w,
-        car_w=car_w,
-        heat_pump_w=heat_pump_w,
+        use_w=round(seen.load_w) + sum(drawn_w.values()),
+        **drawn_w,
         charge_w=round(seen.battery_w or 0),
         stored_wh=round(seen.stored_wh or 0),
         neighbours_w=0,

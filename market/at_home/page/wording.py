@@ -6,11 +6,11 @@ from market.agents.control.override import Button
 from market.at_home.alone.saving import DaySaving
 from market.at_home.page.figures import AgentDay
 from market.at_home.page.status import AgentStatus
-from market.households.kinds import DeviceName
-from market.portal.formats import degrees, percent, power
+from market.households.kinds import BATTERY, DeviceName
+from market.portal.formats import power
 from market.portal.language import gettext
 from market.portal.today.battery import LEAST_W
-from market.portal.today.device_words import device_name
+from market.portal.today.device_words import WORDS_OF, device_name
 from market.units import NANO
 
 
@@ -28,33 +28,11 @@ def device_rows(figures: AgentDay) -> list[DeviceRow]:
     if seen is None:
         return []
     rows = []
-    if (battery := figures.battery) is not None:
-        level = "" if seen.stored_wh is None else percent(battery.stored_wh, battery.capacity_wh)
-        rows.append(DeviceRow("battery", level, _charging(points.battery_w if points else None)))
-    if figures.car is not None:
-        plugs = {True: gettext("plugged in"), False: gettext("not plugged in"), None: ""}
-        rows.append(
-            DeviceRow("car", plugs[seen.car_is_plugged_in], _charging(points.car_w if points else None))
-        )
-    if figures.curve.heat_pump_w:
-        rooms = (
-            "" if seen.indoor_c is None else gettext("%(degrees)s indoors", degrees=degrees(seen.indoor_c))
-        )
-        target_c = points.heat_pump_c if points else None
-        set_point = (
-            "" if target_c is None else gettext("keep the rooms at %(degrees)s", degrees=degrees(target_c))
-        )
-        rows.append(DeviceRow("heat_pump", rooms, set_point))
+    for kind in ([BATTERY] if figures.battery else []) + list(figures.curve.by_load):
+        words, value = WORDS_OF[kind.name](), getattr(points, kind.set_point_field, None)
+        set_point = "" if value is None else words.set_point(value)
+        rows.append(DeviceRow(kind.name, words.state(seen, figures.battery), set_point))
     return [row._replace(set_point=_set_point_sentence(row, figures, seen.by_hand)) for row in rows]
-
-
-def _charging(watts: float | None) -> str:
-    if watts is None:
-        return ""
-    if abs(watts) < LEAST_W:
-        return gettext("wait")
-    words = gettext("charge with %(power)s") if watts > 0 else gettext("discharge with %(power)s")
-    return words % {"power": power(round(watts))}
 
 
 def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, ...]) -> str:

@@ -21,7 +21,6 @@ from market.devices.home_assistant.setup import (
     next_question,
 )
 from market.devices.settings import HomeAssistantSettings
-from market.households.kinds import KINDS
 from wattloom.form import WrongField
 
 SHOWN: Final = 8
@@ -53,8 +52,7 @@ def pick_devices(
         entities, model = finish(found, answers, known, folder, link)
     except WrongField as wrong:
         raise HomeError(f"--set {wrong}") from wrong
-    needs_weather = any(kind.needs_weather and kind.is_in(model) for kind in KINDS)
-    if needs_weather and not (entities.outdoor or entities.weather) and NO_OUTDOOR not in advised:
+    if model.heat_pump and not (entities.outdoor or entities.weather) and NO_OUTDOOR not in advised:
         typer.echo(NO_OUTDOOR)
     return entities, model
 

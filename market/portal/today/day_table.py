@@ -4,8 +4,30 @@ from collections.abc import Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
+from market.households.kinds import LOADS, DeviceKind
 from market.portal.formats import clock, percent, power, price
+from market.portal.today.device_words import WORDS_OF
 from market.portal.today.figures import Curve, TodayPage
+
+
+class ShownLoad(NamedTuple):
+    """A load in the table and the pictures of the Today page; `place` is its index in `LOADS`."""
+
+    kind: DeviceKind
+    place: int
+    name: str
+    css_class: str
+    day_w: list[int]
+
+
+def shown_loads(curve: Curve) -> list[ShownLoad]:
+    """Return the loads that the home has."""
+    found = []
+    for kind, day_w in curve.by_load.items():
+        words = WORDS_OF[kind.name]()
+        name = (curve.is_cooling and words.cooling_name) or words.chart_name
+        found.append(ShownLoad(kind, LOADS.index(kind), name, words.chart_class, day_w))
+    return found
 
 
 class Hour(NamedTuple):
@@ -14,8 +36,7 @@ class Hour(NamedTuple):
     time: str
     sun: str
     use: str
-    car: str
-    heat_pump: str
+    loads: list[str]
     battery: str
     price: str
 
@@ -24,7 +45,7 @@ def day_table(figures: TodayPage) -> list[Hour]:
     """Return the Today curves as formatted hourly rows: measured so far, forecast for the rest of the day."""
     curve, capacity_wh = figures.curve, figures.battery.capacity_wh if figures.battery else 0
     per_hour = 3600 // curve.slot_s
-    sun, use = [*curve.sun_w, *curve.expected_sun_w[len(curve.sun_w) :]], rest_of_use_w(curve)
+    sun, use = [*curve.sun_w, *curve.expected_sun_w[len(curve.sun_w) :]], _rest_of_use_w(curve)
     stored = dict(enumerate([*curve.stored_wh, *curve.planned_wh]))
     known = stored.keys() - set(curve.missing)
     has_sun = any(sun)
@@ -33,8 +54,7 @@ def day_table(figures: TodayPage) -> list[Hour]:
             time=clock(curve.start_s + first * curve.slot_s),
             sun=_mean(sun, first, per_hour, curve.missing) if has_sun else "",
             use=_mean(use, first, per_hour, curve.missing),
-            car=_mean(curve.car_w, first, per_hour, curve.missing),
-            heat_pump=_mean(curve.heat_pump_w, first, per_hour, curve.missing),
+            loads=[_mean(row, first, per_hour, curve.missing) for row in curve.by_load.values()],
             battery=percent(stored[first], capacity_wh) if capacity_wh and first in known else "",
             price=price(curve.price_nano_per_wh[first]) if curve.price_nano_per_wh else "",
         )
@@ -42,11 +62,17 @@ def day_table(figures: TodayPage) -> list[Hour]:
     ]
 
 
-def rest_of_use_w(curve: Curve) -> list[int]:
-    """Return the use without car and heat pump: measured so far, and expected for the rest of the day."""
+def use_layers(curve: Curve) -> list[tuple[str, list[int]]]:
+    """Return the CSS class and the row of each layer of the chart of use, from the bottom up."""
+    loads = [(each.css_class, each.day_w) for each in reversed(shown_loads(curve))]
+    return [("use", _rest_of_use_w(curve)), *loads]
+
+
+def _rest_of_use_w(curve: Curve) -> list[int]:
+    """Return the use without the steered loads: measured so far, and expected for the rest of the day."""
     use = [*curve.use_w, *curve.expected_use_w[len(curve.use_w) :]]
-    steered = zip_longest(use, curve.car_w[: len(use)], curve.heat_pump_w[: len(use)], fillvalue=0)
-    return [max(0, all_w - car_w - pump_w) for all_w, car_w, pump_w in steered]
+    slots = zip_longest(use, *(row[: len(use)] for row in curve.by_load.values()), fillvalue=0)
+    return [max(0, all_w - sum(loads_w)) for all_w, *loads_w in slots]
 
 
 def _hours(curve: Curve) -> range:

@@ -8,6 +8,7 @@ from datetime import date
 import msgspec
 from msgspec.structs import replace
 
+from market.households.kinds import LOADS, DeviceKind, loads_w
 from market.portal.today.ahead import Ahead
 from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car
@@ -49,8 +50,8 @@ class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def rest_w(self) -> int:
-        """The home's use without car and heat pump."""
-        return max(0, self.use_w - self.car_w - self.heat_pump_w)
+        """The home's use without the steered loads."""
+        return max(0, self.use_w - round(loads_w(self)))
 
 
 class Curve(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,6 +82,11 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
     price_nano_per_wh: list[int]
     missing: list[int]
     is_cooling: bool = False
+
+    @property
+    def by_load(self) -> dict[DeviceKind, list[int]]:
+        """The power of each load that the home has."""
+        return {kind: row for kind in LOADS if (row := getattr(self, kind.power_field))}
 
 
 class Saving(msgspec.Struct, frozen=True, kw_only=True):

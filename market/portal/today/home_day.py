@@ -2,8 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
-from itertools import zip_longest
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 from msgspec.structs import replace
@@ -15,6 +14,7 @@ from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.households.consent import Purpose
 from market.households.household import Household
+from market.households.kinds import CAR, LOADS, DeviceKind, energy_by_load
 from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar
 from market.portal.today.ahead import Ahead, with_plan
@@ -68,7 +68,7 @@ def home_day(
     ahead = ahead or Ahead(start_s=calendar.start_of(at_s), slot_s=slots.step, slots=len(slots))
     if plan is not None and now is not None:
         levels_wh = _levels_wh(household, plan, today, (plan.from_s - slots.start) // slots.step, slots.step)
-        car_wh, _ = car_and_heat_pump(household, plan)
+        car_wh = loads_wh(household, plan)[CAR]
         ahead = with_plan(ahead, household, plan, level_wh=now.stored_wh, levels_wh=levels_wh, car_wh=car_wh)
     return TodayPage(
         home=household.home,
@@ -90,12 +90,9 @@ def home_day(
     )
 
 
-def car_and_heat_pump(household: Household, rows: Reading | Plan) -> tuple[list[int], list[int]]:
-    """Split a reading's or plan's controlled load into car and heat pump, Wh per slot; rows may end early."""
-    if household.car is None:
-        return [], rows.steered_wh
-    both = zip_longest(rows.steered_wh, rows.heat_pump_wh, fillvalue=0)
-    return [steered_wh - pump_wh for steered_wh, pump_wh in both], rows.heat_pump_wh
+def loads_wh(household: Household, rows: Reading | Plan) -> dict[DeviceKind, list[int]]:
+    """Return `energy_by_load`; what no load's own row explains goes to the first load that the home has."""
+    return energy_by_load(rows, rest=next((kind for kind in LOADS if kind.is_in(household)), LOADS[-1]))
 
 
 def _battery(household: Household, now: PowerNow) -> BatteryNow | None:
@@ -149,7 +146,11 @@ def _curve(
         return watts([known.get(place, 0) for place in range(len(slots))])
 
     steered = dict(enumerate(plan.steered_wh, first))
-    car_w, heat_pump_w = map(whole_day, *(car_and_heat_pump(household, each) for each in (today, plan)))
+    measured_wh, planned_wh = loads_wh(household, today), loads_wh(household, plan)
+    drawn_w: dict[str, Any] = {
+        kind.power_field: whole_day(measured_wh[kind], planned_wh[kind]) if kind.is_in(household) else []
+        for kind in LOADS
+    }
     usual_wh: list[int] = []
     sun_wh: list[int] = []
     if profile is not None and (profile.load_kwh.any() or profile.sun_kwh.any()):
@@ -167,8 +168,7 @@ def _curve(
         planned_wh=_levels_wh(household, plan, today, first, slots.step)[max(0, done - first) :][
             : len(slots) - len(today.stored_wh)
         ],
-        car_w=car_w if household.car else [],
-        heat_pump_w=heat_pump_w if household.heat_pump else [],
+        **drawn_w,
         is_cooling=plan.is_cooling,
         price_nano_per_wh=price_nano_per_wh,
     )

@@ -5,7 +5,7 @@ from market.households.readings import Reading
 from market.portal.context import Portal
 from market.portal.today.ahead import prices_ahead
 from market.portal.today.figures import PowerNow, TodayPage
-from market.portal.today.home_day import car_and_heat_pump, heard_until, home_day, live_days
+from market.portal.today.home_day import heard_until, home_day, live_days, loads_wh
 from market.portal.today.saving import saving_of
 from market.portal.today.sharing import expected_shared_w
 
@@ -33,8 +33,11 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
     slot = range(heard_s - slot_s, heard_s, slot_s)
     trades = portal.views.trades(portal.town.party(household.home), slot)
     traded_wh = trades.session.energy_wh[0] + trades.orders.energy_wh[0]
-    rows = reading.sun_wh, reading.load_wh, reading.net_wh, *car_and_heat_pump(household, reading)
-    sun_w, load_w, net_w, car_w, heat_pump_w = (sum(row[last:]) * 3600 // slot_s for row in rows)
+
+    def watts(row: list[int]) -> int:
+        return sum(row[last:]) * 3600 // slot_s
+
+    sun_w, load_w, net_w = map(watts, (reading.sun_wh, reading.load_wh, reading.net_wh))
     # What a home has promised and does not send comes from the grid, so the two may flow against each other.
     traded_w = _kept(traded_wh, reading.net_wh[last]) * 3600 // slot_s
     return PowerNow(
@@ -42,8 +45,7 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
         until_s=heard_s,
         sun_w=sun_w,
         use_w=load_w,
-        car_w=car_w,
-        heat_pump_w=heat_pump_w,
+        **{kind.power_field: watts(row) for kind, row in loads_wh(household, reading).items()},
         charge_w=net_w + sun_w - load_w,
         stored_wh=reading.stored_wh[-1] if reading.stored_wh else 0,
         neighbours_w=traded_w,

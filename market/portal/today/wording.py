@@ -9,7 +9,7 @@ from typing import Final
 from babel.lists import format_list
 from flask import Flask
 
-from market.households.kinds import NAMES
+from market.households.kinds import LOADS, NAMES
 from market.portal import axes, charts, formats
 from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale, reworded
@@ -17,8 +17,8 @@ from market.portal.refusals import translated
 from market.portal.today import pledges
 from market.portal.today.ahead import cheap_periods
 from market.portal.today.battery import LEAST_W, BatteryNow, Does
-from market.portal.today.day_table import day_table, rest_of_use_w
-from market.portal.today.device_words import device_name
+from market.portal.today.day_table import day_table, shown_loads, use_layers
+from market.portal.today.device_words import WORDS_OF, device_name
 from market.portal.today.energy import sum_of_days
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.why import action_because
@@ -37,7 +37,8 @@ def speak(app: Flask) -> None:
         silence,
         cheap_periods,
         day_table,
-        rest_of_use_w,
+        use_layers,
+        shown_loads,
         sum_of_days,
     )
     app.jinja_env.globals.update(
@@ -70,10 +71,7 @@ def flow_sentence(now: PowerNow) -> str:
     come = [words % {"power": power(watts)} for watts, words, _ in ways if watts >= LEAST_W]
     go = [words % {"power": power(watts)} for watts, _, words in ways if watts <= -LEAST_W]
     sentences = [gettext("Your home uses %(power)s.", power=power(now.rest_w))]
-    parts = (
-        (now.car_w, gettext("%(power)s for the car")),
-        (now.heat_pump_w, gettext("%(power)s for the heat pump")),
-    )
+    parts = [(getattr(now, kind.power_field), WORDS_OF[kind.name]().needs) for kind in LOADS]
     if steered := [words % {"power": power(watts)} for watts, words in parts if watts >= LEAST_W]:
         sentences.append(gettext("On top of that, it needs %(ways)s.", ways=_all_of(steered)))
     if come:

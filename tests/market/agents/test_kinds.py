@@ -7,13 +7,27 @@ from msgspec.structs import fields
 
 from market.agents.kinds.planners import PLANNERS
 from market.agents.pairing import HomeEquipment
+from market.agents.plan.solved_plan import SolvedPlan
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Plan
 from market.at_home.settings import HomeSettings
+from market.devices.guard import DEAD_BAND
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery, Household
-from market.households.kinds import KINDS, LOADS, NAMES, DeviceName, has_loads, without
+from market.households.kinds import (
+    CAR,
+    HEAT_PUMP,
+    KINDS,
+    LOADS,
+    NAMES,
+    DeviceName,
+    energy_by_load,
+    has_loads,
+    without,
+)
+from market.households.readings import Reading
 from market.portal.today.device_words import WORDS_OF
+from market.portal.today.figures import Curve, PowerNow
 
 BATTERY = HomeBattery(capacity_kwh=10, power_kw=5)
 HOME = Household(home="ann", meter="ann", battery=BATTERY, car=HomeCar(), heat_pump=HeatPump())
@@ -23,17 +37,30 @@ def field_names(record):
     return {each.name for each in fields(record)}
 
 
-def test_each_kind_has_a_planner_and_words():
-    assert set(NAMES) == set(get_args(DeviceName)) == set(PLANNERS) == set(WORDS_OF)
+def test_each_kind_has_a_planner_words_and_a_dead_band():
+    assert set(NAMES) == set(get_args(DeviceName)) == set(PLANNERS) == set(WORDS_OF) == set(DEAD_BAND)
 
 
 @pytest.mark.parametrize("kind", KINDS, ids=NAMES)
 def test_the_fields_that_a_kind_names_exist(kind):
     assert all(kind.name in field_names(each) for each in (Household, HomeSettings, HomeEquipment))
-    assert {kind.power_field, kind.needed_field} <= field_names(Telemetry)
+    assert {kind.power_field, kind.needed_field, *kind.needed_readings} <= field_names(Telemetry)
+    assert set(kind.wish_fields) <= field_names(Household)
     assert kind.set_point_field in field_names(SetPoints)
-    assert kind.plan_field in field_names(Plan)
+    rows = {kind.plan_field, kind.energy_field} - {None}
+    assert all(rows <= field_names(each) for each in (Plan, SolvedPlan, Reading))
+    assert not kind.is_load or kind.power_field in field_names(PowerNow) & field_names(Curve)
     assert set(kind.bounds) <= field_names(getattr(HOME, kind.name))
+
+
+def test_every_load_but_the_car_has_its_own_row_of_energy():
+    assert [kind for kind in LOADS if kind.energy_field is None] == [CAR]
+
+
+def test_the_steered_energy_is_split_among_the_loads_even_if_a_row_ends_early():
+    day = Reading(net_wh=[0] * 4, steered_wh=[2_300, 400, 900], heat_pump_wh=[300, 400])
+    assert energy_by_load(day) == {CAR: [2_000, 0, 900], HEAT_PUMP: [300, 400]}
+    assert energy_by_load(day, rest=HEAT_PUMP) == {CAR: [], HEAT_PUMP: [2_300, 400, 900]}
 
 
 def test_a_home_without_its_loads_keeps_its_battery():

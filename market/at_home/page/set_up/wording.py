@@ -14,7 +14,7 @@ from market.devices.home_assistant.setup import CUSTOM, OTHER_BATTERY, READ_ONLY
 from market.households.kinds import DeviceName
 from market.portal.formats import power
 from market.portal.language import gettext, language
-from market.portal.today.device_words import device_name
+from market.portal.today.device_words import WORDS_OF, device_name
 from market.translation import translate
 from network.client import NotAnswered
 from wattloom.errors import WattloomError
@@ -59,15 +59,13 @@ def answer_text(question: SetupQuestion) -> str:
 
 def question_text(question: SetupQuestion) -> str:
     """Return the text of a question. A question that comes from a profile keeps the profile's wording."""
-    texts = {
+    texts: dict[str, str] = {
         "grid": gettext("Power at the grid connection"),
         "sun": gettext("Solar power"),
         "sun_forecast": gettext("Solar forecast"),
         "weather": gettext("Weather forecast"),
         "outdoor": gettext("Outdoor temperature"),
-        "battery": gettext("Do you have a battery?"),
-        "car": gettext("Do you have a charger?"),
-        "heat_pump": gettext("Do you have a heat pump?"),
+        **{device: words().question for device, words in WORDS_OF.items()},
         "profile": gettext("Make"),
         "power": gettext("Sensor of its power"),
         "level": gettext("Sensor of its state of charge"),
