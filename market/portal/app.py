@@ -37,6 +37,7 @@ from market.portal.office import pages as office
 from market.portal.official_split import in_place_of, is_offered, leave_out_agents, leave_out_trading
 from market.portal.people import access, account, homes, sign_in, sign_on, unsent
 from market.portal.people.passwords import WrongPassword
+from market.portal.periods import UnknownPeriod
 from market.portal.tariff_changes import follow_tariff
 from market.portal.today import page as today
 from market.portal.today import wording
@@ -161,11 +162,14 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
         return "This portal has another name: see its --url.\n", code, {"Content-Type": "text/plain"}
     if request.path.startswith(f"{PREFIX}/"):  # no route fits, so the API's own handler was not asked
         return api.explain(error)
+    problem = error.description if isinstance(error, UnknownPeriod) else None
     is_agents_fault = request.blueprint == agent_api.bp.name and code >= HTTPStatus.INTERNAL_SERVER_ERROR
     # Agents need JSON, because they would mistake an HTML error page for an incompatible release.
     if request.path.endswith(".json") or is_agents_fault:
-        return jsonify(error=HTTPStatus(code).phrase), code
+        return jsonify(error=problem or HTTPStatus(code).phrase), code
     is_password, is_private = isinstance(error, WrongPassword), isinstance(error, consent.NoConsent)
     need = error.need if isinstance(error, access.PermissionMissing) else None
-    page = render_template("error.html", code=code, is_password=is_password, is_private=is_private, need=need)
+    page = render_template(
+        "error.html", code=code, is_password=is_password, is_private=is_private, need=need, problem=problem
+    )
     return page, code

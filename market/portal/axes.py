@@ -4,7 +4,7 @@ A template draws its paths to the `top` and `bottom` of a value axis, and passes
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from datetime import tzinfo
+from datetime import date, tzinfo
 from decimal import Decimal
 from functools import lru_cache
 from itertools import count
@@ -132,6 +132,12 @@ def names(labels: Sequence[str]) -> Axis:
     """Return a horizontal axis with a label in the middle of each bar; empty labels are left out."""
     places = enumerate(labels)
     return Axis([Tick(_percent(place + 0.5, 0, len(labels)), label) for place, label in places if label])
+
+
+def days(calendar: Sequence[date]) -> Axis:
+    """Return a horizontal axis with a bar for each day; the last day and up to seven others have a label."""
+    every = -(-len(calendar) // 8)
+    return names([str(day.day) if (calendar[-1] - day).days % every == 0 else "" for day in calendar])
 
 
 def hours(day: Day) -> Axis:

@@ -50,15 +50,23 @@ def bars(row: Sequence[int], *, least: int = 1, top: int = 0, bottom: int = 0) -
 
 
 def steps(
-    row: Sequence[int], *, slots: int, top: int, bottom: int = 0, first: int = 0, without: Sequence[int] = ()
+    row: Sequence[int | None],
+    *,
+    slots: int,
+    top: int,
+    bottom: int = 0,
+    first: int = 0,
+    without: Sequence[int] = (),
 ) -> str:
-    """Return the SVG path of a step curve; `first` is the first value's slot, `without` are gaps."""
-    points = []
+    """Return the SVG path of a step curve; `first` is the first value's slot, `without` and None are gaps."""
+    points, pen = [], "M"
     for place, value in enumerate(row, start=first):
-        if place not in without:
-            y = _y(value - bottom, top - bottom)
-            pen = "M" if place == first or place - 1 in without else "L"
-            points.append(f"{pen}{_x(place, slots)},{y} {_x(place + 1, slots)},{y}")
+        if value is None or place in without:
+            pen = "M"
+            continue
+        y = _y(value - bottom, top - bottom)
+        points.append(f"{pen}{_x(place, slots)},{y} {_x(place + 1, slots)},{y}")
+        pen = "L"
     return " ".join(points)
 
 

@@ -253,8 +253,12 @@ class Views:
 
     def latest_sums(self, from_s: int, until_s: int) -> list[Sums]:
         """Return the community's sums, each in its latest version, for periods that begin in a time range."""
+        return list(self.sums_by_start(from_s, until_s).values())
+
+    def sums_by_start(self, from_s: int, until_s: int) -> dict[int, Sums]:
+        """Return the same sums as `latest_sums`, keyed by the start of their period."""
         latest = {row["slot_start_s"]: row for row in self._ask(_SUMS, from_s=from_s, until_s=until_s)}
-        return [read_result(zlib.decompress(row["record"]), Sums) for row in latest.values()]
+        return {start_s: read_result(zlib.decompress(row["record"]), Sums) for start_s, row in latest.items()}
 
     def balance_nano(self, party_id: str, kinds: Sequence[MovementKind] = ()) -> int:
         """Return the sum of a home's movements, or of those of some kinds; negative: owed to its utility."""

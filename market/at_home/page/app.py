@@ -20,6 +20,7 @@ from market.portal.form_fields import FormError
 from market.portal.formats import EXTENSION, the_place
 from market.portal.home import appliances
 from market.portal.home.house_card import read_learning
+from market.portal.periods import UnknownPeriod
 from market.portal.today.car import read_wish
 from market.portal.today.period import with_period
 from market.portal.today.pledges import named_pledge, skip_problem
@@ -195,6 +196,7 @@ def _is_program() -> bool:
 def _explain(error: HTTPException) -> ResponseReturnValue:
     """Answer an HTTP error as JSON to a program, and as a page to a browser."""
     code = error.code or 500
+    remedy = error.description if isinstance(error, UnknownPeriod) else wording.remedy(code)
     if _is_program():
-        return jsonify(error=HTTPStatus(code).phrase, remedy=wording.remedy(code)), code
-    return render_template("at_home_error.html", code=code), code
+        return jsonify(error=HTTPStatus(code).phrase, remedy=remedy), code
+    return render_template("at_home_error.html", code=code, problem=remedy), code

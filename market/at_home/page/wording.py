@@ -115,7 +115,6 @@ def remedy(code: int) -> str:
 
 
 WORDS: Final = {
-    each.__name__: each
-    for each in (device_rows, device_names, car_hint_of, no_session, saving_sentence, remedy)
+    each.__name__: each for each in (device_rows, device_names, car_hint_of, no_session, saving_sentence)
 }
 """The functions that templates may call."""

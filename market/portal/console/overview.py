@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Sequence
 from datetime import timedelta
+from functools import partial
 from math import ceil, floor, log10
 from typing import NamedTuple
 
@@ -17,10 +18,13 @@ from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.market_day import MarketDay, market_day, with_ledger
 from market.portal.console.proposals import ShownProposal, awaiting_vote
-from market.portal.console.words import day_of_text
+from market.portal.console.words import day_of_text, rounded
 from market.portal.context import the_portal
 from market.portal.health import shown_checks
 from market.portal.language import gettext
+from market.portal.money.community import DaySurplus, surplus_days
+from market.portal.periods import Period, asked_period, days_of
+from market.portal.trading.price_days import DayPrices, price_days
 from network.client import ClientError
 from wattloom.health import Check, State, reason_of, worst
 
@@ -37,6 +41,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     at_s, market : the market's time and day; None while a database is away
     problem : why the market is missing, or lacks what only the ledger knows
     next_steps : a treasurer's progress with the last invoice period; None in a utility's market
+    period : that of the charts; it ends with the market's day
+    surplus_days, price_days : the billed days and all days of a week or a month, the oldest first
     """
 
     organisation: str
@@ -47,30 +53,43 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     market: MarketDay | None
     problem: str
     next_steps: NextSteps | None = None
+    period: Period = "day"
+    surplus_days: list[DaySurplus] = []
+    price_days: list[DayPrices] = []
 
 
 class LogChart(NamedTuple):
-    """Paths of residuals over iterations, as multiples of their tolerances, on a logarithmic scale."""
+    """Paths of residuals over iterations, as multiples of their tolerances, on a logarithmic scale.
+
+    `values` are the texts that a pointer shows.
+    """
 
     primal: str
     dual: str
     tolerance: str
     y: axes.Axis
     x: axes.Axis
+    values: list[str]
 
 
 @bp.get("/console", endpoint="show")
 @bp.get("/console.json", endpoint="as_json")
 def overview() -> PageResponse[Overview]:
-    """Show what needs attention, and today's market or that of `day`."""
-    portal, day = the_portal(), day_of_text(request.args.get("day", ""))
+    """Show what needs attention, and today's market or that of `day`.
+
+    The charts cover the `period` that ends with that day: `day`, `week` or `month`.
+    """
+    portal, day, period = the_portal(), day_of_text(request.args.get("day", "")), asked_period()
     checks = shown_checks()
     at_s, market, proposals, problem = None, None, [], ""
-    steps = None
+    steps, surplus, prices = None, [], []
     try:
         at_s = int(portal.now_s())
         steps = next_steps(portal.town, portal.records, portal.local(at_s).date())
         market = market_day(portal, day or portal.local(at_s).date())
+        if period != "day":
+            surplus = surplus_days(portal, days_of(period, market.day))
+            prices = price_days(portal, period, market.day)
         if not _is_ledger_away(checks):
             with read_ledger() as reader:
                 market, proposals = with_ledger(market, portal, reader.client), awaiting_vote(reader.client)
@@ -87,6 +106,9 @@ def overview() -> PageResponse[Overview]:
         market=market,
         problem=problem,
         next_steps=steps,
+        period=period,
+        surplus_days=surplus,
+        price_days=prices,
     )
     folder = shlex.quote(str(portal.town.path.resolve()))
     return show("overview.html", figures, log_chart=log_chart, one_day=timedelta(days=1), folder=folder)
@@ -128,7 +150,16 @@ def log_chart(primal: Sequence[int], dual: Sequence[int], tolerances: tuple[int,
 
     y = axes.powers_of_ten(bottom, top, unit=gettext("× tolerance"))  # noqa: RUF001
     x = axes.numbers(1, len(primal), unit=gettext("Iteration"))
-    return LogChart(path(rows[0]), path(rows[1]), path([0]), y, x)
+    labels = (f"{gettext('Iteration')} {number}" for number in range(1, len(primal) + 1))
+    series = [
+        (gettext("primal residual"), primal, partial(_multiple, tolerance=tolerances[0])),
+        (gettext("dual residual"), dual, partial(_multiple, tolerance=tolerances[1])),
+    ]
+    return LogChart(path(rows[0]), path(rows[1]), path([0]), y, x, axes.readings(labels, series))
+
+
+def _multiple(residual: int, tolerance: int) -> str:
+    return f"{rounded(residual / max(tolerance, 1))} {gettext('× tolerance')}"  # noqa: RUF001
 
 
 def _is_ledger_away(checks: Sequence[Check]) -> bool:

@@ -4,19 +4,21 @@ The proof of a home's bill already contains these sums for every slot. The page 
 leaves out a day on which the sums would be close to the readings of one or two homes.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import date, timedelta
 from functools import lru_cache
 from typing import Final
 
 import msgspec
-from flask import Blueprint
+import numpy as np
+from flask import Blueprint, request
 
 from chaincode.metering.records import Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH, covered_nano_kwh, offers_wh
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.money.home_bills import slot_figures
+from market.portal.periods import PERIOD_DAYS, Period, asked_period, days_until
 
 bp = Blueprint("community", __name__)
 
@@ -25,7 +27,15 @@ LEAST_REST: Final = 0.1
 """The minimum share of a sum that must come from homes other than the two largest contributors."""
 
 
-class SharedDay(msgspec.Struct, frozen=True, kw_only=True):
+class DaySurplus(msgspec.Struct, frozen=True, kw_only=True):
+    """What homes fed in on a billed day that no trade took, and the part of it that neighbours used."""
+
+    day: date
+    spare_wh: int
+    shared_wh: int
+
+
+class SharedDay(DaySurplus, frozen=True, kw_only=True):
     """The community's sums of a billed day.
 
     Fields
@@ -35,10 +45,7 @@ class SharedDay(msgspec.Struct, frozen=True, kw_only=True):
     to_other_utilities_wh, from_other_utilities_wh : the parts of those that were with other utilities' homes
     """
 
-    day: date
     homes: int
-    spare_wh: int
-    shared_wh: int
     given_wh: int
     received_wh: int
     to_other_utilities_wh: int
@@ -52,21 +59,25 @@ class CommunityDays(msgspec.Struct, frozen=True, kw_only=True):
     ------
     days : the billed days from `first` to `last` on which the home took part, the oldest first
     withheld : billed days that are left out because too few homes make up their sums
+    period : None for the two weeks that the page shows by default
     """
 
     first: date
     last: date
     days: list[SharedDay]
     withheld: list[date]
+    period: Period | None = None
 
 
 @bp.get("/market/community", endpoint="show")
 @bp.get("/market/community.json", endpoint="as_json")
 def community() -> PageResponse[CommunityDays]:
-    """Show what the community has shared on each of the last days."""
+    """Show what the community shared by day, in two weeks or in a `period`: `week` or `month`."""
     portal, household = the_portal(), own_household()
     today = portal.today()
-    calendar = [today - timedelta(days=back) for back in range(DAYS, 0, -1)]
+    # There is no chart of a single day, because the sums of a slot could reveal a home.
+    period = asked_period(choices=("week", "month")) if "period" in request.args else None
+    calendar = days_until(today - timedelta(days=1), PERIOD_DAYS[period] if period else DAYS)
     days, withheld = [], []
     from_s, until_s = (portal.slots_of(day).start for day in (calendar[0], today))
     for bill in portal.views.bills(portal.town.party(household.home), from_s, until_s):
@@ -91,8 +102,21 @@ def community() -> PageResponse[CommunityDays]:
                 from_other_utilities_wh=int(own.joint_wh.clip(min=0).sum()),
             )
         )
-    figures = CommunityDays(first=calendar[0], last=calendar[-1], days=days, withheld=withheld)
+    figures = CommunityDays(first=calendar[0], last=calendar[-1], days=days, withheld=withheld, period=period)
     return show("community_days.html", figures, calendar=calendar)
+
+
+def surplus_days(portal: Portal, calendar: Sequence[date]) -> list[DaySurplus]:
+    """Return the surplus of the billed days among consecutive days, from the stored sums; only for staff."""
+    found = portal.views.sums_by_start(portal.slots_of(calendar[0]).start, portal.slots_of(calendar[-1]).stop)
+    return [
+        DaySurplus(
+            day=portal.local(start_s).date(),
+            spare_wh=sum(offers_wh(sums)),
+            shared_wh=used_by_neighbours_wh(sums),
+        )
+        for start_s, sums in found.items()
+    ]
 
 
 def is_spread(parts_wh: Iterable[int]) -> bool:
@@ -111,9 +135,11 @@ def used_by_neighbours_wh(sums: Sums) -> int:
     return used_nano_kwh // NANO_KWH_PER_WH + to_others_wh
 
 
-@lru_cache(4 * DAYS)  # all homes ask about the same days; a correction makes another version of the sums
+# All homes ask about the same days; a correction makes another version of the sums.
+@lru_cache(4 * PERIOD_DAYS["month"])
 def _homes_behind(portal: Portal, start_s: int, _version: int) -> tuple[int, bool]:
     """Return the number of homes in a day's sums, and whether supply and demand both pass `is_spread`."""
-    readings = [each.metered_wh for each in portal.records.statements(start_s, start_s + 1)]
-    sides = ([sum(max(side * wh, 0) for wh in row) for row in readings] for side in (1, -1))
+    readings = [each.metered_wh.values for each in portal.records.statements(start_s, start_s + 1)]
+    metered_wh = np.array(readings, np.int64, ndmin=2)
+    sides = ((side * metered_wh).clip(min=0).sum(axis=1).tolist() for side in (1, -1))
     return len(readings), all(map(is_spread, sides))

@@ -156,6 +156,11 @@ class _NotKnown(Exception):
     """A home's statement does not match its bill: one of them is being corrected."""
 
 
+def shown_nano(billed: DayTotal | MonthBill) -> int:
+    """Return the amount that a day or month adds to the invoice, or its bills' total if that is unknown."""
+    return billed.total_nano if billed.on_invoice_nano is None else billed.on_invoice_nano
+
+
 def month_end(month: date) -> date:
     """Return the first day of the next month."""
     return (month.replace(day=1) + timedelta(days=31)).replace(day=1)

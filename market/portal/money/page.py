@@ -31,6 +31,7 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.formats import exact_price, is_nothing, short_day
 from market.portal.language import gettext, locale
+from market.portal.money.cost_chart import Bar, HourCost, hour_bars, hour_costs, week_bars, week_costs
 from market.portal.money.home_bills import (
     BillLine,
     BillSlot,
@@ -43,12 +44,14 @@ from market.portal.money.home_bills import (
     event_start_s,
     month_bills,
     month_end,
+    shown_nano,
     with_rebate,
 )
 from market.portal.money.hourly_energy import hourly_energy
 from market.portal.money.private_notes import private_notes
 from market.portal.money.savings import Saved, Savings, saved_in, savings_of
 from market.portal.people.access import sees_customer
+from market.portal.periods import Period, asked_period
 from market.read_model.records import AccountMovement, Fact, MovementKind
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import NANO, WH_PER_KWH
@@ -56,6 +59,9 @@ from market.units import NANO, WH_PER_KWH
 bp = Blueprint("money", __name__)
 bp.add_app_template_global(hourly_energy)
 bp.add_app_template_global(private_notes)
+bp.add_app_template_global(shown_nano)
+bp.add_app_template_global(hour_bars)
+bp.add_app_template_global(week_bars)
 bp.add_app_template_test(is_nothing, "nothing")
 
 SHOWN_DAYS: Final = 400
@@ -111,6 +117,8 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     deposit_nano : what the family has deposited, less what was paid back
     unsettled_nano : bills, trades and services that no invoice has settled yet; negative: earnings
     services : what services to the grid have cost, by the day of their events; the latest first
+    period : that of the first chart, which ends with the latest bill; `latest` has the days of a month
+    hours, days : the hours of that day, or the billed days of that week, the oldest first
     """
 
     balance_nano: int
@@ -125,13 +133,19 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     deposit_nano: int = 0
     unsettled_nano: int = 0
     services: list[DayTotal] = []
+    period: Period = "month"
+    hours: list[HourCost] = []
+    days: list[DayTotal] = []
 
 
 @bp.get("/money", endpoint="show")
 @bp.get("/money.json", endpoint="as_json")
 def money() -> PageResponse[Money]:
-    """Show what energy has cost by day and month, invoices, and the account."""
-    portal, household = the_portal(), own_household()
+    """Show what energy has cost by day and month, invoices, and the account.
+
+    The first chart covers a `period`: `day`, `week`, or by default the latest `month`.
+    """
+    portal, household, period = the_portal(), own_household(), asked_period("month")
     party, now_s = portal.town.party(household.home), int(portal.now_s())
     today = portal.local(now_s).date()
     first = (today - timedelta(days=SHOWN_DAYS)).replace(day=1)
@@ -169,6 +183,9 @@ def money() -> PageResponse[Money]:
         deposit_nano=deposit_nano,
         unsettled_nano=due_nano - (balance_nano - own_nano),
         services=_services_by_day(moved),
+        period=period,
+        hours=hour_costs(portal, household, latest.days[-1].day) if latest and period == "day" else [],
+        days=week_costs(portal, household, months) if latest and period == "week" else [],
     )
     return show("money.html", figures, saved=saved)
 
@@ -279,13 +296,7 @@ def month_name(month: date) -> str:
 
 
 @bp.app_template_global()
-def shown_nano(billed: DayTotal | MonthBill) -> int:
-    """Return the amount that a day or month adds to the invoice, or its bills' total if that is unknown."""
-    return billed.total_nano if billed.on_invoice_nano is None else billed.on_invoice_nano
-
-
-@bp.app_template_global()
-def day_bars(month: MonthBill) -> list[tuple[str, str, int | None]]:
+def day_bars(month: MonthBill) -> list[Bar]:
     """Return a label, the name and the cost of each day of a month; every fifth day has a label."""
     costs = {each.day.day: shown_nano(each) for each in month.days}
     days = range(1, (month_end(month.month) - month.month).days + 1)
@@ -300,7 +311,7 @@ def day_bars(month: MonthBill) -> list[tuple[str, str, int | None]]:
 
 
 @bp.app_template_global()
-def month_bars(months: Sequence[MonthBill]) -> list[tuple[str, str, int | None]]:
+def month_bars(months: Sequence[MonthBill]) -> list[Bar]:
     """Return a label, the name and the cost of the twelve months that end with the first of `months`."""
     costs, last = {each.month: shown_nano(each) for each in months}, months[0].month
     counts = range(12 * last.year + last.month - 12, 12 * last.year + last.month)

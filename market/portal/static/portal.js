@@ -104,9 +104,11 @@ function read(event) {
   const texts = chart ? textsOf(chart) : [];
   if (!texts.length) return;
   const { left, width } = chart.getBoundingClientRect();
-  const place = Math.max(0, Math.min(texts.length - 1, Math.floor((texts.length * (event.clientX - left)) / width)));
+  const atPoints = "atPoints" in chart.dataset;
+  const columns = atPoints ? texts.length - 1 : texts.length;
+  const place = Math.max(0, Math.min(texts.length - 1, (atPoints ? Math.round : Math.floor)((columns * (event.clientX - left)) / width)));
   const [cursor, reading] = chart.querySelectorAll(":scope > span");
-  Object.assign(cursor.style, { left: `${(100 * place) / texts.length}%`, width: `${100 / texts.length}%` });
+  Object.assign(cursor.style, { left: `${(100 * place) / columns}%`, width: atPoints ? "3px" : `${100 / columns}%` });
   reading.textContent = texts[place];
   cursor.hidden = reading.hidden = false;
 }

@@ -1,8 +1,7 @@
 """A home's energy by day, for the totals of the Today page and its charts of a week or a month."""
 
 from collections.abc import Sequence
-from datetime import date, timedelta
-from typing import Final, Literal
+from datetime import date
 
 import msgspec
 
@@ -10,11 +9,6 @@ from market.agents.store import Store
 from market.households.household import Household
 from market.households.readings import Reading, Source, metered
 from market.local_time import SlotCalendar
-
-Period = Literal["day", "week", "month"]
-
-PERIOD_DAYS: Final[dict[Period, int]] = {"day": 1, "week": 7, "month": 30}
-"""The number of days in each period, which ends with today."""
 
 
 class EnergyTotals(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,11 +66,6 @@ def energy_by_day(
         meter = metered(household, drawn.get(slots.start, {}), fed_in.get(slots.start, {}), slots)
         found.append(DayEnergy(day=day, energy=totals_of(_whole(devices, slots), _whole(meter, slots))))
     return found
-
-
-def days_before(today: date, period: Period) -> list[date]:
-    """Return the days of a period, except today."""
-    return [today - timedelta(days=back) for back in range(PERIOD_DAYS[period] - 1, 0, -1)]
 
 
 def sum_of_days(days: Sequence[DayEnergy]) -> EnergyTotals | None:

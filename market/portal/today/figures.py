@@ -9,10 +9,11 @@ import msgspec
 from msgspec.structs import replace
 
 from market.households.kinds import LOADS, DeviceKind, loads_w
+from market.portal.periods import Period
 from market.portal.today.ahead import Ahead
 from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car
-from market.portal.today.energy import DayEnergy, EnergyTotals, Period
+from market.portal.today.energy import DayEnergy, EnergyTotals
 from market.portal.today.why import Why
 from market.tariffs.invoice_share import InvoiceShare
 from market.tariffs.private_energy import PrivateTotals

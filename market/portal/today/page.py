@@ -9,10 +9,11 @@ from market.portal.cross_site import READING
 from market.portal.form_fields import FormError
 from market.portal.language import language
 from market.portal.people.access import first_page
+from market.portal.periods import asked_period
 from market.portal.today.car import read_wish
 from market.portal.today.figures import TodayPage
 from market.portal.today.hosted import hosted_day
-from market.portal.today.period import asked_period, with_period
+from market.portal.today.period import with_period
 
 bp = Blueprint("today", __name__)
 

@@ -2,22 +2,16 @@
 
 from typing import TypeVar
 
-from flask import abort, request
 from msgspec.structs import replace
 
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
-from market.portal.today.energy import PERIOD_DAYS, DayEnergy, Period, days_before, energy_by_day
+from market.portal.periods import asked_period, days_of
+from market.portal.today.energy import DayEnergy, energy_by_day
 from market.portal.today.figures import TodayPage
 
 Page = TypeVar("Page", bound=TodayPage)
-
-
-def asked_period() -> Period:
-    """Return the request's `period`; there is no page for an unknown one."""
-    asked = request.args.get("period", "day")
-    return next((each for each in PERIOD_DAYS if each == asked), None) or abort(404)
 
 
 def with_period(figures: Page, household: Household, store: Store, calendar: SlotCalendar) -> Page:
@@ -26,6 +20,6 @@ def with_period(figures: Page, household: Household, store: Store, calendar: Slo
         return figures
     has_devices = figures.has_consent and not figures.agent_is_elsewhere
     days = energy_by_day(
-        household, store, calendar, days_before(figures.day, period), has_devices=has_devices
+        household, store, calendar, days_of(period, figures.day)[:-1], has_devices=has_devices
     )
     return replace(figures, period=period, days=[*days, DayEnergy(day=figures.day, energy=figures.energy)])

@@ -8,8 +8,10 @@ from flask import Blueprint, abort, request
 from chaincode.auction.records import KEPT_DAYS
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, the_portal
+from market.portal.periods import Period, asked_period
 from market.portal.trading.books import SLOTS
 from market.portal.trading.depth import BookState, SlotBook, cleared_books, slot_book
+from market.portal.trading.price_days import DayPrices, price_days
 from wattloom import DAY_S
 
 bp = Blueprint("book", __name__)
@@ -35,26 +37,39 @@ class BookPage(msgspec.Struct, frozen=True, kw_only=True):
     ------
     book : that of `?slot=`; by default the next open one with orders, or else the last one with orders
     books : those of the last closed and the next open slots, in the order of time
+    period, days : the period of the price chart, and for a week or a month its days, the oldest first
     """
 
     at_s: int
     book: SlotBook
     books: list[SlotBook]
     recent: RecentPrices
+    period: Period = "day"
+    days: list[DayPrices] = []
 
 
 @bp.get("/market/book", endpoint="show")
 @bp.get("/market/book.json", endpoint="as_json")
 def book() -> PageResponse[BookPage]:
-    """Show bids and asks by price, and recent prices; `slot` is a slot's start in Unix seconds."""
-    portal = the_portal()
+    """Show bids and asks by price, and the prices of a `period`: `day`, `week` or `month`.
+
+    `slot` is a slot's start in Unix seconds.
+    """
+    portal, period = the_portal(), asked_period()
     settings, at_s = portal.town.settings, int(portal.now_s())
     slot_s = settings.slot_s
     first_open_s = settings.calendar.start_of(at_s + 60 * settings.trading.gate_closure_minutes) + slot_s
     starts = range(first_open_s - CLOSED_SLOTS * slot_s, first_open_s + SLOTS * slot_s, slot_s)
     books = [slot_book(portal, each) for each in starts]
     chosen = slot_book(portal, _asked_slot(portal, at_s)) if "slot" in request.args else _default_book(books)
-    figures = BookPage(at_s=at_s, book=chosen, books=books, recent=_recent_prices(portal, books))
+    figures = BookPage(
+        at_s=at_s,
+        book=chosen,
+        books=books,
+        recent=_recent_prices(portal, books),
+        period=period,
+        days=price_days(portal, period, portal.today()),
+    )
     return show("book.html", figures)
 
 

@@ -13,6 +13,8 @@ from market.households.household import Household
 from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.money.home_bills import DayBill, TradeKind
+from market.portal.periods import Period, asked_period
+from market.portal.trading.price_days import DayPrices, price_days
 from market.portal.trading.sharing import sharing_estimates
 from market.read_model.records import BookRecord, SessionRecord, Trades
 
@@ -69,6 +71,7 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     cleared_wh : what the home has bought in each of them; negative: sold
     sharing : the probable prices of the home's untraded energy in the present slot; None on a day that is
         not open
+    period, days : the period of today's price chart, and for a week or a month its days, the oldest first
     """
 
     at_s: int
@@ -77,13 +80,15 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     books: list[BookRecord]
     cleared_wh: list[int]
     sharing: SharingEstimate | None = None
+    period: Period = "day"
+    days: list[DayPrices] = []
 
 
 @bp.get("/market", endpoint="show")
 @bp.get("/market.json", endpoint="as_json")
 def market() -> PageResponse[MarketDays]:
-    """Show what neighbours trade."""
-    portal, household = the_portal(), own_household()
+    """Show what neighbours trade, and the prices of a `period`: `day`, `week` or `month`."""
+    portal, household, period = the_portal(), own_household(), asked_period()
     at_s = int(portal.now_s())
     day = portal.local(at_s).date()
     today, tomorrow = (_day(portal, household, day + timedelta(days=number)) for number in (0, 1))
@@ -93,12 +98,17 @@ def market() -> PageResponse[MarketDays]:
     cleared_wh = [portal.views.trades(party, slot).orders.energy_wh[0] for slot in slots]
     start_s = portal.town.settings.calendar.start_of(at_s)
     sharing = sharing_estimates(portal, [start_s]).get(start_s)
-    return show(
-        "market.html",
-        MarketDays(
-            at_s=at_s, today=today, tomorrow=tomorrow, books=books, cleared_wh=cleared_wh, sharing=sharing
-        ),
+    figures = MarketDays(
+        at_s=at_s,
+        today=today,
+        tomorrow=tomorrow,
+        books=books,
+        cleared_wh=cleared_wh,
+        sharing=sharing,
+        period=period,
+        days=price_days(portal, period, day),
     )
+    return show("market.html", figures)
 
 
 @bp.app_template_global()

@@ -125,6 +125,9 @@ def test_the_convergence_chart_counts_iterations_and_multiples_of_the_tolerance(
         drawn = log_chart([10**4] * 22 + [1], [50] * 23, (10, 100))
     assert labels(drawn.x) == ["1", "5", "10", "15", "20"]
     assert labels(drawn.y) == ["0.1", "1", "10", "100", "1000"]
+    assert drawn.values[-1].replace("\N{MULTIPLICATION SIGN}", "x") == (
+        "Iteration 23 · primal residual 0.1 x tolerance · dual residual 0.5 x tolerance"
+    )
 
 
 def test_the_chart_of_a_days_bill_adds_up_to_its_lines(app, portal, sign_in):
@@ -153,7 +156,7 @@ def test_a_family_sees_the_sums_of_a_day_only_if_they_hide_each_home(
     [totals] = [each for each in portal.views.totals(0, 2**40) if each.billed_homes]
     of_home = portal.records.statements
     statements = [
-        structs.replace(each, metered_wh=[500, -500 if number < producers else 0])
+        structs.replace(each, metered_wh=Int64Array([500, -500 if number < producers else 0]))
         for number, each in enumerate(of_home(0, 2**40))
     ]
     monkeypatch.setattr(

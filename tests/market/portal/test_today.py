@@ -170,7 +170,6 @@ def test_today_and_a_week_add_up_the_readings_and_prefer_the_meter(sign_in, own_
     assert tiles("week") == ["16 kWh", "15 kWh", "56%", "7.0 kWh", "2.0 kWh", "86%"]
     assert tiles("month") == ["28 kWh", "24 kWh", "66%", "9.4 kWh", "2.0 kWh", "92%"]
     assert "are left out: 5." in browser.get("/today?period=week").text
-    assert browser.get("/today?period=year").status_code == 404
 
     records.change_household("sums", own_agent="ab")
     assert tiles("week") == ["6.0 kWh"], "only the meter counts once the devices report elsewhere"
