@@ -14,6 +14,7 @@ from typing import Final, TypeVar
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Page, Record
+from chaincode.auction.records import Exposure
 from chaincode.escrow.offers import PageOfOffers, PublicOffer
 from chaincode.existence.records import Spend
 from chaincode.metering.records import Period, PeriodRef, Sums
@@ -25,6 +26,7 @@ from market.agents.private.desk import PRIVATE, AskedOrder, TradeDesk
 from market.agents.private.facts import AskCountersignature, TradingFacts
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
+from market.agents.private.surplus import coming_exposures
 from market.agents.private.trader import TIDY_S, PrivateTrader
 from market.at_home.link import MarketLink
 from market.at_home.utility import PortalAway
@@ -36,7 +38,7 @@ from network.client import AsyncClient, ClientError, Refused
 FACTS_NOTE: Final = "private_trades"
 
 BALANCE_S: Final = 10
-"""Interval at which the agent asks for its balance and the ledger's offers while the page is open, s."""
+"""Interval at which the agent asks for its balance, its orders and the offers while the page is open, s."""
 
 SHARING_S: Final = 900
 """Interval at which the agent reads the figures from which its page estimates sharing, s."""
@@ -55,6 +57,7 @@ class OwnTrading:
         self._balance_nano: int | None = None
         self._is_looked_at, self._balance_at = True, float("-inf")
         self._offers: list[PublicOffer] | None = None
+        self._auction_sales_wh: dict[int, int] = {}
         self._sharing: tuple[list[Period], list[Sums]] = [], []
         self._sharing_s = self._wound_up_s = 0
 
@@ -82,6 +85,7 @@ class OwnTrading:
             portal_url=link.settings.portal.rstrip("/"),
             ledger_offers=self._last_offers,
             sharing=self._estimate_sharing,
+            auction_sales_wh=lambda: self._auction_sales_wh,
         )
 
     async def ask_portal(self) -> None:
@@ -107,6 +111,7 @@ class OwnTrading:
                 asked = PageOfOffers(from_s=link.clock.now_s(), limit=1_000)
                 page = await self._find("escrow:list_public_offers", asked, Page[PublicOffer])
                 self._offers = None if page is None else page.items
+                self._auction_sales_wh = await self._read_auction_sales()
             except ClientError:
                 self._balance_nano = self._offers = None
         if link.clock.now_s() > self._sharing_s + SHARING_S:
@@ -203,6 +208,18 @@ class OwnTrading:
             if (period := await self._find("metering:read_period", asked, Period)) is not None:
                 periods.append(period)
         return periods, await read_compared_sums(self._link.client, organisation, calendar, now_s)
+
+    async def _read_auction_sales(self) -> dict[int, int]:
+        link, market_id = self._link, self._facts.market_id
+        if not market_id:
+            return {}
+        return {
+            each.slot_start_s: found.selling_wh
+            for each in coming_exposures(
+                market_id, link.facts.party_id, link.facts.calendar, link.clock.now_s()
+            )
+            if (found := await self._find("auction:read_exposure", each, Exposure))
+        }
 
     async def _find(self, function: str, asked: Record, kind: type[RecordT]) -> RecordT | None:
         """Run a query; return None if the ledger lacks the record, or its rules lack the function."""

@@ -65,6 +65,7 @@ def trading_facts(town: Town) -> TradingFacts:
         servers=backbone.addresses,
         servers_ca=backbone.ca_certificate.decode(),
         amounts_nano=HoldFolder(town.path / town.settings.trading.hold_node).settings.amounts_nano,
+        market_id=town.settings.market_id,
     )
 
 

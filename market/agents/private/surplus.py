@@ -2,12 +2,16 @@
 
 from collections.abc import Sequence
 
+from chaincode.auction.messages import ExposureRef
 from market.agents.forecast.history import expected_of
-from market.agents.private.trade import DeskTrade, most_sold_w
+from market.agents.private.trade import DeskOffer, DeskTrade, most_sold_w
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
 from market.units import WH_PER_KWH
+
+AUCTION_AHEAD_S, AUCTION_AHEAD_SLOTS = 2 * 3_600, 10
+"""Their sum covers the slots for which pages and agents place orders and answer requests."""
 
 
 def unsold_surplus_wh(
@@ -18,13 +22,27 @@ def unsold_surplus_wh(
     *,
     trades: Sequence[DeskTrade],
     now_s: int,
+    offers: Sequence[DeskOffer] = (),
 ) -> dict[int, int]:
-    """Return the expected export by slot start, less the sales among the home's private `trades`."""
+    """Return the expected export by slot start, less the home's private sales and open public `offers`."""
     still_open, surplus_wh = [each for each in trades if not each.is_closed], {}
+    # The part of an offer that is promised to a buyer is among the trades.
+    offered = [(each.delivery, max(each.free_wh(trades), 0)) for each in offers if each.is_open(now_s)]
     for start_s, net_wh in _expected_net_wh(home, store, calendar, slots, now_s).items():
         sold_wh = most_sold_w(still_open, range(start_s, start_s + slots.step)) * slots.step / 3_600
-        surplus_wh[start_s] = max(round(-net_wh - sold_wh), 0)
+        offered_wh = sum(wh * slots.step / len(delivery) for delivery, wh in offered if start_s in delivery)
+        surplus_wh[start_s] = max(round(-net_wh - sold_wh - offered_wh), 0)
     return surplus_wh
+
+
+def coming_exposures(market_id: str, party_id: str, calendar: SlotCalendar, now_s: int) -> list[ExposureRef]:
+    """Return the queries for what a home has promised in the auction's next slots.
+
+    They never depend on a private trade's time, or else a gateway could link the home to that trade.
+    """
+    first_s, slot_s = calendar.start_of(now_s) + calendar.slot_s, calendar.slot_s
+    starts_s = range(first_s, first_s + AUCTION_AHEAD_S + AUCTION_AHEAD_SLOTS * slot_s, slot_s)
+    return [ExposureRef(market_id=market_id, slot_start_s=each, party_id=party_id) for each in starts_s]
 
 
 def _expected_net_wh(

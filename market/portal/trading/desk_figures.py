@@ -43,6 +43,8 @@ class DeskSite:
     billed_in : returns the private trades that the home's bills have in some seconds; only the portal can
     ledger_offers : returns the offers on the ledger; None if it does not answer, or its rules are too old
     sharing : returns what sharing would probably pay, for those of some slots that have an estimate
+    auction_sales_wh : returns by slot start what the home sells by orders and by answers to requests; empty
+        if the ledger does not answer
     """
 
     desk: TradeDesk
@@ -61,6 +63,7 @@ class DeskSite:
     billed_in: Callable[[range], Sequence[PrivateSlot]] = lambda _: ()
     ledger_offers: Callable[[], Sequence[PublicOffer] | None] = lambda: None
     sharing: Callable[[Iterable[int]], Mapping[int, SharingEstimate]] = lambda _: {}
+    auction_sales_wh: Callable[[], Mapping[int, int]] = dict
 
     def starts(self) -> list[int]:
         """Return the times at which a delivery may begin."""
@@ -176,7 +179,7 @@ class DeliveryOutlook(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    surplus_wh : the energy that it expects to feed in and has not sold in private; None if that is unknown
+    surplus_wh : the energy that it expects to feed in and has not sold or offered; None if that is unknown
     suggested_nano_per_wh : the price at which seller and buyer gain the same compared with sharing; None
         without an estimate of sharing, or if one of them would lose at any price
     sharing : what the home would probably get and pay without a trade

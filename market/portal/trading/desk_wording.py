@@ -146,9 +146,10 @@ def money_sentence(funds: MoneyFigures, price_nano: int = 1) -> str:
 def surplus_warning(sale: SaleBeyondSurplus) -> str:
     """Warn of a sale that is larger than the home's expected surplus."""
     return gettext(
-        "Your home expects to have %(surplus)s to spare in that time, and would lack %(lacking)s for this "
-        "sale, which is spread evenly over that time. If your meter shows less than you sold, you pay back "
-        "the price of the missing part. The sale can then cost you more than you earn.",
+        "After your other sales and offers, your home expects to have %(surplus)s to spare in that time, and "
+        "would lack %(lacking)s for this sale, which is spread evenly over that time. If your meter shows "
+        "less than you sold, you pay back the price of the missing part. The sale can then cost you more "
+        "than you earn.",
         surplus=_kwh(sale.surplus_wh),
         lacking=_kwh(sale.uncovered_wh),
     )

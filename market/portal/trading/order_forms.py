@@ -19,6 +19,8 @@ from market.portal.home.custody import custody_of
 from market.portal.language import gettext
 from market.portal.ledger_refusals import refusal_in_words
 from market.portal.signing import FormRefused
+from market.portal.trading.desk_figures import the_site
+from market.portal.trading.outlook import spare_wh
 from market.portal.trading.sharing import sharing_estimates
 from market.units import NANO, WH_PER_KWH
 
@@ -78,6 +80,9 @@ def ask_to_confirm(template: str, call: signing.ContractCall, draft: Draft, **va
     """Render the page that confirms a draft. It fixes the price, because a suggestion may move meanwhile."""
     ticket = signing.ticket_for(call, custody_of(the_portal(), own_household().home).browser)
     price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}"
+    if draft.side is Side.SELL:
+        start_s, slot_s = draft.slot_start_s, the_portal().town.settings.slot_s
+        values["surplus_wh"] = spare_wh(the_site(), range(start_s, start_s + slot_s, slot_s)).get(start_s)
     return render_template(template, draft=draft, typed_price=price, ticket=ticket, **values)
 
 

@@ -19,7 +19,7 @@ def beyond_surplus(
     A sale counts evenly over its slots, so one slot's surplus does not make up for another's lack.
     """
     slots = delivery[:: site.calendar.slot_s]
-    surplus_wh = _in_each_slot(_unsold_surplus_wh(site, slots, without=trade_id), slots)
+    surplus_wh = _in_each_slot(spare_wh(site, slots, without=trade_id), slots)
     uncovered_wh = round(sum(max(energy_wh / len(slots) - each, 0) for each in surplus_wh))
     return SaleBeyondSurplus(surplus_wh=sum(surplus_wh), uncovered_wh=uncovered_wh) if uncovered_wh else None
 
@@ -35,7 +35,7 @@ def delivery_outlooks(site: DeskSite, starts_s: Sequence[int], duration_s: int) 
     if not starts_s:
         return []
     whole = range(starts_s[0], starts_s[-1] + duration_s, site.calendar.slot_s)
-    surplus_by_slot, sharing_by_slot = _unsold_surplus_wh(site, whole), site.sharing(whole)
+    surplus_by_slot, sharing_by_slot = spare_wh(site, whole), site.sharing(whole)
     outlooks = []
     for start_s in starts_s:
         slots = range(start_s, start_s + duration_s, whole.step)
@@ -52,12 +52,24 @@ def delivery_outlooks(site: DeskSite, starts_s: Sequence[int], duration_s: int) 
     return outlooks
 
 
-def _unsold_surplus_wh(site: DeskSite, slots: range, *, without: str = "") -> dict[int, int]:
-    """Return the expected export by slot, less the home's private sales other than the trade `without`."""
-    others = [each for each in site.desk.trades() if each.trade_id != without]
-    return unsold_surplus_wh(
-        site.household, site.store, site.calendar, slots, trades=others, now_s=site.now_s
+def spare_wh(site: DeskSite, slots: range, *, without: str = "") -> dict[int, int]:
+    """Return the expected export by slot, less all that the home has sold or offered; every form shows this.
+
+    The private trade `without` does not count, nor does the public offer from which it takes its energy.
+    """
+    trades = site.desk.trades()
+    own_keys = {each.key for each in trades if each.trade_id == without}
+    surplus_wh = unsold_surplus_wh(
+        site.household,
+        site.store,
+        site.calendar,
+        slots,
+        trades=[each for each in trades if each.trade_id != without],
+        offers=[each for each in site.desk.public_offers() if each.key not in own_keys],
+        now_s=site.now_s,
     )
+    selling_wh = site.auction_sales_wh()
+    return {start_s: max(wh - selling_wh.get(start_s, 0), 0) for start_s, wh in surplus_wh.items()}
 
 
 def _mean_sharing(by_slot: Mapping[int, SharingEstimate], slots: range) -> SharingEstimate | None:

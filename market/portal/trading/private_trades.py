@@ -15,10 +15,12 @@ from flask.blueprints import BlueprintSetupState
 from flask.typing import ResponseReturnValue
 
 from chaincode.api import AlreadyExists, Page, Record
+from chaincode.auction.records import Exposure
 from chaincode.escrow.offers import Offered, PageOfOffers, PublicOffer
 from chaincode.escrow.statements import purpose_of
 from market.agents.private.desk import AskedOrder
 from market.agents.private.facts import TradingFacts
+from market.agents.private.surplus import coming_exposures
 from market.households.household import Household
 from market.portal import signing
 from market.portal.answers import PageResponse, show
@@ -159,7 +161,21 @@ def _site() -> DeskSite:
         billed_in=_billed_in(portal, household.home),
         ledger_offers=cache(lambda: _list_offers(portal, "escrow:list_public_offers", Page[PublicOffer])),
         sharing=lambda starts_s: sharing_estimates(portal, starts_s),
+        auction_sales_wh=cache(lambda: _auction_sales_wh(portal, household.home)),
     )
+
+
+def _auction_sales_wh(portal: Portal, home: str) -> dict[int, int]:
+    town, settings = portal.town, portal.town.settings
+    asked = coming_exposures(settings.market_id, town.party(home), settings.calendar, int(portal.now_s()))
+    try:
+        with client_of(town.member("auditor")) as client:  # the market may be another utility's
+            return {
+                each.slot_start_s: client.evaluate("auction:read_exposure", each, Exposure).selling_wh
+                for each in asked
+            }
+    except ClientError:
+        return {}
 
 
 def _asked_order(portal: Portal, household: Household) -> AskedOrder | None:

@@ -10,7 +10,6 @@ from flask.typing import ResponseReturnValue
 from chaincode.api import Record
 from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef
 from chaincode.auction.records import Offer, Request, RequestStatus, Side
-from market.agents.private.surplus import unsold_surplus_wh
 from market.portal import signing
 from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
@@ -22,7 +21,6 @@ from market.portal.trading import order_forms
 from market.portal.trading.books import ledger_now_s, open_slots
 from market.portal.trading.desk_wording import decimals
 from market.portal.trading.request_board import RequestBoard, offers_s, request_board
-from market.service.private_trading import desk_of
 from market.town.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
@@ -110,14 +108,7 @@ def offer() -> ResponseReturnValue:
     )
     call = signing.ContractCall("auction:place_offer", terms)
     if "confirmed" not in request.form:
-        slot = range(asked.slot_start_s, asked.slot_start_s + settings.slot_s, settings.slot_s)
-        trades = desk_of(portal.town, household.home).trades()
-        surplus = unsold_surplus_wh(
-            household, portal.records, settings.calendar, slot, trades=trades, now_s=now_s
-        )
-        return order_forms.ask_to_confirm(
-            "request_offer.html", call, draft, surplus_wh=surplus.get(slot.start)
-        )
+        return order_forms.ask_to_confirm("request_offer.html", call, draft)
     order_forms.send_confirmed(call, Offer)
     return redirect(url_for("requests.show", done="offered"), code=303)
 

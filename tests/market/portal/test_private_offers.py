@@ -8,7 +8,7 @@ from msgspec import structs
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.codes import code_of
 from market.agents.private.desk import TradeDesk
-from market.agents.private.trade import Obstacle, TradeStage
+from market.agents.private.trade import Obstacle, TradeStage, terms_of
 from market.agents.store import MemoryStore, Plan
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
@@ -92,6 +92,25 @@ def test_a_sale_beyond_the_surplus_of_one_slot_is_sent_only_after_a_warning(sign
     assert "would lack 0.3 kWh" in sent
     assert "your bill may reverse a part" in sent
     assert len(site.desk.trades()) == 1
+
+
+def test_a_public_offer_counts_once_against_the_surplus_until_it_is_withdrawn(sign_in, site):
+    browser, noon_s = sign_in("home0001"), site.now_s + 12 * HOUR_S
+    delivery = range(noon_s, noon_s + HOUR_S)
+    offer = site.desk.publish(terms_of(800, 130_000, delivery), at_s=site.now_s)
+    assert surplus_by_hour(browser, site)[12] == 200
+
+    browser.post(NEW, data=sale(site, "0.5"))
+    [trade] = site.desk.trades()
+    assert browser.get(f"/market/private/trades/{trade.trade_id}.json").json["beyond_surplus"] == {
+        "surplus_wh": 200,
+        "uncovered_wh": 300,
+    }
+    site.desk.put(structs.replace(trade, key=offer.key))  # now it is a sale from the offer
+    assert browser.get(f"/market/private/trades/{trade.trade_id}.json").json["beyond_surplus"] is None
+    assert surplus_by_hour(browser, site)[12] == 200
+    site.desk.note_offer(offer, is_withdrawn=True)
+    assert surplus_by_hour(browser, site)[12] == 500
 
 
 def test_a_price_that_is_worse_than_sharing_is_sent_only_after_a_warning(sign_in, site, app):

@@ -2,15 +2,19 @@
 
 import re
 from datetime import date
+from unittest.mock import patch
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Order
+from market.agents.private.facts import TradingFacts
+from market.agents.private.trade import terms_of
 from market.households.household import Boldness
 from market.replay.families import OrderingFamilies
 from market.service.duties.orders import place_orders
+from market.service.private_trading import desk_of
 from network.client import list_all_async
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields
@@ -111,6 +115,26 @@ def test_an_agent_offers_only_if_allowed_and_only_expected_surplus_above_the_pri
     assert "agent_answers" not in bob.get("/home.json").json["household"]
 
 
+def test_every_form_for_a_sale_counts_the_orders_answers_and_offers_of_the_home(street):
+    ann, bob, _ = map(street.browser, NAMES)
+    asked, terms = ask(ann, "3", "18"), {"energy_kwh": "2", "price_ct": "12"}
+    order = {"slot": NOON_S, "side": "sell"} | terms
+    assert 'class="problem">After your other' not in bob.post("/market/orders", data=order).text
+    assert offer(bob, asked, "1", "9").status_code == 303
+    assert confirm(bob, "/market/orders", order | {"energy_kwh": "1.5"}).status_code == 303
+    public = terms_of(250, 120_000, range(NOON_S, NOON_S + 3_600))
+    desk_of(street.market.town, "bob").publish(public, at_s=NOON_S - 3_600)
+
+    # Bob expects 4 kWh, and has offered 1 + 1.5 + 0.25 of them.
+    warning = 'class="problem">After your other sales and offers, you expect to have 1.25 kWh to spare'
+    assert warning in bob.post("/market/orders", data=order).text
+    assert warning in bob.post("/market/requests/offer", data=asked | terms).text
+    facts = TradingFacts(servers={"relay": "unused"})
+    with patch("market.portal.trading.private_trades.trading_facts", return_value=facts):
+        outlooks = bob.get("/market/private/new.json").json["outlooks"]
+    assert [each["surplus_wh"] for each in outlooks if each["from_s"] == NOON_S] == [1_250]
+
+
 def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street):
     ann, bob, cid = map(street.browser, NAMES)
     form = {"slot": NOON_S, "energy_kwh": "2", "price_ct": "18"}
@@ -142,7 +166,10 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
         assert sentence in problem(browser.post("/market/requests/offer", data=terms))
     assert bob.post("/market/requests/offer", data={"slot": 10**30, "request": "x"}).status_code == 404
     without_surplus = cid.post("/market/requests/offer", data=asked | {"energy_kwh": "1", "price_ct": "9"})
-    assert 'class="problem">You expect to have 0.00 kWh to spare' in without_surplus.text
+    assert (
+        'class="problem">After your other sales and offers, you expect to have 0.00 kWh'
+        in without_surplus.text
+    )
 
     key = take_over(bob)
     revoke(bob, key=key)  # from here on, only his browser can sign

@@ -11,6 +11,9 @@ from unittest.mock import patch
 import pytest
 from typer.testing import CliRunner
 
+from chaincode.auction.messages import PlaceOrder
+from chaincode.auction.records import OrderTerms
+from chaincode.auction.records import Side as OrderSide
 from chaincode.escrow.records import Series, SeriesRef
 from market.agents.private.purses import AgentPurses
 from market.agents.private.trade import PayeePurse
@@ -353,6 +356,11 @@ async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirm
             try:
                 await link.ask_ledger()
                 await process._ask_portal()
+                ask = OrderTerms(side=OrderSide.SELL, energy_wh=300, price_nano_per_wh=190_000)
+                order = PlaceOrder(market_id=north.settings.market_id, slot_start_s=hour(10), terms=ask)
+                await north.member("carl").submit("auction:place_order", order)
+                await trading.step()
+                assert trading.site().auction_sales_wh()[hour(10)] == 300
                 await give_money(north, "carl", EURO)
                 assert "Make private trades on its page" in portal.text("/new")
                 portal.offer(ann.code(), noon, status=422)
