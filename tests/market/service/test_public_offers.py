@@ -169,8 +169,8 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             assert "You have already received €0.044" in await shown(seller, f"/money/day/{FIRST}")
 
 
-@pytest.mark.soak
-async def test_an_offers_money_returns_after_a_new_key_and_after_its_purses_term(tmp_path):
+async def test_an_offers_money_returns_after_a_new_key_and_after_its_purses_term(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.holds.duties.EVERY_S", 2)  # or else a new term takes a minute to open
     async with street(tmp_path) as town:
         north, families = town.north, {home: town.family(home) for home in ("bea", "carl")}
         bea, carl = (desk_of(north.town, home) for home in families)
