@@ -81,10 +81,11 @@ def _market_steps(offer_path: str) -> list[TourStep]:
             title=gettext("Private trades by SPB"),
             text=gettext(
                 "Two neighbours agree on a price, and the buyer's money is held in escrow until the meter "
-                "confirms the delivery. A simulated neighbour answers your offers at once."
+                "confirms the delivery. Simulated neighbours answer at once, whether you make an offer or "
+                "buy from their public offer."
             ),
             links=[
-                _family(gettext("See your private trades"), "/market/private"),
+                _family(gettext("See your trades and the public offers"), "/market/private"),
                 *([_family(gettext("Sell to the neighbour"), offer_path)] if offer_path else []),
                 _staff(gettext("See the escrow's totals"), "/console/escrow"),
             ],

@@ -95,14 +95,14 @@ class OrderingFamilies:
     async def _request(self, plans: Mapping[str, Plan], start_s: int) -> None:
         """Publish a request of the home that plans to draw the most, and only log a failure."""
         market, settings = self._market, self._market.settings
-        planned_wh, home = max(
-            (_planned_wh(market, plans.get(it.home), start_s), it.home) for it in self._requesting
+        most_wh, home = max(
+            (planned_wh(market, plans.get(it.home), start_s), it.home) for it in self._requesting
         )
         need = RequestEnergy(
             market_id=settings.market_id,
             start_s=start_s,
             duration_s=settings.slot_s,
-            need_wh=max(planned_wh // PLAN_DIVISOR, SMALLEST_ORDER_WH),
+            need_wh=max(most_wh // PLAN_DIVISOR, SMALLEST_ORDER_WH),
             offers_s=REQUEST_EVERY_S,
         )
         try:
@@ -112,7 +112,7 @@ class OrderingFamilies:
 
     async def _place(self, home: Household, plan: Plan | None, start_s: int, *, eagerness: float) -> None:
         market = self._market
-        energy_wh = int(_planned_wh(market, plan, start_s) / PLAN_DIVISOR)
+        energy_wh = int(planned_wh(market, plan, start_s) / PLAN_DIVISOR)
         if abs(energy_wh) >= SMALLEST_ORDER_WH and home.trades_on(market.day(start_s)):
             # A home whose agent orders too would trade its energy twice, so it waits for a better price.
             eagerness = -eagerness if home.agent_orders else eagerness
@@ -203,10 +203,10 @@ def _matched_wh(seller: tuple[Market, str], buyer: tuple[Market, str], starts: S
     """Return for each slot the energy that the seller plans to feed in while the buyer plans to draw it."""
     (market, selling), (other, buying) = seller, buyer
     sells, buys = market.records.plans().get(selling), other.records.plans().get(buying)
-    return [min(-_planned_wh(market, sells, each), _planned_wh(other, buys, each)) for each in starts]
+    return [min(-planned_wh(market, sells, each), planned_wh(other, buys, each)) for each in starts]
 
 
-def _planned_wh(market: Market, plan: Plan | None, start_s: int) -> int:
+def planned_wh(market: Market, plan: Plan | None, start_s: int) -> int:
     """Return a plan's import less export in a slot; 0 outside the plan."""
     if plan is None:
         return 0

@@ -16,6 +16,7 @@ from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.parsing import parse
 from identity.tls import TlsAuthority, TlsIdentity
+from market.agents.private.desk import TradeDesk
 from market.agents.private.trade import TradeStage
 from market.agents.private.trader import STEP_S
 from market.endpoint import Endpoint
@@ -39,6 +40,9 @@ NODE, BACKBONE, RELAY = "node", "backbone", "relay"
 ADMIN: Final = "hold-admin"
 
 AMOUNTS_NANO: Final = (NANO, 5 * NANO, 20 * NANO)
+FUNDS_NANO: Final = 100 * NANO
+"""Own money of a demo's homes that trade privately; their daily bills draw on it, too."""
+
 LOOK_AGAIN_S: Final = 0.05
 NEIGHBOUR_PRICE_NANO_PER_WH: Final = 180_000
 
@@ -148,18 +152,26 @@ async def play_neighbour(
     if desk.code() is None:
         desk.new_code()
     while True:
-        now_s = int(market.clock.seconds())
-        for trade in (each for each in desk.trades() if each.stage(now_s) is TradeStage.YOUR_TURN):
-            more_nano = trade.terms.price_nano_per_wh - price_nano_per_wh
-            with suppress(MessageRefused):  # the other side was quicker
-                if (more_nano if trade.side is Side.SELLER else -more_nano) >= 0:
-                    desk.accept(trade.trade_id, answers=trade.answers, at_s=now_s)
-                else:
-                    desk.counter(
-                        trade.trade_id,
-                        answers=trade.answers,
-                        energy_wh=trade.terms.energy_wh,
-                        price_nano_per_wh=price_nano_per_wh,
-                        at_s=now_s,
-                    )
+        answer_offers(desk, int(market.clock.seconds()), price_nano_per_wh)
         await asyncio.sleep(STEP_S)
+
+
+def answer_offers(desk: TradeDesk, now_s: int, price_nano_per_wh: int = NEIGHBOUR_PRICE_NANO_PER_WH) -> None:
+    """Accept or counter each trade whose turn it is; a sale from a public offer has that offer's price."""
+    for trade in (each for each in desk.trades() if each.stage(now_s) is TradeStage.YOUR_TURN):
+        offer = desk.offer_with_key(trade.key)
+        wanted_nano_per_wh = price_nano_per_wh if offer is None else offer.terms.price_nano_per_wh
+        more_nano = trade.terms.price_nano_per_wh - wanted_nano_per_wh
+        with suppress(MessageRefused):  # the other side was quicker
+            if offer is not None and trade.terms.energy_wh > offer.free_wh(desk.trades()):
+                desk.leave(trade.trade_id, at_s=now_s)
+            elif (more_nano if trade.side is Side.SELLER else -more_nano) >= 0:
+                desk.accept(trade.trade_id, answers=trade.answers, at_s=now_s)
+            else:
+                desk.counter(
+                    trade.trade_id,
+                    answers=trade.answers,
+                    energy_wh=trade.terms.energy_wh,
+                    price_nano_per_wh=wanted_nano_per_wh,
+                    at_s=now_s,
+                )

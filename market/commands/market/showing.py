@@ -11,6 +11,7 @@ from typing import Final, NoReturn
 
 from chaincode.accounts.debts import DebtStatement
 from chaincode.accounts.records import Debt, PageOfOrganisations
+from chaincode.api.versions import OFFER_KEYS
 from market.agents.private.desk import TradeDesk
 from market.commands.market import example
 from market.endpoint import Endpoint
@@ -18,7 +19,8 @@ from market.office.utilities import balance_cents, statement_days
 from market.portal.tour import NEIGHBOUR_NAME, DemoState, Phase
 from market.replay.clerk import book_first_payment
 from market.replay.families import AHEAD_S, OrderingFamilies, sell_in_private, trade_by_orders
-from market.replay.holds import give_money, play_neighbour
+from market.replay.holds import FUNDS_NANO, give_money, play_neighbour
+from market.replay.public_offers import keep_offering
 from market.replay.skipping import skip_to
 from market.replay.town import Replayed
 from market.replay.utilities import replaying_together, serving_hold_nodes
@@ -27,15 +29,12 @@ from market.service.private_trading import desk_of, offers_private_trades
 from market.town.agenda import Duty, Event
 from market.town.clock import NOTICE_SKIP_S
 from market.town.meter_enrolment import has_identity_service
-from market.units import NANO, money
+from market.units import money
 from network.client import list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.supervision import running
 from wattloom.terminal import warn
-
-FUNDS_NANO: Final = 100 * NANO
-"""Own money of the homes that trade privately; their daily bills draw on it, too."""
 
 LEAD_S: Final = 2 * 3_600
 """The families begin to order this long before the present, and offer their sale a day before that, s."""
@@ -107,6 +106,12 @@ async def show(
                 family.begin_requests(example.cast_of(each)[0])  # not earlier, which would slow the start
                 await family.order()
                 await stack.enter_async_context(running(family.keep_ordering()))
+        if state.neighbour_code and (await markets[0].utility.describe()).rules_version >= OFFER_KEYS:
+            for each, market in zip(
+                examples, markets, strict=True
+            ):  # not earlier, which would slow the start
+                visitor, *neighbours = example.cast_of(each)
+                await stack.enter_async_context(running(keep_offering(market, visitor, neighbours)))
         last_day = first.first + timedelta(days=state.past_days - 1)
         state.signed_day = last_day if has_identity_service(first.town) else None
         # A day is matched after its bills, so the next morning's bills are the first to show the result.

@@ -26,7 +26,7 @@ from market.town.agenda import WAITS
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError
 from tests.market.portal.browsers import DESKTOP, running_chromium
-from tests.market.portal.visitor import sell_in_private, signed_in
+from tests.market.portal.visitor import buy_from_public_offer, sell_in_private, signed_in
 from tests.market.replay.days import write_days
 from tests.network.waiting import PATIENCE_S, wait_for
 from tests.releases.shell import attempt
@@ -144,17 +144,19 @@ def test_a_visitor_follows_the_tour_of_the_solo_demo(tmp_path_factory, options, 
     scratch = tmp_path_factory.mktemp("t")
     with running_demo(scratch, options, last_words="sell energy in private", stop=signal.SIGTERM) as demo:
         assert "sign in as anna" in demo.said
+        anna = signed_in(demo.url, "anna", PASSWORD)
+        [sale] = anna("/market/private.json")["desk"]["trades"]
+        assert sale["stage"] == "paid"
+        stage = buy_from_public_offer(anna)
+        wait_for(lambda: stage() in ("held", "delivered", "paid"), "the neighbour has confirmed the purchase")
         assert signed_in(demo.url, "robin", PASSWORD)("/today.json")["curve"]["is_cooling"]
         assert "sign in as staff" in demo.said
         check_past(demo.url, "anna", homes=homes, past_days=past_days)
         assert follow_tour(demo.url) == STEPS
-        [sale] = signed_in(demo.url, "anna", PASSWORD)("/market/private.json")["desk"]["trades"]
-        assert sale["stage"] == "paid"
         told = json.loads(attempt("market status --json", demo.folder).stdout)
         assert told["service"] == "runs"
         assert [each for each in told["checks"] if each["state"] == "failing"] == []
 
-        anna = signed_in(demo.url, "anna", PASSWORD)
         skip_to(anna, "session")
         skip_to(anna, "bill")
         wait_for(

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from urllib.request import HTTPCookieProcessor, build_opener
 
 from market.replay.families import SALE_ID
-from tests.network.waiting import PATIENCE_S
+from tests.network.waiting import PATIENCE_S, wait_for
 
 
 def signed_in(url, name, password):
@@ -35,7 +35,20 @@ def sell_in_private(visit, said, *, choice=-1):
     )
     terms = {"side": "sell", "energy_kwh": "0.2", "price_ct": "15", "start": start, "minutes": "60"}
     visit("/market/private/new", code=code, nonce=nonce, **terms)
+    return _stage_reader(visit)
 
+
+def buy_from_public_offer(visit):
+    """Wait for a public offer, and ask for all of it at its price; return a reader of the stage."""
+    *_, offer = wait_for(
+        lambda: time.sleep(0.5) or visit("/market/private.json")["desk"]["on_offer"], "a neighbour's offer"
+    )
+    terms = {"energy_kwh": offer["unsold_wh"] / 1_000, "price_ct": offer["price_nano_per_wh"] / 10_000}
+    visit(f"/market/private/new?offer={offer['offer_id']}", **terms)
+    return _stage_reader(visit)
+
+
+def _stage_reader(visit):
     def stage():
         time.sleep(0.5)  # a page a moment would slow the market down
         trades = visit("/market/private.json")["desk"]["trades"]
