@@ -50,13 +50,12 @@ def shortfall_reasons(shortfall: Shortfall) -> list[str]:
 
 
 def _reversal(shortfall: Shortfall) -> list[str]:
+    if not shortfall.returned_nano:
+        return []
+    amount = exact_money(shortfall.returned_nano)
     if shortfall.is_purchase:
-        returned = gettext("This bill refunds %(amount)s.")
-    else:
-        returned = gettext("This bill takes back %(amount)s.")
-    loss = gettext("Another line charges %(amount)s for trades that were not kept.")
-    amounts = {returned: shortfall.returned_nano, loss: shortfall.loss_nano}
-    return [sentence % {"amount": exact_money(nano)} for sentence, nano in amounts.items() if nano]
+        return [gettext("This bill refunds %(amount)s.", amount=amount)]
+    return [gettext("This bill takes back %(amount)s.", amount=amount)]
 
 
 def _energy(energy_wh: int) -> str:

@@ -228,7 +228,7 @@ def test_each_side_of_a_trade_is_told_its_own_amounts_and_their_reason(
         (
             "emil",  # he pays 20 ct instead of 18 for 100 Wh, and gets nothing for 400 Wh
             1_000 * 100 * (200 - 180),
-            "did not draw 0.400 kWh of it .* your share is 0.100 kWh. This bill refunds €0.09. .* €0.072 for",
+            "did not draw 0.400 kWh of it .* your share is 0.100 kWh. This bill refunds €0.09",
         ),
         (
             "gus",
