@@ -76,8 +76,10 @@ def _reliable_surplus_wh(link: MarketLink, asked: RequestSummary, now_s: int) ->
     """Return the part of the expected surplus in a request's slot on which the family wants to rely."""
     home, facts, start_s = link.store.known, link.facts, asked.slot_start_s
     slot = range(start_s, start_s + facts.slot_s, facts.slot_s)
-    trades = TradeDesk(link.folder.path / PRIVATE).trades()
-    expected = unsold_surplus_wh(home, link.store, facts.calendar, slot, trades=trades, now_s=now_s)
+    desk = TradeDesk(link.folder.path / PRIVATE)
+    expected = unsold_surplus_wh(
+        home, link.store, facts.calendar, slot, trades=desk.trades(), offers=desk.public_offers(), now_s=now_s
+    )
     return home.boldness.share * expected.get(start_s, 0)
 
 

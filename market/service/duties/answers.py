@@ -114,6 +114,8 @@ class _Answers:
 
     def _expected_surplus_wh(self, home: Household) -> dict[int, int]:
         market = self._market
-        trades, now_s = desk_of(market.town, home.home).trades(), int(market.clock.seconds())
-        calendar = market.settings.calendar
-        return unsold_surplus_wh(home, market.records, calendar, self.slots, trades=trades, now_s=now_s)
+        desk, now_s = desk_of(market.town, home.home), int(market.clock.seconds())
+        calendar, trades, offers = market.settings.calendar, desk.trades(), desk.public_offers()
+        return unsold_surplus_wh(
+            home, market.records, calendar, self.slots, trades=trades, offers=offers, now_s=now_s
+        )

@@ -134,6 +134,12 @@ def test_every_form_for_a_sale_counts_the_orders_answers_and_offers_of_the_home(
         outlooks = bob.get("/market/private/new.json").json["outlooks"]
     assert [each["surplus_wh"] for each in outlooks if each["from_s"] == NOON_S] == [1_250]
 
+    bob.post("/market/requests/agent", data={"agent_answers": "1"})
+    confirm(bob, "/home/keys/limits", {"limit_kwh": "9", "highest": "0.30", "lowest": "0.05"}, **KNOWN)
+    ask(ann, "3", "18")
+    street.go_on_until(10)
+    assert offers_by_request(ann)[1] == [(1_250, 10, 1_250)], "his agent counts the same"
+
 
 def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street):
     ann, bob, cid = map(street.browser, NAMES)
