@@ -82,7 +82,8 @@ def _market_steps(offer_path: str) -> list[TourStep]:
             text=gettext(
                 "Two neighbours agree on a price, and the buyer's money is held in escrow until the meter "
                 "confirms the delivery. Simulated neighbours answer at once, whether you make an offer or "
-                "buy from their public offer."
+                "buy from their public offer. You pay only for what your home then draws, which on a sunny "
+                "day may be nothing."
             ),
             links=[
                 _family(gettext("See your trades and the public offers"), "/market/private"),

@@ -5,12 +5,14 @@ from collections.abc import Sequence
 from typing import NamedTuple, NoReturn
 
 from chaincode.metering.billing import prices_of
+from market.agents.answers import SMALLEST_ORDER_WH
+from market.agents.forecast.sharing_prices import fair_prices
+from market.agents.private.facts import CENT_NANO_PER_WH
 from market.agents.private.surplus import unsold_surplus_wh
 from market.agents.private.trade import terms_of
 from market.agents.private.trader import STEP_S
-from market.replay.families import PLAN_DIVISOR, PRICE_STEP_NANO_PER_WH, planned_wh
+from market.replay.families import PLAN_DIVISOR, planned_wh
 from market.replay.holds import FUNDS_NANO, answer_offers, give_money
-from market.service.duties.orders import SMALLEST_ORDER_WH
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from wattloom import DAY_S
@@ -51,14 +53,15 @@ async def keep_offering(market: Market, visitor: str, neighbours: Sequence[str])
 
 
 async def _publish(market: Market, visitor: str, neighbours: Sequence[str], now_s: int) -> None:
-    """Offer a part of the best surplus at the price between neighbours, if any home expects enough."""
+    """Offer a part of the best surplus for no less than sharing would pay, if any home expects enough."""
     best = await asyncio.to_thread(_best_surplus, market, visitor, neighbours, now_s)
     if best is None or (period := await market.period(market.day(best.start_s))) is None:
         return
-    inside = prices_of(period)[market.place(best.start_s)[1]].inside
+    sharing = (await market.sharing_estimates(market.day(best.start_s))).get(best.start_s)
+    price_nano_per_wh, _ = fair_prices(prices_of(period)[market.place(best.start_s)[1]], sharing)
     terms = terms_of(
         round(best.surplus_wh // PLAN_DIVISOR, -1),
-        round(inside / PRICE_STEP_NANO_PER_WH) * PRICE_STEP_NANO_PER_WH,
+        max(price_nano_per_wh, CENT_NANO_PER_WH),
         range(best.start_s, best.start_s + market.settings.slot_s),
     )
     await give_money(market, best.home, FUNDS_NANO)
