@@ -48,6 +48,12 @@ def test_the_flow_shows_car_and_heat_pump_apart_and_adds_up(browser):
     assert "Charges with sun that you have to spare." in page
 
 
+def test_an_unknown_period_is_refused_with_the_known_ones(browser):
+    for path in ("/today", "/today.json"):
+        refused = browser.get(f"{path}?period=year")
+        assert (refused.status_code, "one of these: day, week, month." in refused.text) == (400, True)
+
+
 def test_the_table_has_car_and_heat_pump_as_measured_and_then_as_planned(browser):
     page = browser.get("/today").text
     assert row(page, "11:00")[1:4] == ["0.5 kW", "2.0 kW", "0.3 kW"]
