@@ -50,7 +50,7 @@ class Shortfall:
 
     Attributes
     ----------
-    missed_wh : the home's own meter does not show this energy
+    missed_wh : the private trades' share of all traded energy that the home's own meter does not show
     unmatched_wh : the home's share of what all homes on the other side have missed, and no neighbour covered
     offset_wh : cancels out against the home's opposite trades in the same slots
     returned_nano : the agreed price that the bill refunds to a buyer, or takes back from a seller

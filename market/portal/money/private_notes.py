@@ -33,13 +33,19 @@ def private_notes(
 def shortfall_reasons(shortfall: Shortfall) -> list[str]:
     """Return a sentence for each reason why a bill counts less energy than was traded in private."""
     if shortfall.is_purchase:
-        missed = gettext("Your home did not draw %(energy)s of it at the agreed time.")
+        missed = gettext(
+            "Your home drew less than it had bought for that time in all its trades together, so "
+            "%(energy)s of it do not count."
+        )
         unmatched = gettext(
             "Sellers fed in less than they had sold for that time. All buyers share that shortage in "
             "proportion, whoever their seller is, and your share is %(energy)s."
         )
     else:
-        missed = gettext("Your home did not feed in %(energy)s of it at the agreed time.")
+        missed = gettext(
+            "Your home fed in less than it had sold for that time in all its trades together, so "
+            "%(energy)s of it do not count."
+        )
         unmatched = gettext(
             "Buyers drew less than they had bought for that time. All sellers share the unused energy in "
             "proportion, whoever their buyer is, and your share is %(energy)s."

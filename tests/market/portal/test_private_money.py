@@ -127,7 +127,7 @@ def test_the_bill_of_a_half_delivered_sale_has_its_price_and_why_some_is_taken_b
     ):
         assert f"sold in private, paid already at {price}" in text
         assert "You sold 0.500 kWh in private. You have already received €0.09 in your purse." in text
-        assert "did not feed in 0.250 kWh of it at the agreed time. This bill takes back €0.045." in text
+        assert "so 0.250 kWh of it do not count. This bill takes back €0.045." in text
         assert "reversed" not in text
     text = text_of(browser, f"/money/day/{FIRST}")
     assert not re.search(r"€0\.00\b", text)
@@ -183,7 +183,7 @@ def test_a_trades_page_tells_what_was_delivered_once_the_bill_has_that_trade(sig
         assert "Delivered," not in text_of(ann, paid_trade(town, "ann", Side.SELLER, delivery, energy_wh))
 
 
-OWN_METER, OTHER_SIDE = "Your home did not", "in proportion, whoever their"
+OWN_METER, OTHER_SIDE = "in all its trades together", "in proportion, whoever their"
 
 
 @pytest.mark.parametrize(
@@ -223,12 +223,12 @@ def test_each_side_of_a_trade_is_told_its_own_amounts_and_their_reason(
         (
             "dora",  # she pays 20 ct for 300 Wh, gets 6 ct instead of 18 for 200 Wh, and returns 300 Wh
             1_000 * (300 * 200 + 200 * (180 - 60) + 300 * 180),
-            "did not feed in 0.600 kWh of it .* your share is 0.200 kWh. This bill takes back €0.144",
+            "home fed in less .* 0.600 kWh .* your share is 0.200 kWh. This bill takes back €0.144",
         ),
         (
             "emil",  # he pays 20 ct instead of 18 for 100 Wh, and gets nothing for 400 Wh
             1_000 * 100 * (200 - 180),
-            "did not draw 0.400 kWh of it .* your share is 0.100 kWh. This bill refunds €0.09",
+            "home drew less .* 0.400 kWh .* your share is 0.100 kWh. This bill refunds €0.09",
         ),
         (
             "gus",

@@ -49,6 +49,13 @@ def test_a_private_sale_that_a_purchase_by_order_cancels_is_not_blamed_on_any_me
     assert (found.missed_wh, found.unmatched_wh, found.offset_wh, found.returned_nano) == (0, 0, 200, 0)
 
 
+def test_a_private_purchase_bears_its_share_of_what_the_home_has_also_ordered_and_not_drawn():
+    home, _ = billed_day(TARIFF, {NOON: (600, 600, 400)}, {NOON: (-1_000, -600, -400)})
+    bills = slot_bills(home.period, home.sums, home.statement.energy(home.trades))
+    found = Shortfall.of(bills.private_slots(np.arange(24)), is_purchase=True)
+    assert (found.missed_wh, found.unmatched_wh, found.offset_wh) == (400 * 400 // 1_000, 0, 0)
+
+
 def test_corrected_sums_of_the_same_period_are_not_taken_from_the_cache():
     before, _ = billed_day(TARIFF, {NOON: (1_000,)}, {NOON: (-400,)})
     after, _ = billed_day(TARIFF, {NOON: (1_000,)}, {NOON: (-700,)})
