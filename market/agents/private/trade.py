@@ -139,10 +139,15 @@ class DeskTrade(Record, frozen=True, kw_only=True):
         return self.negotiation.last.kind is MessageKind.ACCEPT
 
     @property
+    def is_promised(self) -> bool:
+        """Whether the home has offered or accepted these terms, so that the trade needs no further choice."""
+        is_alive = self.left is None and (self.paid is not None or not self.is_closed)
+        return is_alive and (self.is_agreed or not self.negotiation.my_turn)
+
+    @property
     def is_promised_sale(self) -> bool:
         """Whether the home has offered or accepted this sale, so that the buyer can pay for it."""
-        is_alive = self.left is None and (self.paid is not None or not self.is_closed)
-        return self.side is Side.SELLER and is_alive and (self.is_agreed or not self.negotiation.my_turn)
+        return self.side is Side.SELLER and self.is_promised
 
     def deal(self, payee: str) -> Deal:
         """Return the agreed terms as the `Deal` to which the buyer commits money."""
@@ -239,6 +244,16 @@ def most_sold_w(trades: Iterable[DeskTrade], delivery: range) -> float:
         sum(each.terms.energy_wh * 3_600 / len(each.delivery) for each in sales if at_s in each.delivery)
         for at_s in delivery[::QUARTER_S]
     )
+
+
+def promised_wh(trades: Iterable[DeskTrade], side: Side, start_s: int, end_s: int) -> float:
+    """Return the energy that a home has promised to buy, or to sell, between two times."""
+    total_wh = 0.0
+    for each in trades:
+        overlap_s = min(end_s, each.delivery.stop) - max(start_s, each.delivery.start)
+        if overlap_s > 0 and each.side is side and each.is_promised:
+            total_wh += each.terms.energy_wh * overlap_s / len(each.delivery)
+    return total_wh
 
 
 def is_usual(terms: Terms) -> bool:

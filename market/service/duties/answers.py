@@ -22,6 +22,8 @@ from market.agents.forecast.sharing_prices import (
 )
 from market.agents.private.surplus import unsold_surplus_wh
 from market.households.household import Household
+from market.negotiation.errors import Unreadable
+from market.service.duties.order_amounts import UNREADABLE_TRADE
 from market.service.duties.orders import ORDER_WITHIN_S
 from market.service.market import Market
 from market.service.private_trading import desk_of
@@ -83,6 +85,8 @@ class _Answers:
                     self.failures[refusal.code] += 1
                 except KeyFileError:
                     self.failures[UNREADABLE_KEY] += 1
+                except Unreadable:
+                    self.failures[UNREADABLE_TRADE] += 1
 
     async def _offer(self, home: Household, asked: RequestSummary, wanted_wh: int, price: int) -> int:
         """Place a home's offer within its surplus and its agent's mandate; return the energy offered."""

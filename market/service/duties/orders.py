@@ -14,6 +14,7 @@ from chaincode.metering.billing import prices_of
 from identity.errors import KeyFileError
 from market.agents.answers import SMALLEST_ORDER_WH
 from market.agents.forecast.sharing_prices import fair_prices
+from market.service.duties.order_amounts import UNREADABLE_TRADE, untraded_wh
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
@@ -36,7 +37,8 @@ async def place_orders(
     """Place an order for each home's shortfall (positive) or surplus; the note is empty if all succeed."""
     if misfit := await ask_misfit(market.utility, market.settings, slot_start_s):
         return DutyResult(f"no orders: {misfit}", INCOMPLETE)
-    orders = await _orders_of(market, slot_start_s, wanted_wh)
+    left_wh, unreadable = await untraded_wh(market, slot_start_s, wanted_wh)
+    orders = await _orders_of(market, slot_start_s, left_wh)
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
     placed: list[Receipt[Order]] = []
     refused, without_key = Counter[str](), list[str]()
@@ -53,10 +55,12 @@ async def place_orders(
     await in_turns(map(place, takewhile(lambda _: TOO_LATE.isdisjoint(refused), orders)))
     displaced = await _count_displaced(market, slot_start_s, placed)
     result = _result(len(orders) - len(without_key), len(placed) - displaced, refused, displaced)
-    if not without_key:
-        return result
-    left_out = f"no order, because {UNREADABLE_KEY}: {some_of(sorted(without_key))}"
-    return DutyResult.join([result, DutyResult(left_out, INCOMPLETE)])
+    left_out = [
+        DutyResult(f"no order, because {reason}: {some_of(sorted(homes))}", INCOMPLETE)
+        for reason, homes in ((UNREADABLE_KEY, without_key), (UNREADABLE_TRADE, unreadable))
+        if homes
+    ]
+    return DutyResult.join([result, *left_out]) if left_out else result
 
 
 async def _orders_of(

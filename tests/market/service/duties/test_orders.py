@@ -4,15 +4,20 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.auction import places
-from chaincode.auction.messages import SlotRef
-from chaincode.auction.records import Slot
+from chaincode.auction.messages import PageOfSlot, SlotRef
+from chaincode.auction.records import Order, Slot
+from market.agents.private.codes import code_of
 from market.agents.store import Plan
 from market.households.household import Household
+from market.negotiation.sealing import NegotiationKey
+from market.negotiation.terms import Side
 from market.service import market as markets
 from market.service.duties import orders
 from market.service.duties.orders import place_orders
+from market.service.private_trading import desk_of
 from market.service.run import run
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
+from network.client import list_all_async
 from tests.market.service.town import FIRST, make_town, opened, start_s
 
 NOON_S = start_s(FIRST) + 12 * 3_600
@@ -81,3 +86,39 @@ async def test_a_home_with_a_damaged_key_is_named_and_the_others_order(market):
     result, demand_wh = await order(market, NOON_S, 100, 200, 300, 0, 0)
     assert result == DutyResult("no order, because a key file cannot be read: h0", INCOMPLETE)
     assert demand_wh == 500
+
+
+def offer_in_private(market, home, side, energy_wh, delivery):
+    code, desk = code_of(NegotiationKey.generate().public_key), desk_of(market.town, home)
+    terms = {"energy_wh": energy_wh, "price_nano_per_wh": 150_000, "delivery": delivery}
+    return desk, desk.offer(code, side, at_s=NOON_S - 7_200, **terms)
+
+
+async def ordered_wh(market):
+    page = PageOfSlot(market_id=market.settings.market_id, slot_start_s=NOON_S)
+    listed = list_all_async(market.utility, "auction:list_orders", page, Order)
+    return sorted([(each.party_id, each.terms.energy_wh) async for each in listed])
+
+
+async def test_an_agent_does_not_order_what_its_home_has_traded_in_private(market):
+    two_hours = range(NOON_S, NOON_S + 7_200)
+    offer_in_private(market, "h0", Side.BUYER, 600, two_hours)
+    offer_in_private(market, "h1", Side.SELLER, 2_000, two_hours)
+    offer_in_private(market, "h2", Side.SELLER, 100, range(NOON_S - 900, NOON_S + 900))
+    desk, withdrawn = offer_in_private(market, "h3", Side.BUYER, 600, two_hours)
+    desk.put(replace(withdrawn, left=Side.BUYER))
+    desk, damaged = offer_in_private(market, "h4", Side.BUYER, 600, two_hours)
+    (desk.path / "trades" / f"{damaged.trade_id}.json").write_text("{")
+
+    result, _ = await order(market, NOON_S, 500, -500, -500, 500, 500)
+
+    assert await ordered_wh(market) == [("town.h0", 500 - 300), ("town.h2", 500 - 50), ("town.h3", 500)]
+    assert result == DutyResult("no order, because a file of private trades cannot be read: h4", INCOMPLETE)
+
+
+async def test_a_restarted_service_places_no_second_order_after_the_terms_have_changed(market, monkeypatch):
+    market.homes = [replace(HOMES[0], orders_follow_sharing=True), *HOMES[1:]]
+    await order(market, NOON_S, 500, 500, 0, 0, 0)
+    monkeypatch.setattr(orders, "fair_prices", lambda price, _: (price.inside, price.inside - 100))
+    offer_in_private(market, "h1", Side.BUYER, 100, range(NOON_S, NOON_S + 3_600))
+    assert await order(market, NOON_S, 500, 500, 0, 0, 0) == (DutyResult(), 1_000)
