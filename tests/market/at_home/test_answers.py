@@ -14,8 +14,7 @@ from market.portal.app import create_app
 from tests.market.at_home.harness import pairing_code, wattloom_home
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.key_forms import KNOWN, confirm
-from tests.market.portal.request_street import DAY, NOON_S, request_street
-from tests.market.portal.test_requests import CENT_NANO, ask, offers_by_request
+from tests.market.portal.request_street import CENT_NANO, DAY, NOON_S, ask, offers_by_request, request_street
 from wattloom.ports import LOOPBACK
 
 

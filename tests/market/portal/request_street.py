@@ -24,12 +24,14 @@ from market.town.agenda import Duty
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
+from tests.market.portal.key_forms import confirm
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, start_s
 
 DAY = FIRST + timedelta(days=1)
 NOON_S = start_s(DAY) + 12 * 3_600
 NAMES = ("ann", "bob", "cid")
+CENT_NANO, CENT_NANO_PER_WH = 10**7, 10**4
 
 TARIFF = """
 name: Test
@@ -121,3 +123,25 @@ def request_street(path):
             yield street
         finally:
             wait(stack.aclose())
+
+
+def board(browser):
+    return browser.get("/market/requests.json").json
+
+
+def ask(browser, kwh, cents, slot=NOON_S, **how):
+    """Publish a request, and return the fields by which an offer refers to it."""
+    form = {"slot": slot, "energy_kwh": kwh, "price_ct": cents}
+    assert confirm(browser, "/market/requests", form, **how).status_code == 303
+    return {"slot": slot, "request": max(each["request"]["request_id"] for each in board(browser)["own"])}
+
+
+def offers_by_request(browser):
+    """Return (Wh, cents, Wh taken) of the offers for each own request, the first request first."""
+    return [
+        [
+            (it["energy_wh"], it["price_nano_per_wh"] / CENT_NANO_PER_WH, it["accepted_wh"])
+            for it in each["offers"]
+        ]
+        for each in reversed(board(browser)["own"])
+    ]

@@ -19,10 +19,18 @@ from network.client import list_all_async
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.key_forms import KNOWN, confirm, revoke, take_over
-from tests.market.portal.request_street import DAY, NAMES, NOON_S, request_street
+from tests.market.portal.request_street import (
+    CENT_NANO,
+    CENT_NANO_PER_WH,
+    DAY,
+    NAMES,
+    NOON_S,
+    ask,
+    board,
+    offers_by_request,
+    request_street,
+)
 from tests.market.service.duties.invoiced_month import invoices_of
-
-CENT_NANO, CENT_NANO_PER_WH = 10**7, 10**4
 
 
 @pytest.fixture
@@ -31,30 +39,8 @@ def street(tmp_path):
         yield street
 
 
-def board(browser):
-    return browser.get("/market/requests.json").json
-
-
-def ask(browser, kwh, cents, slot=NOON_S, **how):
-    """Publish a request, and return the fields by which an offer refers to it."""
-    form = {"slot": slot, "energy_kwh": kwh, "price_ct": cents}
-    assert confirm(browser, "/market/requests", form, **how).status_code == 303
-    return {"slot": slot, "request": max(each["request"]["request_id"] for each in board(browser)["own"])}
-
-
 def offer(browser, asked, kwh, cents, **how):
     return confirm(browser, "/market/requests/offer", asked | {"energy_kwh": kwh, "price_ct": cents}, **how)
-
-
-def offers_by_request(browser):
-    """Return (Wh, cents, Wh taken) of the offers for each own request, the first request first."""
-    return [
-        [
-            (it["energy_wh"], it["price_nano_per_wh"] / CENT_NANO_PER_WH, it["accepted_wh"])
-            for it in each["offers"]
-        ]
-        for each in reversed(board(browser)["own"])
-    ]
 
 
 def problem(answer):
