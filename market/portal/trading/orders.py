@@ -40,9 +40,9 @@ bp = Blueprint("orders", __name__)
 @bp.get("/market/orders.json", endpoint="as_json")
 def orders() -> PageResponse[OpenBooks]:
     """Show the books of the next slots."""
-    return show(
-        "orders.html", open_books(the_portal(), own_household()), trading=the_portal().town.settings.trading
-    )
+    portal, household = the_portal(), own_household()
+    figures = open_books(portal, household)
+    return show("orders.html", figures, household=household, trading=portal.town.settings.trading)
 
 
 @bp.post("/market/orders")
@@ -137,7 +137,9 @@ def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
 
 def _refuse(problem: str) -> ResponseReturnValue:
     figures, trading = open_books(the_portal(), own_household()), the_portal().town.settings.trading
-    return render_template("orders.html", figures=figures, trading=trading, problem=problem), 422
+    return render_template(
+        "orders.html", figures=figures, household=own_household(), trading=trading, problem=problem
+    ), 422
 
 
 def _read_draft(portal: Portal, household: Household) -> Draft:

@@ -53,6 +53,14 @@ def test_the_fields_that_a_kind_names_exist(kind):
     assert set(kind.bounds) <= field_names(getattr(HOME, kind.name))
 
 
+@pytest.mark.parametrize("kind", KINDS, ids=NAMES)
+def test_a_kind_is_not_household_load_and_is_part_of_the_model_at_home(kind):
+    assert Telemetry(at_s=0, grid_w=1_000, **{kind.power_field: 300}).load_w == 700
+    device = getattr(HOME, kind.name)
+    settings = HomeSettings(portal="https://energy.example.org", **{kind.name: device})
+    assert getattr(settings.model, kind.name) == device
+
+
 def test_every_load_but_the_car_has_its_own_row_of_energy():
     assert [kind for kind in LOADS if kind.energy_field is None] == [CAR]
 

@@ -189,3 +189,5 @@ def test_a_home_lets_its_agent_order_and_tells_those_orders_from_its_own(sign_in
     assert "You buy" not in buyer.get("/market/orders").text.partition("Offers so far")[2]
     buyer.post("/home/orders")
     assert not portal.records.household("home0002").agent_orders
+    page = buyer.get("/market/orders").text
+    assert ("A program buys" in page, "Your agent buys" in page) == (True, False)
