@@ -1,13 +1,14 @@
-"""Estimate the surplus that a home can still sell in the next slots."""
+"""Estimate the energy that a home can still sell or buy in the next slots."""
 
 from collections.abc import Sequence
 
 from chaincode.auction.messages import ExposureRef
 from market.agents.forecast.history import expected_of
-from market.agents.private.trade import DeskOffer, DeskTrade, most_sold_w
+from market.agents.private.trade import DeskOffer, DeskTrade, most_sold_w, promised_wh
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
+from market.negotiation.terms import Side
 from market.units import WH_PER_KWH
 
 AUCTION_AHEAD_S, AUCTION_AHEAD_SLOTS = 2 * 3_600, 10
@@ -33,6 +34,22 @@ def unsold_surplus_wh(
         offered_wh = sum(wh * slots.step / len(delivery) for delivery, wh in offered if start_s in delivery)
         surplus_wh[start_s] = max(round(-net_wh - sold_wh - offered_wh), 0)
     return surplus_wh
+
+
+def unbought_demand_wh(
+    home: Household,
+    store: Store,
+    calendar: SlotCalendar,
+    slots: range,
+    *,
+    trades: Sequence[DeskTrade],
+    now_s: int,
+) -> dict[int, int]:
+    """Return the expected import by slot start, less the home's private purchases."""
+    return {
+        start_s: max(round(net_wh - promised_wh(trades, Side.BUYER, start_s, start_s + slots.step)), 0)
+        for start_s, net_wh in _expected_net_wh(home, store, calendar, slots, now_s).items()
+    }
 
 
 def coming_exposures(market_id: str, party_id: str, calendar: SlotCalendar, now_s: int) -> list[ExposureRef]:

@@ -199,6 +199,13 @@ class SaleBeyondSurplus(msgspec.Struct, frozen=True, kw_only=True):
     uncovered_wh: int
 
 
+class PurchaseBeyondDemand(msgspec.Struct, frozen=True, kw_only=True):
+    """The expected demand in the time of a purchase, and the part of the purchase that would be unused."""
+
+    demand_wh: int
+    unused_wh: int
+
+
 class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     """One private trade, with the tariff's mean prices (without VAT) during its delivery, if known.
 
@@ -207,6 +214,7 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     tariff_nano_per_wh : what the utility asks of a buyer, or pays a seller
     fee_nano_per_wh : what a buyer pays its utility on top of the agreed price
     beyond_surplus : set while a sale is negotiated that the home's expected surplus does not cover
+    beyond_demand : set while a purchase is negotiated that the home does not expect to use in full
     sharing : set while the trade is negotiated: what the home would probably get and pay without it
     delivered_wh, returned_nano : the energy that the home's bills count, and the price of the rest, which
         they reverse; None unless the bills have this trade, and no other in its time
@@ -223,6 +231,7 @@ class TradePage(msgspec.Struct, frozen=True, kw_only=True):
     returned_nano: int | None = None
     sharing: SharingEstimate | None = None
     shortfall: Shortfall | None = None
+    beyond_demand: PurchaseBeyondDemand | None = None
 
 
 class OfferPage(msgspec.Struct, frozen=True, kw_only=True):

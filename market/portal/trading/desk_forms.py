@@ -13,12 +13,12 @@ from market.portal.formats import cent_name, money
 from market.portal.language import gettext
 from market.portal.trading import desk_wording
 from market.portal.trading.desk_figures import MINUTES, DeskSite
-from market.portal.trading.outlook import beyond_surplus, sharing_during
+from market.portal.trading.outlook import beyond_demand, beyond_surplus, sharing_during
 from market.units import WH_PER_KWH
 
 
 class TermsWarning(FormError):
-    """The terms exceed the expected surplus, or are worse than sharing; the family may send them anyway."""
+    """The terms exceed the home's forecast, or are worse than sharing; the family may send them anyway."""
 
 
 def read_nonce() -> str:
@@ -88,6 +88,8 @@ def warn_of_loss(
     if sharing is not None and sharing.loss_nano_per_wh(price, buys=side is Side.BUYER):
         warnings.append(desk_wording.sharing_warning(sharing, side, price))
     if side is Side.SELLER and (sale := beyond_surplus(site, trade_id, energy_wh, delivery)):
-        warnings.append(desk_wording.surplus_warning(sale))
+        warnings.append(desk_wording.surplus_warning(sale, energy_wh))
+    if side is Side.BUYER and (purchase := beyond_demand(site, trade_id, energy_wh, delivery)):
+        warnings.append(desk_wording.demand_warning(purchase, energy_wh))
     if warnings:
         raise TermsWarning(" ".join(warnings))

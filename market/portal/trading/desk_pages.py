@@ -38,7 +38,7 @@ from market.portal.trading.desk_forms import (
     warn_of_loss,
 )
 from market.portal.trading.listed_offers import ListedOffer
-from market.portal.trading.outlook import beyond_surplus, delivery_outlooks, sharing_during
+from market.portal.trading.outlook import beyond_demand, beyond_surplus, delivery_outlooks, sharing_during
 
 bp = Blueprint("desk", __name__, url_prefix="/market/private")
 
@@ -144,10 +144,10 @@ def _trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
     if page.trade.stage not in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
         return page
     page = replace(page, sharing=sharing_during(site, trade.delivery))
+    terms = trade.trade_id, trade.terms.energy_wh, trade.delivery
     if trade.side is Side.BUYER:
-        return page
-    sale = beyond_surplus(site, trade.trade_id, trade.terms.energy_wh, trade.delivery)
-    return replace(page, beyond_surplus=sale)
+        return replace(page, beyond_demand=beyond_demand(site, *terms))
+    return replace(page, beyond_surplus=beyond_surplus(site, *terms))
 
 
 def _offer_page(site: DeskSite, *, is_public: bool = False) -> OfferPage:

@@ -10,7 +10,12 @@ from market.negotiation.terms import Side
 from market.portal.formats import cent_price, clock, date_of, exact_money, money, weekday
 from market.portal.language import gettext, locale
 from market.portal.money.private_notes import shortfall_reasons
-from market.portal.trading.desk_figures import MoneyFigures, SaleBeyondSurplus, TradeFigures
+from market.portal.trading.desk_figures import (
+    MoneyFigures,
+    PurchaseBeyondDemand,
+    SaleBeyondSurplus,
+    TradeFigures,
+)
 from market.portal.trading.listed_offers import ListedOffer, OfferStage, OwnOffer
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import WH_PER_KWH
@@ -143,16 +148,43 @@ def money_sentence(funds: MoneyFigures, price_nano: int = 1) -> str:
     )
 
 
-def surplus_warning(sale: SaleBeyondSurplus) -> str:
+def surplus_warning(sale: SaleBeyondSurplus, energy_wh: int) -> str:
     """Warn of a sale that is larger than the home's expected surplus."""
-    return gettext(
+    expected = gettext(
         "After your other sales and offers, your home expects to have %(surplus)s to spare in that time, and "
-        "would lack %(lacking)s for this sale, which is spread evenly over that time. If your meter shows "
-        "less than you sold, you pay back the price of the missing part. The sale can then cost you more "
-        "than you earn.",
+        "would lack %(lacking)s for this sale.",
         surplus=_kwh(sale.surplus_wh),
         lacking=_kwh(sale.uncovered_wh),
     )
+    result = gettext(
+        "If your meter shows less than you sold, you pay back the price of the missing part. The sale can "
+        "then cost you more than you earn."
+    )
+    return " ".join([expected, *_uneven_note(energy_wh, sale.surplus_wh, sale.uncovered_wh), result])
+
+
+def demand_warning(purchase: PurchaseBeyondDemand, energy_wh: int) -> str:
+    """Warn of a purchase that is larger than the home's expected demand."""
+    expected = gettext(
+        "After your other private purchases, your home expects to draw %(demand)s from the grid in that "
+        "time, and would not use %(unused)s of this purchase.",
+        demand=_kwh(purchase.demand_wh),
+        unused=_kwh(purchase.unused_wh),
+    )
+    result = gettext("Only energy that your home draws then counts as delivered.")
+    return " ".join([expected, *_uneven_note(energy_wh, purchase.demand_wh, purchase.unused_wh), result])
+
+
+def _uneven_note(energy_wh: int, expected_wh: int, excess_wh: int) -> list[str]:
+    """Explain an excess that is larger than the difference of the totals; otherwise return no sentence."""
+    if excess_wh <= energy_wh - expected_wh:
+        return []
+    return [
+        gettext(
+            "This is because a trade is spread evenly over that time, and more energy in one part of it "
+            "does not make up for too little in another."
+        )
+    ]
 
 
 def sharing_warning(sharing: SharingEstimate, side: Side, price_nano_per_wh: int) -> str:
@@ -161,6 +193,12 @@ def sharing_warning(sharing: SharingEstimate, side: Side, price_nano_per_wh: int
         usual = gettext(
             "Without a trade, you would probably pay %(buy)s.", buy=cent_price(sharing.buy_nano_per_wh)
         )
+        if sharing.fee_nano_per_wh:
+            usual += " " + gettext(
+                "With the grid fee of %(fee)s, your price is %(price)s.",
+                fee=cent_price(sharing.fee_nano_per_wh),
+                price=cent_price(price_nano_per_wh + sharing.fee_nano_per_wh),
+            )
     else:
         sell = cent_price(sharing.sell_nano_per_wh)
         usual = gettext("Without a trade, sharing would probably pay you %(sell)s.", sell=sell)
@@ -192,6 +230,7 @@ WORDS: Final = (
     obstacle_sentence,
     money_sentence,
     surplus_warning,
+    demand_warning,
     shortfall_reasons,
 )
 """The functions available to templates."""

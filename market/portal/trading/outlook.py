@@ -1,12 +1,17 @@
-"""Estimate a home's surplus and a fair price for a private trade at a given time."""
+"""Estimate a home's surplus, its demand and a fair price for a private trade at a given time."""
 
 from collections.abc import Mapping, Sequence
 from typing import TypeVar
 
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.facts import CENT_NANO_PER_WH
-from market.agents.private.surplus import unsold_surplus_wh
-from market.portal.trading.desk_figures import DeliveryOutlook, DeskSite, SaleBeyondSurplus
+from market.agents.private.surplus import unbought_demand_wh, unsold_surplus_wh
+from market.portal.trading.desk_figures import (
+    DeliveryOutlook,
+    DeskSite,
+    PurchaseBeyondDemand,
+    SaleBeyondSurplus,
+)
 
 T = TypeVar("T")
 
@@ -14,14 +19,25 @@ T = TypeVar("T")
 def beyond_surplus(
     site: DeskSite, trade_id: str, energy_wh: int, delivery: range
 ) -> SaleBeyondSurplus | None:
-    """Compare a sale with the home's expected surplus; return None if that covers it, or is unknown.
-
-    A sale counts evenly over its slots, so one slot's surplus does not make up for another's lack.
-    """
+    """Compare a sale with the home's expected surplus; return None if that covers it, or is unknown."""
     slots = delivery[:: site.calendar.slot_s]
     surplus_wh = _in_each_slot(spare_wh(site, slots, without=trade_id), slots)
-    uncovered_wh = round(sum(max(energy_wh / len(slots) - each, 0) for each in surplus_wh))
+    uncovered_wh = _excess_wh(energy_wh, surplus_wh)
     return SaleBeyondSurplus(surplus_wh=sum(surplus_wh), uncovered_wh=uncovered_wh) if uncovered_wh else None
+
+
+def beyond_demand(
+    site: DeskSite, trade_id: str, energy_wh: int, delivery: range
+) -> PurchaseBeyondDemand | None:
+    """Compare a purchase with the home's expected demand; return None if that uses it up, or is unknown."""
+    slots = delivery[:: site.calendar.slot_s]
+    others = [each for each in site.desk.trades() if each.trade_id != trade_id]
+    by_slot = unbought_demand_wh(
+        site.household, site.store, site.calendar, slots, trades=others, now_s=site.now_s
+    )
+    demand_wh = _in_each_slot(by_slot, slots)
+    unused_wh = _excess_wh(energy_wh, demand_wh)
+    return PurchaseBeyondDemand(demand_wh=sum(demand_wh), unused_wh=unused_wh) if unused_wh else None
 
 
 def sharing_during(site: DeskSite, delivery: range) -> SharingEstimate | None:
@@ -70,6 +86,14 @@ def spare_wh(site: DeskSite, slots: range, *, without: str = "") -> dict[int, in
     )
     selling_wh = site.auction_sales_wh()
     return {start_s: max(wh - selling_wh.get(start_s, 0), 0) for start_s, wh in surplus_wh.items()}
+
+
+def _excess_wh(energy_wh: int, expected_wh: Sequence[int]) -> int:
+    """Return the part of a trade that exceeds the energy expected in each of its slots.
+
+    A trade counts evenly over its slots, so more in one slot does not make up for less in another.
+    """
+    return round(sum(max(energy_wh / len(expected_wh) - each, 0) for each in expected_wh))
 
 
 def _mean_sharing(by_slot: Mapping[int, SharingEstimate], slots: range) -> SharingEstimate | None:

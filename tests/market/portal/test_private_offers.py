@@ -56,6 +56,10 @@ def sale(site, kwh, minutes=60):
     return terms | {"code": CODE, "start": site.now_s + 12 * HOUR_S}
 
 
+def purchase(site, kwh, *, hour, minutes=60):
+    return sale(site, kwh, minutes) | {"side": "buy", "start": site.now_s + hour * HOUR_S}
+
+
 def surplus_by_hour(browser, site):
     outlooks = browser.get(f"{NEW}.json").json["outlooks"]
     return {(each["from_s"] - site.now_s) // HOUR_S: each["surplus_wh"] for each in outlooks}
@@ -92,6 +96,45 @@ def test_a_sale_beyond_the_surplus_of_one_slot_is_sent_only_after_a_warning(sign
     assert "would lack 0.3 kWh" in sent
     assert "your bill may reverse a part" in sent
     assert len(site.desk.trades()) == 1
+
+
+def test_the_even_spread_is_explained_only_if_the_totals_do_not_account_for_the_lack(sign_in, site):
+    browser = sign_in("home0001")
+    for kwh, lacking, is_explained in (("1.4", "0.5", True), ("3", "1.8", False)):
+        warned = browser.post(NEW, data=hidden_fields(browser.get(NEW)) | sale(site, kwh, minutes=120)).text
+        assert f"would lack {lacking} kWh" in warned
+        assert ("does not make up for too little in another" in warned) == is_explained
+
+
+def test_a_purchase_beyond_the_expected_demand_is_sent_only_after_a_warning(sign_in, site):
+    browser = sign_in("home0001")
+
+    def send(terms, **more):
+        form = hidden_fields(browser.get(NEW)) | terms | more
+        return browser.post(NEW, data=form, follow_redirects=True)
+
+    exporting = send(purchase(site, "0.5", hour=12))
+    assert "draw 0 kWh from the grid in that time, and would not use 0.5 kWh" in exporting.text
+    assert (exporting.status_code, site.desk.trades()) == (422, [])
+    uneven = send(purchase(site, "0.04", hour=11, minutes=120)).text
+    assert "draw 0.05 kWh from the grid in that time, and would not use 0.02 kWh" in uneven
+    assert "spread evenly over that time" in uneven
+
+    assert "would not use" not in send(purchase(site, "0.03", hour=11)).text
+    second = send(purchase(site, "0.03", hour=11), anyway="1")
+    assert "draw 0.02 kWh from the grid in that time, and would not use 0.01 kWh" in second.text
+    figures = browser.get(f"{second.request.path}.json").json
+    assert figures["beyond_demand"] == {"demand_wh": 20, "unused_wh": 10}
+
+
+def test_a_buyers_price_is_compared_with_sharing_with_the_grid_fee(sign_in, site):
+    browser = sign_in("home0001")
+    assert "A buyer pays the grid fee of 4 ct/kWh on top" in browser.get(NEW).text
+    form = hidden_fields(browser.get(NEW)) | purchase(site, "0.05", hour=11) | {"price_ct": "15"}
+    for more in ({}, {"anyway": "1"}):
+        page = browser.post(NEW, data=form | more, follow_redirects=True).text
+        assert "you would probably pay 18 ct/kWh." in page
+        assert "With the grid fee of 4 ct/kWh, your price is 19 ct/kWh. This trade is 1 ct/kWh worse" in page
 
 
 def test_a_public_offer_counts_once_against_the_surplus_until_it_is_withdrawn(sign_in, site):
@@ -133,9 +176,9 @@ def test_no_offer_is_published_while_the_ledger_lists_none(sign_in, site):
     assert site.desk.public_offers() == []
 
 
-def test_a_covered_sale_a_purchase_and_a_programs_sale_are_sent_at_once(sign_in, site):
+def test_covered_terms_a_purchase_without_a_forecast_and_a_programs_sale_are_sent_at_once(sign_in, site):
     browser = sign_in("home0001")
-    for terms in (sale(site, "1"), sale(site, "2") | {"side": "buy"}):
+    for terms in (sale(site, "1"), purchase(site, "0.05", hour=11), purchase(site, "2", hour=14)):
         assert browser.post(NEW, data=hidden_fields(browser.get(NEW)) | terms).status_code == 303
     assert browser.post(NEW, data=sale(site, "2")).status_code == 303
 
