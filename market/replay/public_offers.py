@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import NamedTuple, NoReturn
 
-from chaincode.metering.billing import prices_of
+from chaincode.metering.prices import Prices, prices_of
 from market.agents.answers import SMALLEST_ORDER_WH
-from market.agents.forecast.sharing_prices import fair_prices
+from market.agents.forecast.sharing_prices import SharingEstimate, fair_prices
 from market.agents.private.facts import CENT_NANO_PER_WH
 from market.agents.private.surplus import unsold_surplus_wh
 from market.agents.private.trade import terms_of
@@ -52,16 +52,24 @@ async def keep_offering(market: Market, visitor: str, neighbours: Sequence[str])
         await asyncio.sleep(STEP_S)
 
 
+def offer_price(prices: Prices, sharing: SharingEstimate | None) -> int:
+    """Return the price at which both sides gain the same against sharing, or else the seller loses nothing.
+
+    The middle leaves both a margin, because the estimate can change while the offer is listed.
+    """
+    middle = None if sharing is None else sharing.middle_price()
+    return max(fair_prices(prices, sharing)[0] if middle is None else middle, CENT_NANO_PER_WH)
+
+
 async def _publish(market: Market, visitor: str, neighbours: Sequence[str], now_s: int) -> None:
     """Offer a part of the best surplus for no less than sharing would pay, if any home expects enough."""
     best = await asyncio.to_thread(_best_surplus, market, visitor, neighbours, now_s)
     if best is None or (period := await market.period(market.day(best.start_s))) is None:
         return
     sharing = (await market.sharing_estimates(market.day(best.start_s))).get(best.start_s)
-    price_nano_per_wh, _ = fair_prices(prices_of(period)[market.place(best.start_s)[1]], sharing)
     terms = terms_of(
         round(best.surplus_wh // PLAN_DIVISOR, -1),
-        max(price_nano_per_wh, CENT_NANO_PER_WH),
+        offer_price(prices_of(period)[market.place(best.start_s)[1]], sharing),
         range(best.start_s, best.start_s + market.settings.slot_s),
     )
     await give_money(market, best.home, FUNDS_NANO)

@@ -71,6 +71,11 @@ class SharingEstimate(msgspec.Struct, frozen=True, kw_only=True):
         buy = self.without_loss(self.without_loss(price_nano_per_wh, buys=False), buys=True)
         return self.without_loss(buy, buys=False), buy
 
+    def middle_price(self) -> int | None:
+        """Return the price, without the grid fee, at which both sides gain the same; None if one loses."""
+        lowest, highest = self.sell_nano_per_wh, self.buy_nano_per_wh - self.fee_nano_per_wh
+        return min(max(round((lowest + highest) // 2, -3), lowest), highest) if lowest <= highest else None
+
 
 class _Balance(NamedTuple):
     """The community's untraded energy in a slot, and its rebate from other utilities' homes."""

@@ -102,10 +102,9 @@ def _mean_sharing(by_slot: Mapping[int, SharingEstimate], slots: range) -> Shari
 
 
 def _fair_price(sharing: SharingEstimate) -> int | None:
-    """Return the price at which both sides gain the same compared with sharing, if neither loses."""
-    lowest, highest = sharing.sell_nano_per_wh, sharing.buy_nano_per_wh - sharing.fee_nano_per_wh
-    middle = min(max(round((lowest + highest) // 2, -3), lowest), highest)
-    return middle if lowest <= highest and middle >= CENT_NANO_PER_WH else None
+    """Return the price at which both sides gain the same, if there is one that the form accepts."""
+    middle = sharing.middle_price()
+    return middle if middle is not None and middle >= CENT_NANO_PER_WH else None
 
 
 def _in_each_slot(by_slot: Mapping[int, T], slots: range) -> list[T]:
