@@ -63,6 +63,11 @@ def is_nothing(nano: int) -> bool:
     return not round(nano / NANO, 2)
 
 
+def as_shown(nano: int) -> int:
+    """Round an amount to whole cents as `money` does, in nano."""
+    return _cents(nano) * NANO_PER_CENT
+
+
 def adding_up(parts_nano: Sequence[int], total_nano: int) -> list[int]:
     """Round amounts to whole cents, in nano, so that they add up to a total as `money` shows it.
 
@@ -213,6 +218,7 @@ WORDS: Final = (
     amount,
     is_income,
     is_nothing,
+    as_shown,
     adding_up,
     rounded_parts,
     exact_money,

@@ -98,6 +98,8 @@ class TradeSource(StrEnum):
     """The part of `ORDERS` that a home pays to its own utility, for the utility's energy and fees."""
     REQUESTS = "requests"
     """The part of `ORDERS` that comes from requests and their offers."""
+    OFFERS = "offers"
+    """The part of `REQUESTS` that a home has sold by its offers."""
 
 
 class Trades(Record, frozen=True, kw_only=True):

@@ -200,6 +200,10 @@ class Views:
         """Return the part of a home's trades by orders that comes from requests and their offers."""
         return self._trades(party_id, slots, [TradeSource.REQUESTS])[TradeSource.REQUESTS]
 
+    def offer_trades(self, party_id: str, slots: range) -> Trades:
+        """Return the part of `request_trades` that the home has sold by its offers."""
+        return self._trades(party_id, slots, [TradeSource.OFFERS])[TradeSource.OFFERS]
+
     def firm_trades(self, party_id: str, slots: range) -> metering.Trades:
         """Return all firm trades of a home in slots, as its bills count them."""
         found = self._trades(party_id, slots)

@@ -275,6 +275,8 @@ def _requests_closed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
             for trade in of_request(asked, offers):
                 if writer.is_own(trade.party_id):
                     writer.trades.add(TradeSource.REQUESTS, trade)
+                    if trade.party_id != asked.party_id:
+                        writer.trades.add(TradeSource.OFFERS, trade)
             if writer.rows.find(tables.markets, tables.markets.c.market_id == market_id):
                 _add_prepaid(writer, [prepaid_in_request(asked, offers)])
 

@@ -48,6 +48,7 @@ from market.portal.money.home_bills import (
     with_rebate,
 )
 from market.portal.money.hourly_energy import hourly_energy
+from market.portal.money.netting import netted_slots
 from market.portal.money.private_notes import private_notes
 from market.portal.money.savings import Saved, Savings, saved_in, savings_of
 from market.portal.people.access import sees_customer
@@ -58,6 +59,7 @@ from market.units import NANO, WH_PER_KWH
 
 bp = Blueprint("money", __name__)
 bp.add_app_template_global(hourly_energy)
+bp.add_app_template_global(netted_slots)
 bp.add_app_template_global(private_notes)
 bp.add_app_template_global(shown_nano)
 bp.add_app_template_global(hour_bars)

@@ -8,7 +8,8 @@ import msgspec
 from flask import render_template, request
 
 from chaincode.api import Record
-from chaincode.auction.records import Side
+from chaincode.auction.messages import ExposureRef
+from chaincode.auction.records import Exposure, Side
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.household import Household
 from market.portal import signing
@@ -23,6 +24,7 @@ from market.portal.trading.desk_figures import the_site
 from market.portal.trading.outlook import spare_wh
 from market.portal.trading.sharing import sharing_estimates
 from market.units import NANO, WH_PER_KWH
+from network.client import ClientError
 
 MOST_KWH: Final = 1_000
 MOST_PRICE: Final = 100_000
@@ -83,6 +85,7 @@ def ask_to_confirm(template: str, call: signing.ContractCall, draft: Draft, **va
     if draft.side is Side.SELL:
         start_s, slot_s = draft.slot_start_s, the_portal().town.settings.slot_s
         values["surplus_wh"] = spare_wh(the_site(), range(start_s, start_s + slot_s, slot_s)).get(start_s)
+    values["opposite_wh"] = _opposite_wh(draft)
     return render_template(template, draft=draft, typed_price=price, ticket=ticket, **values)
 
 
@@ -133,6 +136,22 @@ def reason(code: str) -> str:
         "NOT_FOUND": gettext("This order is not there any more."),
     }
     return reasons.get(code) or refusal_in_words(code)
+
+
+def _opposite_wh(draft: Draft) -> int:
+    """Return the energy that the home has traded or offered in a draft's slot, in the other direction."""
+    town = the_portal().town
+    own = ExposureRef(
+        market_id=town.settings.market_id,
+        slot_start_s=draft.slot_start_s,
+        party_id=town.party(own_household().home),
+    )
+    try:
+        with signing.client_of(town.member("auditor")) as client:  # the home's key may be in a browser
+            exposure = client.evaluate("auction:read_exposure", own, Exposure)
+    except ClientError:  # sending the draft reports what is wrong with the ledger
+        return 0
+    return exposure.selling_wh if draft.side is Side.BUY else exposure.buying_wh
 
 
 def _check_price(nano_per_wh: int, lowest: int, highest: int) -> None:

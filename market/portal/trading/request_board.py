@@ -108,11 +108,12 @@ def _filled(board: RequestBoard, portal: Portal, client: Client, household: Hous
     misfit = find_misfit(client, settings, starts[0]) if starts else ""
     present_s = settings.calendar.start_of(now_s)
     past = range(present_s - SHOWN_S, present_s, settings.slot_s)
-    traded = zip(past, portal.views.request_trades(party_id, past).energy_wh, strict=True)
+    net, sold = portal.views.request_trades(party_id, past), portal.views.offer_trades(party_id, past)
+    traded = [at_s for at_s, *wh in zip(past, net.energy_wh, sold.energy_wh, strict=True) if any(wh)]
     coming = range(present_s, max(starts, default=present_s) + 1, settings.slot_s)
     sharing = sharing_estimates(portal, coming)
     own, neighbours = [], []
-    for start_s in [*[at_s for at_s, wh in traded if wh][-SHOWN_ORDERS:], *coming]:
+    for start_s in [*traded[-SHOWN_ORDERS:], *coming]:
         for asked, offers in _read_requests(client, settings.market_id, start_s):
             if asked.party_id == party_id:
                 own.append(OwnRequest(request=asked, offers=_seen(offers)))

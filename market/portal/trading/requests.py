@@ -8,7 +8,7 @@ from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from chaincode.api import Record
-from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef
+from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef, RequestSummary
 from chaincode.auction.records import Offer, Request, RequestStatus, Side
 from market.portal import signing
 from market.portal.answers import PageResponse, show
@@ -138,6 +138,12 @@ def has_traded_by_request(day: date) -> bool:
     return any(
         portal.views.request_trades(portal.town.party(own_household().home), portal.slots_of(day)).energy_wh
     )
+
+
+@bp.app_template_test("over")
+def is_over(asked: Request | RequestSummary) -> bool:
+    """Tell whether a request's time of delivery has passed."""
+    return asked.start_s + asked.duration_s <= the_portal().now_s()
 
 
 @bp.errorhandler(ClientError)

@@ -70,7 +70,9 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
     page = bob.get(f"/money/day/{DAY}").text
     assert "€0.08 better for you than your tariff alone" in page
     # Sharing 2 kWh with a need of 2.5 kWh pays (3 * (0.8 * 11 + 0.2 * 16) + 11) / 4 = 11.75 ct, not 6.
-    assert re.search(r"sharing that energy would have gained you about €0\.1[12] over", page)
+    [forgone_cents] = re.findall(r"sharing that energy would have gained you about €0\.(1[12]) over", page)
+    assert f"So you lost about €0.0{int(forgone_cents) - 8} by trading instead of sharing." in page
+    assert 'id="netted"' not in page
     assert 'id="agreed">This bill includes what was paid in advance for requests' in page
     assert 'Taken in full</b></span><b class="good">you get €0.20' in bob.get("/market/requests").text
 
@@ -78,6 +80,50 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
     totals = {each.home: each.invoice.total_cents for each in issued}
     assert totals == {"ann": round(51 * 1.2), "bob": -20 - 4 * 6, "cid": -9}
     assert "The amount is right." in ann.get(f"/money/month/{DAY:%Y-%m}/check").text
+
+
+def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_the_net_line(street):
+    ann, bob, cid = map(street.browser, NAMES)
+    later_s, terms = NOON_S + 3_600, {"slot": NOON_S, "energy_kwh": "1", "price_ct": "12.625"}
+    assert 'id="opposite"' not in ann.post("/market/requests", data=terms).text
+    assert confirm(ann, "/market/orders", terms | {"side": "sell"}).status_code == 303
+    assert confirm(cid, "/market/orders", terms | {"side": "buy", "price_ct": "16.625"}).status_code == 303
+    assert "already sold or offered 1.00 kWh" in ann.post("/market/requests", data=terms).text
+    assert offer(bob, ask(ann, "0.5", "18"), "0.4", "9").status_code == 303
+    sale = ann.post("/market/orders", data=terms | {"side": "sell"})
+    assert "already bought or asked for 0.50 kWh" in sale.text
+    # An hour later, Ann's own request and her offer for Cid's cancel each other out.
+    assert offer(bob, ask(ann, "0.3", "18", slot=later_s), "0.3", "9").status_code == 303
+    assert offer(ann, ask(cid, "0.3", "18", slot=later_s), "0.3", "9").status_code == 303
+    street.go_on_until(12)
+    assert "past-requests" not in ann.get("/market/requests").text
+
+    street.go_on_until(13)
+    assert ">12.625<" in cid.get(f"/market/book?slot={NOON_S}").text
+    assert "1.00 kWh at 12.625 ct/kWh" in cid.get("/market").text.partition('id="books"')[2]
+
+    street.bill(DAY, ann=-0.6, bob=-0.4, cid=1)
+    [line] = [each for each in ann.get(f"/money/day/{DAY}.json").json["lines"] if each["way"] == "agreed"]
+    assert (line["energy_wh"], line["amount_nano"]) == (-600, round((0.4 * 9 - 12.625) * CENT_NANO))
+    note = ann.get(f"/money/day/{DAY}").text.partition('id="netted"')[2].partition("</div>")[0]
+    assert re.findall(r"<span>(.*?)</span>", note) == [
+        "12:00: 0.40 kWh bought, 1.00 kWh sold",
+        "13:00: 0.30 kWh bought, 0.30 kWh sold",
+    ]
+    assert re.findall(r'href="(.*?)"', note) == ["/market/requests", "/market/orders"]
+    shown, _, folded = ann.get("/market/requests").text.partition('<details class="card" id="past-requests">')
+    assert (shown.count("own-request"), folded.partition("</details>")[0].count("own-request")) == (0, 2)
+    assert '<details id="past-offers">' in folded
+
+    # Ann's bill is 0.6 * 6 ct with her tariff alone, and her trades bring 5.425 ct more. That prints as 5 ct.
+    for forgone_cents, sentence in (
+        (6.6, "lost about €0.02"),
+        (2.6, "gained about €0.02"),
+        (4.6, "trading and sharing come to about the same"),
+    ):
+        with patch("market.portal.trading.page.forgone_rebate_nano", return_value=forgone_cents * CENT_NANO):
+            page = ann.get(f"/money/day/{DAY}").text
+        assert sentence in page
 
 
 def test_an_agent_offers_only_if_allowed_and_only_expected_surplus_above_the_price_of_sharing(street):
@@ -231,6 +277,11 @@ def test_a_trade_by_request_is_made_in_a_browser_and_followed_to_the_bill(street
             found = Axe().run(page)
             assert found.violations_count == 0, found.generate_report()
             assert page.evaluate("document.documentElement.scrollWidth") == 390
+
+        german = chromium.new_page(**PHONE | {"locale": "de-DE"}, storage_state=ann.context.storage_state())
+        german.goto(ann.url)
+        german.get_by_text("Im Voraus bezahlt, ohne Umsatzsteuer").wait_for()
+        assert german.evaluate("document.documentElement.scrollWidth") == 390
 
         street.bill(DAY, ann=3, bob=-2)
         ann.goto(f"/money/day/{DAY}")
