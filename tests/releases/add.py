@@ -14,7 +14,7 @@ from pathlib import Path
 
 from chaincode.installed import RULES
 from tests.identity.postgres import running_postgres
-from tests.releases import looks, making, making_markets, vectors
+from tests.releases import looks, making, making_consortia, making_markets, vectors
 from tests.releases.shell import HERE, pack
 
 ROOT = HERE.parents[1]
@@ -63,6 +63,9 @@ def main(commit):
     store(stored, "dropped", making_markets.dropped, looks.dropped)
     store(stored, "home", making_markets.home, looks.home)
     store(stored, "alone", making_markets.alone, looks.alone)
+    store(stored, "joint", making_consortia.joint, looks.joint)
+    store(stored, "plugin", making_consortia.plugin, looks.plugin)
+    store(stored, "staff", making_consortia.staff, looks.staff)
     with running_postgres() as postgres:
         town = partial(making.on_postgres, making.town, postgres, "records", "views", "accounts")
         store(stored, "town-postgres", town, looks.town)

@@ -2,6 +2,9 @@
 
 import hashlib
 import json
+import os
+import subprocess
+import sys
 from contextlib import closing, contextmanager
 from datetime import date
 from pathlib import Path
@@ -19,9 +22,10 @@ from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.town.folder import Town
-from tests.releases.shell import ask, attempt, run, serving
+from tests.releases.shell import HERE, ask, attempt, run, serving
 
 PERSON = {"name": "stored", "password": "three plain words"}
+UTILITIES = ("north", "east")
 LEDGER = ("chain_id", "genesis_hash", "height", "transactions")
 
 
@@ -175,6 +179,41 @@ def alone():
         "prices": {"utility": prices.utility.tolist(), "feed_in": prices.feed_in.tolist()},
     }
     return json.loads(msgspec.json.encode(stored)) | {"status": status}
+
+
+def joint():
+    found = {name: ask(f"market bills {name} --month 2024-06") for name in UTILITIES}
+    found["ledger"] = ledger("ledger")
+    found["proof"] = ask("bill check proof.json --genesis ledger/genesis.json")
+    return found
+
+
+def python_with_plugin(*arguments):
+    """Run Python with the plug-in that is installed in the folder `site`, and return what it prints."""
+    environment = os.environ | {"PYTHONPATH": os.pathsep.join(["site", str(HERE.parents[1])])}
+    command = [sys.executable, "-B", *arguments]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def plugin():
+    digests = "from network.application.rules import installed_rules; print(installed_rules().plugins)"
+    return {
+        "verify": json.loads(python_with_plugin("-m", "wattloom", "ledger", "verify", "ledger", "--json")),
+        "digests": python_with_plugin("-c", digests),
+    }
+
+
+def staff():
+    found = {"users": ask("market users town")}
+    token = {"Authorization": f"Bearer {Path('token.txt').read_text()}"}
+    with portal_of(Path("town")) as browser:
+        found["invoices"] = browser.get("/api/v1/invoices", headers=token).json
+        found["beyond the token"] = browser.patch("/api/v1/customers/home0001", headers=token).status_code
+        browser.post("/sign-in", data=PERSON | {"name": "clerk"})
+        found["pages"] = {page: browser.get(f"/office/{page}").status_code for page in ("invoices", "users")}
+    return found
 
 
 def columns(db):

@@ -106,6 +106,7 @@ def _documents(shell):
     shell.record("market mail --json", "town")
     shell.record("market changes --json", "town")
     shell.record("market users --json", "town")
+    shell.record("market verify-log --json", "town")
 
 
 def upkeep(shell):

@@ -12,6 +12,7 @@ from tests.releases.shell import RELEASES, run, unpack
 
 WITHOUT_THESE_PARTS = {"861bf0a"}
 WITHOUT_AN_AGENT_ALONE = WITHOUT_THESE_PARTS | {"4b3a78b", "66c7cf1"}
+WITH_A_CONSORTIUM = sorted(set(RELEASES) - WITHOUT_AN_AGENT_ALONE - {"71083aa"})
 
 
 @pytest.fixture(params=[each for each in RELEASES if each not in WITHOUT_THESE_PARTS])
@@ -57,6 +58,28 @@ def test_an_agent_without_a_market_finds_its_tariff_prices_readings_and_savings(
     assert list(looks.differences(seen, looks.alone())) == []
     assert seen["plans"]
     assert any(each["is_steered"] for each in seen["status"]["savings"])
+
+
+@pytest.mark.parametrize("release", WITH_A_CONSORTIUM)
+def test_a_joint_community_shows_the_same_bills_and_its_proof_checks(opened):
+    seen = opened("joint")
+    assert list(looks.differences(seen, looks.joint())) == []
+    assert all(seen[name] for name in looks.UTILITIES)
+
+
+@pytest.mark.parametrize("release", WITH_A_CONSORTIUM)
+def test_a_ledger_with_a_plugin_verifies_and_the_plugin_keeps_its_digest(opened):
+    seen = opened("plugin")
+    assert list(looks.differences(seen, looks.plugin())) == []
+    assert seen["verify"]["transactions"] == 2
+
+
+@pytest.mark.parametrize("release", WITH_A_CONSORTIUM)
+def test_staff_and_their_token_keep_exactly_their_permissions(opened):
+    seen = opened("staff")
+    assert list(looks.differences(seen, looks.staff())) == []
+    assert seen["pages"] == {"invoices": 200, "users": 403}
+    assert seen["beyond the token"] == 403
 
 
 def test_invoices_and_journal_open_as_accounts_and_no_file_changes(opened):

@@ -21,7 +21,12 @@ QUICK = ("files", "ledger")
 NOT_RUN = {
     "wattloom bill collect --json": "needs a billed day; tests/market/billing reads it with `bill received`",
     "wattloom home check --json": "needs devices",
+    "wattloom market approvals --json": "needs a request under four eyes",
+    "wattloom market charters --json": "needs two utilities on one ledger",
     "wattloom market meters --json": "needs an enrolled meter",
+    "wattloom market recertify --json": "needs a network whose members have replaced a CA",
+    "wattloom market remove-root-key --json": "needs a running network",
+    "wattloom network apply --json": "needs the invitation of a running network",
     "wattloom market utilities --json": "needs two utilities on one ledger",
     "wattloom simulate linking --figures": "is the old name of `simulate linkability`, which is recorded",
 }
