@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import UNSET, Meta, Struct, inspect
 
-NEWEST_RULES: Final = 4
+NEWEST_RULES: Final = 5
 """The rules version of a new ledger. Rules 1 are those of release 861bf0a."""
 
 # Rules 2 (release 0.2.0)
@@ -116,7 +116,7 @@ WITHDRAWALS_PAID_FROM_OWN_MONEY: Final = 3
 It forfeits the rest to its utility.
 """
 
-# Rules 4 (not released yet)
+# Rules 4 (release 0.5.0)
 
 JOINT_COMMUNITIES: Final = 4
 """Utilities can sign a charter, under which their homes plan and share energy as one community."""
@@ -134,6 +134,26 @@ A home can remove an agent that a registrar has revoked from its list of agents.
 
 MARKET_CAS_LIMITED: Final = 4
 """A market's issuing CA certifies no administrator, and its clients manage only the market's own parties."""
+
+# Rules 5 (not released yet)
+
+ORDINARY_METER_CHAINS: Final = 5
+"""Manufacturers' certificates may follow the usual X.509 profiles, including that of IEEE 2030.5."""
+
+MANUFACTURERS_REMOVABLE: Final = 5
+"""The members can vote a manufacturer out."""
+
+CA_APPROVALS_BY_CERTIFICATE: Final = 5
+"""Unexpired approvals of the same new CA add up, even if their requests expire at different times."""
+
+ABANDONED_CHARTERS_IGNORED: Final = 5
+"""A charter that its members left before it began does not replace the charter in force."""
+
+PLANNED_DAYS_KEEP_CHARTER: Final = 5
+"""A new charter cannot begin on a day that a member's current charter has already planned."""
+
+REMOVED_MEMBERS_LEAVE_CHARTERS: Final = 5
+"""An organisation that was voted out leaves its joint community."""
 
 # Marks for the fields of records
 

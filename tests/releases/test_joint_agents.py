@@ -1,4 +1,4 @@
-"""Agents of the last release, which knows no joint sessions, take part in one."""
+"""Agents of release 0.4.0, which knows no joint sessions, take part in one."""
 
 import asyncio
 import json
@@ -54,11 +54,9 @@ asyncio.run(main())
 """
 
 
-async def test_agents_of_the_last_release_plan_with_another_utilitys_homes(
-    tmp_path, last_release, monkeypatch
-):
+async def test_agents_of_an_earlier_release_plan_with_another_utilitys_homes(tmp_path, exported, monkeypatch):
     monkeypatch.setattr(masked_session, "PATIENCE_S", 3_600)
-    old = Installation(last_release, SharedClock(tmp_path))
+    old = Installation(exported("71083aa"), SharedClock(tmp_path))
     async with joint_markets(tmp_path) as (north, east), asyncio.TaskGroup() as tasks:
         for name in NAMES[:3]:
             await move_home(east, name)

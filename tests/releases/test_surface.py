@@ -38,7 +38,7 @@ EMPTY_LISTS = {"wattloom market replay --json $.losers[]: is gone"}
 FOLLOW_NEWEST_RULES = {"chaincode.api:Block", "chaincode.testing:MemoryLedger"}
 """Their default is the newest rules, as that of a new ledger."""
 
-NEW_NAMES = {"identity.digests:replacement_statement"}
+NEW_NAMES = set()
 """Python names that were made public on purpose since the last release."""
 
 
