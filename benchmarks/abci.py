@@ -42,7 +42,8 @@ class Peer:
     """One connection that counts answers."""
 
     def __init__(self, connection: socket.socket) -> None:
-        self._connection, self._frames = connection, Frames(message_bytes_limit=1 << 20)
+        self._connection = connection
+        self._frames = Frames(message_bytes_limit=1 << 20)
 
     def ask(self, requests: bytes, answers: int) -> bytes:
         """Send requests, wait for so many answers, and return the last."""
@@ -62,10 +63,12 @@ class Peer:
 def _measure(peer: Peer, window: int, calls: int) -> dict[str, Any]:
     check = delimited(wire.Request(check_tx=wire.RequestCheckTx(tx=bytes(TX_BYTES))))
     requests = (check + delimited(wire.Request(flush=wire.RequestFlush()))) * window
-    cpu_before_s, began_s = peer.server_cpu_s(), time.perf_counter()
+    cpu_before_s = peer.server_cpu_s()
+    began_s = time.perf_counter()
     for _ in range(calls // window):
         peer.ask(requests, 2 * window)
-    took_s, cpu_s = time.perf_counter() - began_s, peer.server_cpu_s() - cpu_before_s
+    took_s = time.perf_counter() - began_s
+    cpu_s = peer.server_cpu_s() - cpu_before_s
     done = calls // window * window
     return {
         "in_flight": window,

@@ -150,7 +150,8 @@ def steer_by_emhass(
     result: Result,
 ) -> tuple[list[int], SimulatedDevices]:
     """Steer in one of the other ways; return the meter's energy in each slot, and the devices."""
-    devices, net_wh = SimulatedDevices(HOME, around, state=START, at_s=slots.start), []
+    devices = SimulatedDevices(HOME, around, state=START, at_s=slots.start)
+    net_wh = []
     for start_s, given in zip(slots, inputs, strict=True):
         battery_w = None
         if way != INVERTER:
@@ -171,7 +172,9 @@ def cost(
     tariff: Tariff, around: Surroundings, slots: range, net_wh: Sequence[int], devices: SimulatedDevices
 ) -> float:
     """Return the cost of energy and wear, less what is left in the battery at the lowest purchase price."""
-    prices, meter_wh, first = tariff.prices(slots), np.array(net_wh), around.starts.index(slots.start)
+    prices = tariff.prices(slots)
+    meter_wh = np.array(net_wh)
+    first = around.starts.index(slots.start)
     need_wh = (np.array(around.load_wh) - np.array(around.sun_wh))[first : first + len(slots)]
     left_wh = (devices.read(slots.stop).stored_wh or 0) - START.stored_wh
     nano = meter_wh @ np.where(meter_wh > 0, prices.utility, prices.feed_in)
@@ -180,7 +183,8 @@ def cost(
 
 
 def _inputs_of(agent: Agent, tariff: Tariff, starts: range) -> dict[str, Any]:
-    ahead, prices = forecast_homes([agent], starts), tariff.prices(starts)
+    ahead = forecast_homes([agent], starts)
+    prices = tariff.prices(starts)
     w_per_kwh = WH_PER_KWH * 3_600 / starts.step
     return {
         "start_s": starts.start,
@@ -234,10 +238,8 @@ def main(
             if measured.slot_s != SLOT_S:
                 raise typer.BadParameter("give a meter file with hourly values")
             starts = range(measured.slot_start_s, measured.slot_start_s + measured.slots * SLOT_S, SLOT_S)
-            slots, tariff = (
-                starts[HISTORY_DAYS * DAY_S // SLOT_S :],
-                _tariff(prices, measured.zone, priced - first),
-            )
+            slots = starts[HISTORY_DAYS * DAY_S // SLOT_S :]
+            tariff = _tariff(prices, measured.zone, priced - first)
             for roof_kw in ROOFS_KW:
                 results = {way: Result() for way in (AGENT, *others)}
                 for home in measured.homes[:most_homes]:

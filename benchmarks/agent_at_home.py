@@ -46,7 +46,9 @@ def run() -> list[dict[str, Any]]:
         url = f"{agent.until_step(lambda step: step.set_points and not step.faults).page_url}/today"
         process = psutil.Process(agent.process.pid)
         _look_at(url)  # the first look compiles the templates
-        started_s, page_s, began = _cpu_s(process), 0.0, time.monotonic()
+        started_s = _cpu_s(process)
+        page_s = 0.0
+        began = time.monotonic()
         for second in range(0, SLOT_S, POLL_S):
             rig.house.set(load_w=400 + second * 37 % 900)  # keeps the set points changing
             rig.house.step(POLL_S)
@@ -54,7 +56,8 @@ def run() -> list[dict[str, Any]]:
             _look_at(url)
             page_s += _cpu_s(process) - before_s
             time.sleep(max(began + second + POLL_S - time.monotonic(), 0))
-        cpu_s, lasted_s = _cpu_s(process) - started_s, time.monotonic() - began
+        cpu_s = _cpu_s(process) - started_s
+        lasted_s = time.monotonic() - began
         peak_kib = int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0])
         agent.until_step(lambda step: step.set_points and not step.faults)  # one that has given up is cheap
     figures = {

@@ -36,7 +36,8 @@ DAY_S = 86_400 * 20_000
 SLOT_S = DAY_S + 12 * 3_600
 GATE_S = 600
 GRID, FEED_IN = 500_000, 100_000
-UTILITY, BANK = caller("bench.grid", "utility"), caller("bench.bank", "settlement-agent")
+UTILITY = caller("bench.grid", "utility")
+BANK = caller("bench.bank", "settlement-agent")
 REGISTRAR = caller("bench.office", "registrar")
 ORDERS, OFFERS = 10_000, 500
 MARKETS, REQUESTS = 3, 20
@@ -161,11 +162,13 @@ def _blocks(books: Books, due_s: int) -> tuple[list[float], list[float]]:
             info = application.info()
             height = info.height + 1
             block = DecidedBlock(height=height, time_s=due_s + height, hash=bytes(32), transactions=[])
-            began_s, cpu_s = time.perf_counter(), time.process_time()
+            began_s = time.perf_counter()
+            cpu_s = time.process_time()
             executed = application.finalize(block)
             with store.batch() as batch:
                 application.commit(batch)
-                took_s, used_s = time.perf_counter() - began_s, time.process_time() - cpu_s
+                took_s = time.perf_counter() - began_s
+                used_s = time.process_time() - cpu_s
             if executed.app_hash == info.app_hash:
                 return wall_ms, cpu_ms
             wall_ms.append(took_s * 1e3)

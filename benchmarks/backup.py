@@ -33,7 +33,8 @@ def run(sizes: Sequence[int] = (100, 1_000)) -> list[dict[str, Any]]:
     figures = []
     for homes in sizes:
         with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as name:
-            town, file = Path(name, "town"), Path(name, "town.tar.gz")
+            town = Path(name, "town")
+            file = Path(name, "town.tar.gz")
             fill(town, homes)
             figures.append(
                 {
@@ -53,7 +54,9 @@ def fill(path: Path, homes: int) -> None:
     _cpu_s("init", path)
     settings = path / "market.toml"
     settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))  # nobody is asked
-    town, names, chance = Town(path), [f"home{each:04d}" for each in range(homes)], np.random.default_rng(1)
+    town = Town(path)
+    names = [f"home{each:04d}" for each in range(homes)]
+    chance = np.random.default_rng(1)
     town.add_homes([Household(home=name, meter=name) for name in names], now_s=int(time.time()))
     with closing(town.records()) as records:
         for day in (date(2026, 1, 1) + timedelta(days=more) for more in range(DAYS)):
@@ -73,7 +76,8 @@ def fill(path: Path, homes: int) -> None:
                 (month := path / "invoices" / f"{day:%Y-%m}").mkdir(parents=True)
                 for name in names:
                     (month / f"{name}.pdf").write_bytes(os.urandom(INVOICE_BYTES))
-    engine, now_s = SteppedEngine(town.ledger()), int(time.time())
+    engine = SteppedEngine(town.ledger())
+    now_s = int(time.time())
     for _ in range(BLOCKS):
         engine.make_blocks([], time_s=now_s)
     engine.stop()

@@ -38,7 +38,8 @@ from market.service.settings import TEMPLATE
 from market.service.town import Town
 from wattloom import DAY_S
 
-OPENS, DAY = date(2024, 6, 1), date(2024, 6, 2)
+OPENS = date(2024, 6, 1)
+DAY = date(2024, 6, 2)
 SLOTS, AT_ONCE = 96, 50
 
 BUY, SELL = 300_000, 80_000
@@ -69,8 +70,11 @@ def made_up_wh(homes: int, *, seed: int = 1) -> Ints:
 
 def expected_nano(net_wh: Ints) -> Any:  # noqa: ANN401 - an array of floats
     """Return each home's bill by the manual's formulas for sharing by use at the community price."""
-    drawn, given = np.maximum(net_wh, 0), np.maximum(-net_wh, 0)
-    demand, supply, even = drawn.sum(0), given.sum(0), (BUY + SELL) / 2
+    drawn = np.maximum(net_wh, 0)
+    given = np.maximum(-net_wh, 0)
+    demand = drawn.sum(0)
+    supply = given.sum(0)
+    even = (BUY + SELL) / 2
     shared = np.minimum(demand, supply)
     worth = (even * shared + BUY * (demand - shared) + SELL * (supply - shared)) / np.maximum(demand, supply)
     price = (3 * worth + even) / 4
@@ -120,8 +124,10 @@ async def _archive(market: Market) -> None:
 
 
 async def _measure(market: Market, homes: int) -> dict[str, Any]:
-    names, net_wh = [f"home{number:05}" for number in range(homes)], made_up_wh(homes)
-    slots, file = market.slots_of(DAY), next(market.town.ledger().path.rglob("data.mdb"))
+    names = [f"home{number:05}" for number in range(homes)]
+    net_wh = made_up_wh(homes)
+    slots = market.slots_of(DAY)
+    file = next(market.town.ledger().path.rglob("data.mdb"))
     figures: dict[str, Any] = {"homes": homes}
 
     def read(rows: range) -> None:
@@ -131,7 +137,8 @@ async def _measure(market: Market, homes: int) -> dict[str, Any]:
         market.records.put_readings(slots.start, told, source=Source.METER)
 
     async def step(name: str, work: Awaitable[object]) -> None:
-        cpu_s, size = time.process_time(), file.stat().st_size
+        cpu_s = time.process_time()
+        size = file.stat().st_size
         await work
         figures[f"{name}_cpu_ms_per_home"] = round((time.process_time() - cpu_s) / homes * 1e3, 2)
         figures[f"{name}_bytes_per_home"] = (file.stat().st_size - size) // homes
@@ -184,7 +191,8 @@ async def _run(folder: Path, homes: int) -> dict[str, Any]:
         slot_minutes=15,
         address="127.0.0.1:0",
     )
-    town, clock = Town.create(folder, settings, now_s=now_s), ReplayClock(now_s + 3_600)
+    town = Town.create(folder, settings, now_s=now_s)
+    clock = ReplayClock(now_s + 3_600)
     (folder / "tariff.yaml").write_text(TARIFF, encoding="utf-8")
     records = town.records()
     async with running_ledger(town, clock) as endpoint:

@@ -43,7 +43,8 @@ def hosted_costs(file: Path) -> HostedCosts:
     towns = {each["homes"]: each for each in lines if each["release"] == "this" and "failed" not in each}
     if len(towns) < 2:
         raise typer.BadParameter(f"{file}: needs towns of two sizes")
-    small, large = towns[min(towns)], towns[max(towns)]
+    small = towns[min(towns)]
+    large = towns[max(towns)]
     home_mb = max(0, large["peak_mb"] - small["peak_mb"]) / (large["homes"] - small["homes"])
     tables_bytes = large["last_day_table_bytes_per_home"]  # the file's free pages would hide some growth
     daily = ("cpu_s", "records_bytes", "views_bytes")

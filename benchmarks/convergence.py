@@ -146,7 +146,8 @@ def main(
 ) -> None:
     """Hold a session on each community, print medians and worst cases, and write every session's figures."""
     out.mkdir(parents=True, exist_ok=True)
-    console, slots = Console(width=200), 24 * days
+    console = Console(width=200)
+    slots = 24 * days
     for model in models or MODELS:
         if data is None:
             instances = generated(model, count=count, first_seed=first_seed, homes=homes, slots=slots)

@@ -79,7 +79,8 @@ class CooledHome:
 
 def with_agents(homes: Sequence[CooledHome], ledger: StandaloneLedger) -> list[Week]:
     """Let agents steer the homes through all slots."""
-    store, starts = MemoryStore(each.household for each in homes), homes[0].around.starts
+    store = MemoryStore(each.household for each in homes)
+    starts = homes[0].around.starts
     agents = [Agent(each.household, ledger, store, each.devices) for each in homes]
     observe(agents, starts.start)
     for start_s in starts:
@@ -95,7 +96,8 @@ def with_thermostat(like: CooledHome, ledger: StandaloneLedger, mean_c: float) -
     """Return the week of the same home with the constant target that gives a mean room temperature."""
 
     def week_at(target_c: float) -> Week:
-        home, starts = CooledHome(like.household, like.around, like.seed), like.around.starts
+        home = CooledHome(like.household, like.around, like.seed)
+        starts = like.around.starts
         home.devices.apply(SetPoints(until_s=starts.stop, heat_pump_c=target_c))
         for start_s in starts:
             home.devices.read(start_s + starts.step)
@@ -139,7 +141,8 @@ def repeated_week(homes_file: Path, weather_file: Path, *, weeks: int, warmer_k:
 
     The sun on the windows follows the homes' total generation.
     """
-    measured, zone = read_homes(homes_file, days=7), read_tariff(EXAMPLE_TARIFF).zone
+    measured = read_homes(homes_file, days=7)
+    zone = read_tariff(EXAMPLE_TARIFF).zone
     slots, slot_s, homes = measured.slots, measured.slot_s, measured.homes[:10]
     weather = read_weather(weather_file, slot_start_s=measured.slot_start_s, slots=slots, slot_s=slot_s)
     first_s = SlotCalendar(zone, slot_s).slots_of(measured.day.replace(year=2026)).start
@@ -160,7 +163,8 @@ def main(
     warmer_k: Annotated[float, typer.Option(help="Added to the outdoor temperatures.")] = 0.0,
 ) -> None:
     """Print the cost and the comfort of cooling for each comfort choice."""
-    arounds, rows = repeated_week(homes, weather, weeks=weeks, warmer_k=warmer_k), []
+    arounds = repeated_week(homes, weather, weeks=weeks, warmer_k=warmer_k)
+    rows = []
     for each in comfort or Comfort:
         pump = HeatPump(cooling=replace(BAND, comfort=each))
         for control, figures in compare(arounds, pump, learns=learn).items():

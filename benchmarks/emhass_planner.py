@@ -21,7 +21,8 @@ BUY, SELL = "unit_load_cost", "unit_prod_price"
 
 async def build_planner(changes: dict[str, Any]) -> Any:  # noqa: ANN401 - EMHASS is not installed beside us
     """Return one `Optimization` for all plans; EMHASS's server reuses it in the same way."""
-    logger, root = logging.getLogger("emhass"), Path(utils.__file__).parent
+    logger = logging.getLogger("emhass")
+    root = Path(utils.__file__).parent
     paths = {
         "root_path": root,
         "data_path": root / "data",
@@ -36,7 +37,8 @@ async def build_planner(changes: dict[str, Any]) -> Any:  # noqa: ANN401 - EMHAS
 
 def first_slot(planner: Any, asked: dict[str, Any]) -> dict[str, float]:  # noqa: ANN401
     """Plan once, and return the first slot's powers, W; charging and import are positive."""
-    began_s, slots = time.process_time(), len(asked["buy"])
+    began_s = time.process_time()
+    slots = len(asked["buy"])
     index = pd.date_range(
         pd.Timestamp(asked["start_s"], unit="s", tz="UTC"), periods=slots, freq=planner.freq
     )
@@ -50,7 +52,8 @@ def first_slot(planner: Any, asked: dict[str, Any]) -> dict[str, float]:  # noqa
     )
     if planner.optim_status != "Optimal":
         raise SystemExit(f"EMHASS has found no plan: {planner.optim_status}")
-    battery_w, grid_w = -float(plan["P_batt"].iloc[0]), float(plan["P_grid"].iloc[0])
+    battery_w = -float(plan["P_batt"].iloc[0])
+    grid_w = float(plan["P_grid"].iloc[0])
     return {"battery_w": battery_w, "grid_w": grid_w, "cpu_s": time.process_time() - began_s}
 
 

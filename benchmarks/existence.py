@@ -125,7 +125,8 @@ def _building(name: str, make: Callable[[int], Any], depth: int) -> dict[str, An
 
 
 def _blind() -> list[dict[str, Any]]:
-    key, message = WitnessKey.generate(), secrets.token_bytes(100)
+    key = WitnessKey.generate()
+    message = secrets.token_bytes(100)
     n = modulus(key.blind_key)
     blinded = blinding.blind(n, message)
     answer = key.blind_sign(blinded.message)

@@ -52,7 +52,8 @@ def run(transactions: int = 1_000_000) -> list[dict[str, Any]]:
         town = Town.create(Path(scratch) / "town", SETTINGS, now_s=int(time.time()))
         with closing(town.records()) as records, closing(open_views(town)) as database:
             records.put_households(Household(home=_home(each), meter=_home(each)) for each in range(HOMES))
-            start_s, blocks = day_start_s(FIRST, town.settings.zone), transactions // IN_A_BLOCK
+            start_s = day_start_s(FIRST, town.settings.zone)
+            blocks = transactions // IN_A_BLOCK
             cpu_s = _index(Indexer(database), start_s, blocks)
             with database.erasing():  # empties the log into the file
                 pass
@@ -84,7 +85,8 @@ def _block(height: int, time_s: int) -> ReadBlock:
     calls = []
     for place in range(IN_A_BLOCK):
         number = (height - 1) * IN_A_BLOCK + place
-        tx_id, party = _id(number), f'"town.{_home(number % HOMES)}"'.encode()
+        tx_id = _id(number)
+        party = f'"town.{_home(number % HOMES)}"'.encode()
         signed = SignedTransaction(
             raw=b"",
             tx_id=tx_id,
@@ -114,7 +116,8 @@ def _block(height: int, time_s: int) -> ReadBlock:
 
 def _searches(portal: Portal, blocks: int) -> Iterator[dict[str, Any]]:
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "staff", PASSWORD, now_s=0)
-    browser, chance = create_app(portal).test_client(), random.Random(1)  # noqa: S311 - no secret
+    browser = create_app(portal).test_client()
+    chance = random.Random(1)  # noqa: S311 - no secret
     browser.post("/sign-in", data={"name": "staff", "password": PASSWORD})
     browser.get("/console/explorer")  # compiles the templates
     gc.collect()
@@ -140,7 +143,9 @@ def _searches(portal: Portal, blocks: int) -> Iterator[dict[str, Any]]:
     for name, query in searches.items():
         took_ms, cpu_ms = [], []
         for _ in range(ASKED):
-            path, began_s, cpu_s = f"/console/explorer{query()}", time.perf_counter(), time.process_time()
+            path = f"/console/explorer{query()}"
+            began_s = time.perf_counter()
+            cpu_s = time.process_time()
             answer = browser.get(path)
             took_ms.append(1e3 * (time.perf_counter() - began_s))
             cpu_ms.append(1e3 * (time.process_time() - cpu_s))

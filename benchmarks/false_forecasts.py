@@ -55,7 +55,8 @@ class TownWithLiar(TownInMemory):
 
     def __init__(self, replayed: Replayed, row: int, lie: Lie) -> None:
         super().__init__(replayed, may_raise_peak=True)
-        self.row, self.lie = row, lie
+        self.row = row
+        self.lie = lie
         if lie.resells:
             self.agents[row] = Reseller(self.homes[row], self.ledger, self.store, self.agents[row].devices)
 
@@ -67,7 +68,8 @@ class TownWithLiar(TownInMemory):
         if not isinstance(use, MustRun) or not isinstance(sun, Renewable):
             raise TypeError("a home's problem begins with its use and its sun")
         most_kwh = true.tariff.grid_limit_kw * true.setting.slot_h
-        use_kwh, sun_kwh = np.minimum(lie.use * use.load_kwh, most_kwh), lie.sun * sun.available_kwh
+        use_kwh = np.minimum(lie.use * use.load_kwh, most_kwh)
+        sun_kwh = lie.sun * sun.available_kwh
         own_sun = true.own_sun and dataclasses.replace(true.own_sun, net_kwh=use_kwh - sun_kwh)
         homes[self.row] = dataclasses.replace(
             true,
@@ -78,7 +80,8 @@ class TownWithLiar(TownInMemory):
 
     def costs(self) -> FloatArray:
         """Live through all days; return each home's bills and battery wear, (N,)."""
-        first, nano = self.replayed.first, np.zeros(len(self.homes))
+        first = self.replayed.first
+        nano = np.zeros(len(self.homes))
         observe(self.agents, self.replayed.start_s)
         asyncio.run(self._live(first - timedelta(days=1)))
         for day in (first + timedelta(days=more) for more in range(self.replayed.days)):
@@ -100,7 +103,8 @@ def main(
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         replayed = open_town(Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes)
         town = TownWithLiar(replayed, 0, Lie())
-        honest, used = town.costs(), {each.home_id: each.load_kwh.sum() for each in replayed.measured.homes}
+        honest = town.costs()
+        used = {each.home_id: each.load_kwh.sum() for each in replayed.measured.homes}
         for has_battery, lies in ((True, WITH_A_BATTERY), (False, OF_ANY_HOME)):
             rows = [row for row, each in enumerate(town.homes) if bool(each.battery) == has_battery]
             for lie in lies if rows else ():

@@ -87,7 +87,8 @@ async def hold(
     silent_from: Mapping[str, int],
 ) -> dict[str, DayPlan]:
     """Let participants take part; a deadline passes once all have answered that still run."""
-    grown, runs = asyncio.Event(), {}
+    grown = asyncio.Event()
+    runs = {}
     for party_id, group in groups.items():
         who = HOST if party_id == HOST.party_id else caller(party_id, "home")
         client = FaultyClient(
@@ -110,7 +111,8 @@ async def hold(
 
 
 async def _session(homes: Sequence[Home], groups: Sequence[ManyHomes], seed: int) -> dict[str, Any]:
-    chance, tariff = random.Random(seed), homes[0].tariff  # noqa: S311 - no secret
+    chance = random.Random(seed)  # noqa: S311 - no secret
+    tariff = homes[0].tariff
     street = Street(
         [home.home_id for home in homes], agents=len(homes), time_s=SLOTS.start - DAY_S // 2 + seed
     )
@@ -135,10 +137,8 @@ async def _session(homes: Sequence[Home], groups: Sequence[ManyHomes], seed: int
     period = await reader.evaluate(
         "metering:read_period", PeriodRef(organisation="town", slot_start_s=SLOTS.start), Period
     )
-    progress, steady = (
-        (await read_masked(reader, session_id)).progress,
-        [each for each in honest if each not in silent],
-    )
+    progress = (await read_masked(reader, session_id)).progress
+    steady = [each for each in honest if each not in silent]
     return {
         "has_price": bool(period.plan_nano_per_wh),
         "converged": progress.converged,
@@ -158,7 +158,8 @@ def run(sessions: int = 100, agents: int = 100) -> list[dict[str, Any]]:
     compile_solvers()
     with TemporaryDirectory(prefix="wattloom-") as scratch:
         homes = generated(agents, example_tariff(SLOTS.step), SLOTS, Path(scratch))
-    groups, began_s = [ManyHomes([home]) for home in homes], time.process_time()
+    groups = [ManyHomes([home]) for home in homes]
+    began_s = time.process_time()
     found = [asyncio.run(_session(homes, groups, seed)) for seed in range(sessions)]
     priced = [each for each in found if each["has_price"]]
     return [

@@ -60,9 +60,11 @@ async def measure(
         await introduce(clients, act)
         await keep_busy(clients, WARM_UP_S, act)
         height = (await clients[0].describe()).height
-        cpu_before_s, began_s = cpu_s(server_pid), time.perf_counter()
+        cpu_before_s = cpu_s(server_pid)
+        began_s = time.perf_counter()
         times_s = await keep_busy(clients, seconds, act)
-        took_s, used_s = time.perf_counter() - began_s, cpu_s(server_pid) - cpu_before_s
+        took_s = time.perf_counter() - began_s
+        used_s = cpu_s(server_pid) - cpu_before_s
         blocks = (await clients[0].describe()).height - height
     tps = len(times_s) / took_s
     floor_tps = floor(max(1, round(len(times_s) / max(blocks, 1))), scratch)
@@ -85,9 +87,12 @@ def floor(batch_size: int, scratch: Path, *, seconds: float = 1.0) -> float:
 
     One ECDSA verification per transaction, and one durable write of the batch's transactions.
     """
-    key, message = SigningKey.generate(), bytes(700)
-    signature, public_key = key.sign(message), key.public_key
-    done, began_s = 0, time.perf_counter()
+    key = SigningKey.generate()
+    message = bytes(700)
+    signature = key.sign(message)
+    public_key = key.public_key
+    done = 0
+    began_s = time.perf_counter()
     with Store(scratch / f"floor-{time.time_ns()}", tables=("rows",)) as store:
         while time.perf_counter() - began_s < seconds:
             for _ in range(batch_size):

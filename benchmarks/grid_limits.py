@@ -56,7 +56,8 @@ class Lived:
 
     def figures(self) -> dict[str, object]:
         """Return the cost, and the peaks in the market and alone."""
-        market_kw, alone_kw = self.daily_peaks_kw("market"), self.daily_peaks_kw("alone")
+        market_kw = self.daily_peaks_kw("market")
+        alone_kw = self.daily_peaks_kw("alone")
         return {
             "cost_with_wear": {way: round(self.result.ways[way].total, 2) for way in ("market", "alone")},
             "peak_draw_and_feed_in_kw": self.town.peaks_kw(),
@@ -92,7 +93,8 @@ def planner_keeps(lived: Lived, limits_kw: FloatArray) -> np.ndarray:
     town, measured = lived.town, lived.town.replayed.measured
     starts = range(lived.slots[0].start, lived.slots[-1].stop, measured.slot_s)
     first = (starts.start - measured.slot_start_s) // measured.slot_s
-    by_meter, span = {each.home_id: each for each in measured.homes}, slice(first, first + len(starts))
+    by_meter = {each.home_id: each for each in measured.homes}
+    span = slice(first, first + len(starts))
     homes = [
         build_home_problem(
             home,

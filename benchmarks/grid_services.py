@@ -66,7 +66,8 @@ class WithoutNotice(GridScript):
 
 def script_of(replayed: Replayed, homes: Sequence[str]) -> GridScript:
     """Return demand response from 18 to 20 h, and reserve from 17 to 21 h that is called for an hour."""
-    settings, price = replayed.town.settings, round(PRICE_PER_KWH * NANO / WH_PER_KWH)
+    settings = replayed.town.settings
+    price = round(PRICE_PER_KWH * NANO / WH_PER_KWH)
     response = Terms(service=Service.DEMAND_RESPONSE, price_nano_per_wh=price, penalty_nano_per_wh=price)
     ready = round(READY_PER_KW_H * NANO / WH_PER_KWH)
     reserve = Terms(
@@ -110,7 +111,8 @@ class Lived:
 
 async def live(replayed: Replayed, *, with_services: bool) -> Lived:
     """Replay a town, and read what its events have paid."""
-    town, records = replayed.town, replayed.town.records()
+    town = replayed.town
+    records = replayed.town.records()
     homes = [each.home for each in records.households()]
     script = script_of(replayed, homes) if with_services else None
     result = await replay(replayed, speed=0, on_duty=lambda *_: None, grid=script)

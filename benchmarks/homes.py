@@ -41,7 +41,8 @@ def run() -> list[dict[str, object]]:
 
 def _plan_street(seed: int) -> None:
     """Plan homes with sun and batteries, all of whose numbers are new."""
-    random, sun = np.random.default_rng(seed), np.maximum(0.0, np.sin((np.arange(24) - 6) / 12 * np.pi))
+    random = np.random.default_rng(seed)
+    sun = np.maximum(0.0, np.sin((np.arange(24) - 6) / 12 * np.pi))
     homes = [
         Home(
             f"home{number}",
@@ -91,7 +92,8 @@ def _figure(model: str, slots: int, what: str, ms: list[float]) -> dict[str, obj
 
 def _iterate(batch: CommunitySolver, slots: int) -> tuple[list[float], list[Question]]:
     """Return each round's CPU milliseconds per home of relaxed ADMM, and what was asked in it."""
-    price, anchors = np.zeros(slots), np.zeros((HOMES, slots))
+    price = np.zeros(slots)
+    anchors = np.zeros((HOMES, slots))
     ms, asked = [], []
     for _ in range(ROUNDS):
         asked.append((price, anchors))
@@ -118,7 +120,8 @@ class _Piqp:
     """PIQP as it is quickest: set up once, then only the linear term changes."""
 
     def __init__(self, solver: HomeSolver) -> None:
-        self._program, self._trade = solver.program, solver.trade
+        self._program = solver.program
+        self._trade = solver.trade
         weights = np.zeros(self._program.c.size)
         weights[self._trade] = RHO
         self._solver = set_up_piqp(self._program, extra_weights=weights)

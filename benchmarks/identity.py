@@ -62,7 +62,8 @@ class _Town:
     """A utility with a solo ledger and an identity service, and a maker of meters."""
 
     def __init__(self, scratch: Path) -> None:
-        self._scratch, self.start_s = scratch, int(time.time()) - BACKDATE_S
+        self._scratch = scratch
+        self.start_s = int(time.time()) - BACKDATE_S
         self.utility = Authority.create(
             "bench CA", organisation=ORGANISATION, not_before_s=self.start_s, path_length=1
         )
@@ -141,9 +142,11 @@ async def _measure(
         ledger = await stack.enter_async_context(town.client(gateway))
         await _enrol_all(stubs, town.meters(WARM_UP), width, town.start_s)
         await asyncio.sleep(1)
-        meters, height = town.meters(count), (await ledger.describe()).height + 1
+        meters = town.meters(count)
+        height = (await ledger.describe()).height + 1
         pids = (*pids, os.getpid())
-        before, began_s = [cpu_s(pid) for pid in pids], time.perf_counter()
+        before = [cpu_s(pid) for pid in pids]
+        began_s = time.perf_counter()
         told = asyncio.create_task(_told(ledger, height, count))
         times_s = await _enrol_all(stubs, meters, width, town.start_s)
         enrolled_s = time.perf_counter() - began_s
@@ -167,7 +170,8 @@ async def _enrol_all(
     stubs: Sequence[IdentityStub], meters: Sequence[Prepared], width: int, made_at_s: int
 ) -> list[float]:
     """Enrol meters, so many at a time, and return how long each took."""
-    waiting, times_s = list(meters), list[float]()
+    waiting = list(meters)
+    times_s = list[float]()
 
     async def work(stub: IdentityStub) -> None:
         while waiting:

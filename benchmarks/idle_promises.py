@@ -84,7 +84,9 @@ def evenings_of(
     baselines: dict[str, Baseline] = {}
     for event in events:
         day = date(1970, 1, 1) + timedelta(days=event.start_s // DAY_S)
-        past, before, baselines = [day - timedelta(days=n + 1) for n in range(OLDEST_DAYS)], baselines, {}
+        past = [day - timedelta(days=n + 1) for n in range(OLDEST_DAYS)]
+        before = baselines
+        baselines = {}
         for home, days in homes.items():
             known = {each: days[each] for each in past}
             made = make_baseline(
@@ -99,11 +101,9 @@ def earnings(evenings: Sequence[Evening], home: str, partner: str, case: Case, r
     """Return what a home has earned in all after each event; no penalty exceeds its earnings."""
     earned_nano, found = 0, []
     for event, baselines, metered_wh in evenings:
-        own_wh, other_wh, [slots] = (
-            list(metered_wh[home]),
-            list(metered_wh[partner]),
-            delivery.slots_of(event),
-        )
+        own_wh = list(metered_wh[home])
+        other_wh = list(metered_wh[partner])
+        [slots] = delivery.slots_of(event)
         for place in range(slots.start, slots.stop):
             moved_wh = max(own_wh[place], 0) * case.has_partner
             own_wh[place] -= moved_wh + delivery.energy_wh(case.source_w, event.slot_s)
@@ -128,7 +128,8 @@ def earnings(evenings: Sequence[Evening], home: str, partner: str, case: Case, r
 def main(file: Path, days: int = 360, hour: int = 18, rules: int = NEWEST_RULES) -> None:
     """Print the homes' mean earnings in each case, and the most that one could have left with."""
     measured = read_homes(file, days=days)
-    dates, slots = [measured.day + timedelta(days=number) for number in range(days)], DAY_S // measured.slot_s
+    dates = [measured.day + timedelta(days=number) for number in range(days)]
+    slots = DAY_S // measured.slot_s
     homes = {
         f"home{number}": dict(
             zip(dates, to_wh(each.load_kwh - each.pv_kwh).reshape(days, slots).tolist(), strict=True)

@@ -23,9 +23,11 @@ def run(transactions: int = TRANSACTIONS) -> list[dict[str, Any]]:
             _push(engine, [bench.transfer(index, introduce=True) for index in range(IN_FLIGHT)])
             raws = [bench.transfer(index % IN_FLIGHT) for index in range(transactions)]
             height = engine.latest()[0]
-            began_s, cpu_s = time.perf_counter(), time.process_time()
+            began_s = time.perf_counter()
+            cpu_s = time.process_time()
             _push(engine, raws)
-            took_s, used_s = time.perf_counter() - began_s, time.process_time() - cpu_s
+            took_s = time.perf_counter() - began_s
+            used_s = time.process_time() - cpu_s
             blocks = engine.latest()[0] - height
     return [
         {
@@ -41,7 +43,9 @@ def run(transactions: int = TRANSACTIONS) -> list[dict[str, Any]]:
 
 def _push(engine: SoloEngine, raws: list[bytes]) -> None:
     """Check and order every transaction, at most `IN_FLIGHT` at a time, and wait for the last."""
-    room, left, done = threading.Semaphore(IN_FLIGHT), [len(raws)], threading.Event()
+    room = threading.Semaphore(IN_FLIGHT)
+    left = [len(raws)]
+    done = threading.Event()
 
     def take(block: NewBlock) -> None:
         results = len(block.record.results)

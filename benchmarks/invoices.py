@@ -71,7 +71,8 @@ def _net_wh(homes: int, day: date) -> Ints:
 async def bill_month(market: Market, names: list[str], first: date) -> None:
     """Bill each day of a month."""
     for day in days_of(first):
-        slots, rows = market.slots_of(day), zip(names, _net_wh(len(names), day).tolist(), strict=True)
+        slots = market.slots_of(day)
+        rows = zip(names, _net_wh(len(names), day).tolist(), strict=True)
         readings = {name: Reading(net_wh=row, quality=[Quality.MEASURED] * SLOTS) for name, row in rows}
         market.records.put_readings(slots.start, readings, source=Source.METER)
         await market.clock.wait_until(slots.stop + 3_600)
@@ -81,7 +82,9 @@ async def bill_month(market: Market, names: list[str], first: date) -> None:
 
 async def measure_run(market: Market, invoicing: Invoicing, first: date) -> dict[str, Any]:
     """Write a month's invoices, and return what that has cost."""
-    now_s, own_s, memory = int(market.clock.seconds()), time.process_time(), 0
+    now_s = int(market.clock.seconds())
+    own_s = time.process_time()
+    memory = 0
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     write_note(file_of(market.town, "service"), Heartbeat(at_s=int(time.time()), simulated_s=now_s))
     writing = asyncio.create_task(invoicing.write_run(first, now_s))  # it signs by that heartbeat's time
@@ -103,7 +106,8 @@ async def measure_run(market: Market, invoicing: Invoicing, first: date) -> dict
 
 def compare(town: Town, homes: int, months: int) -> None:
     """Stop unless each home has one invoice a month, for what the manual's formulas make of its readings."""
-    issued, firsts = read_issued(town.invoices), [months_later(FIRST, month) for month in range(months)]
+    issued = read_issued(town.invoices)
+    firsts = [months_later(FIRST, month) for month in range(months)]
     expected = {first: sum(expected_nano(_net_wh(homes, day)) for day in days_of(first)) for first in firsts}
     if [each.number for each in issued] != list(range(1, homes * months + 1)):
         raise SystemExit(f"{len(issued)} invoices are written, not {homes * months}")

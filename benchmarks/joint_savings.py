@@ -60,7 +60,8 @@ class Utility(TownInMemory):
 
     def __init__(self, name: str, replayed: Replayed, *, live_balance: bool) -> None:
         super().__init__(replayed, live_balance=live_balance)
-        self.name, self.cost_nano = name, dict.fromkeys((each.home for each in self.homes), 0)
+        self.name = name
+        self.cost_nano = dict.fromkeys((each.home for each in self.homes), 0)
 
     def plan_alone(self, day: date, at_s: int) -> None:
         """Plan a day among the utility's own homes."""
@@ -96,8 +97,11 @@ class Valley:
     """The utilities of one `Way`, which live through their days side by side."""
 
     def __init__(self, utilities: Sequence[Utility], way: Way) -> None:
-        self.utilities, self.way, self.sessions = utilities, way, list[Progress]()
-        self.replayed, self.settings = utilities[0].replayed, utilities[0].settings
+        self.utilities = utilities
+        self.way = way
+        self.sessions = list[Progress]()
+        self.replayed = utilities[0].replayed
+        self.settings = utilities[0].settings
         if way is Way.JOINT:
             slots = self.settings.slots_of(self.replayed.first)
             homes = {each.name: [home.home for home in each.homes] for each in utilities}
@@ -140,9 +144,12 @@ class Valley:
 
     async def _take_part(self, utility: Utility, day: date) -> str:
         """Enter a day's joint session and answer in it as the service does; return the session's ID."""
-        ledger, host, slots = self.ledger, officer(utility.name), self.settings.slots_of(day)
+        ledger = self.ledger
+        host = officer(utility.name)
+        slots = self.settings.slots_of(day)
         problems = utility.problems(day, ledger.time_s)
-        homes, parties = ManyHomes(problems), [f"{utility.name}.{each.home_id}" for each in problems]
+        homes = ManyHomes(problems)
+        parties = [f"{utility.name}.{each.home_id}" for each in problems]
         before = utility.ledger.planned.get(day - timedelta(days=1))
         start_price = start_prices(utility.period(day), before[1] if before else None)
         terms = masked_terms(problems[0].tariff, slots, homes=len(parties), start_price_per_kwh=start_price)

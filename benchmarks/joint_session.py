@@ -35,11 +35,14 @@ async def hold(towns: Sequence[Replayed], network: Path) -> dict[str, object]:
     first, settings = towns[0].first, towns[0].town.settings
     noon_s = moment_s(first - timedelta(days=1), settings.day.session, settings)
     async with replaying_together(towns, network) as together:
-        notes, began_s, used_s = list[str](), time.monotonic(), cpu_s()
+        notes = list[str]()
+        began_s = time.monotonic()
+        used_s = cpu_s()
         await together.run_until(
             noon_s, lambda _, note: notes.append(note), only=lambda event: event.duty is Duty.SESSION
         )
-        seconds, (own_s, validators_s) = time.monotonic() - began_s, np.subtract(cpu_s(), used_s).tolist()
+        seconds = time.monotonic() - began_s
+        own_s, validators_s = np.subtract(cpu_s(), used_s).tolist()
         market = together.markets[0]
         period = await market.period(first)
         if period is None or not period.session_id:
@@ -62,7 +65,8 @@ def main(homes: Annotated[int, typer.Option(min=3, help="Number of homes of each
     compile_solvers()
     end_children_with_this_process()
     with TemporaryDirectory(prefix="wattloom-") as name:
-        path, data = Path(name), Path(name, "homes.csv")
+        path = Path(name)
+        data = Path(name, "homes.csv")
         write_generated(data, homes=2 * homes, first=FIRST, days=HISTORY_DAYS, slot_s=SLOT_S)
         towns = open_utilities(path, data, days=1, most_homes=2 * homes, speed=1)
         for each in towns:

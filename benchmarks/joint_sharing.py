@@ -86,7 +86,8 @@ def main(
     second_tariff: Annotated[str, typer.Option(help="Tariff of the second utility.")] = str(EXAMPLE_TARIFF),
 ) -> None:
     """Print a line of JSON for one utility, for the homes in halves, and for the homes dealt out by turns."""
-    measured, tariffs = read_homes(data, days=days, leave_out_gaps=True), {}
+    measured = read_homes(data, days=days, leave_out_gaps=True)
+    tariffs = {}
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         for name, source in (("north", str(EXAMPLE_TARIFF)), ("east", second_tariff)):
             assume_tariff(

@@ -97,7 +97,9 @@ def generated(count: int, tariff: SlotTariff, slots: range, scratch: Path) -> li
     """Return homes in the order of their names, a third of them with batteries."""
     write_generated(scratch / "homes.csv", homes=min(count, KINDS), days=1, slot_s=slots.step, first=FIRST)
     measured = read_homes(scratch / "homes.csv", days=1, leave_out_gaps=True)
-    outlook, homes, batteries = Outlook(slots, measured.zone, None), [], 0
+    outlook = Outlook(slots, measured.zone, None)
+    homes = []
+    batteries = 0
     for number in range(count):
         kind = measured.homes[number % len(measured.homes)]
         has_battery = bool(kind.pv_kwh.any()) and 3 * batteries <= number
@@ -158,10 +160,13 @@ class _Day:
                 clients[name] = await stack.enter_async_context(endpoint.client(identity, number=number))
             await self._prepare(clients, feeders)
             host = clients["coordinator"]
-            first, began_s, used_s = (await host.describe()).height + 1, time.monotonic(), cpu_s()
+            first = (await host.describe()).height + 1
+            began_s = time.monotonic()
+            used_s = cpu_s()
             plans = await self._plan(clients)
             view = await until_ended(host, SESSION)
-            seconds, spent_s = time.monotonic() - began_s, np.subtract(cpu_s(), used_s).tolist()
+            seconds = time.monotonic() - began_s
+            spent_s = np.subtract(cpu_s(), used_s).tolist()
             last = (await host.describe()).height
             block_bytes = sum([len(each.block) async for each in host.blocks(first, to_height=last)])
             groups = (await read_limits(host, ORGANISATION, self.slots)).groups
@@ -184,7 +189,9 @@ class _Day:
 
     async def _prepare(self, clients: dict[str, AsyncClient], feeders: int) -> None:
         """Register the homes, state the feeders' limits, and open the day."""
-        utility, grid, parties = clients["utility"], clients["grid-operator"], _parties(self.homes)
+        utility = clients["utility"]
+        grid = clients["grid-operator"]
+        parties = _parties(self.homes)
         await utility.submit("accounts:open", Party(party_id=f"{ORGANISATION}.utility"))
         homes = (RegisteredHome(party_id=party_id, limit_wh=14_000) for party_id in parties)
         await in_turns(clients["registrar"].submit("registry:register_home", each) for each in homes)
@@ -192,7 +199,8 @@ class _Day:
             rows = slice(number * len(parties) // feeders, (number + 1) * len(parties) // feeders)
             net_kwh = sum(np.subtract(*load_and_sun_kwh(home)) for home in self.homes[rows])
             net_w = FEEDER_SHARE * 1_000 * 3_600 / SLOT_S * np.asarray(net_kwh)
-            most, least = max(int(net_w.max()), 0), max(-int(net_w.min()), 0)
+            most = max(int(net_w.max()), 0)
+            least = max(-int(net_w.min()), 0)
             window = Window(start_s=self.slots.start, end_s=self.slots.stop, import_w=most, export_w=least)
             await set_group(grid, ORGANISATION, f"feeder-{number}", parties[rows])
             await state_limits(grid, ORGANISATION, f"feeder-{number}", [window])
@@ -209,7 +217,9 @@ class _Day:
 
     async def _plan(self, clients: dict[str, AsyncClient]) -> list[DayPlan]:
         """Open the session as the service does, and let all take part."""
-        host, tariff, count = clients["coordinator"], self.homes[0].tariff, len(self.slots)
+        host = clients["coordinator"]
+        tariff = self.homes[0].tariff
+        count = len(self.slots)
         at_home, hosted = self.homes[: self.agents], self.homes[self.agents :]
         highest = tariff.energy_prices(count) - tariff.neighbour_charges(count)
         middle = (highest + tariff.feed_in_prices(count)) / 2

@@ -43,12 +43,17 @@ NEAR_K: Final = 0.3
 
 def run(season: str, *, houses: int = 10, days: int = 7, slot_minutes: int = 15) -> dict[str, Any]:
     """Return the figures of a season; pairs are for the average house and for the learned one."""
-    (first, mean_c, pump), tariff = SEASONS[season], read_tariff(EXAMPLE_TARIFF)
+    first, mean_c, pump = SEASONS[season]
+    tariff = read_tariff(EXAMPLE_TARIFF)
     calendar = SlotCalendar(tariff.zone, 60 * slot_minutes)
-    ledger, store, first_s = StandaloneLedger(calendar, tariff), MemoryStore(), calendar.slots_of(first).start
+    ledger = StandaloneLedger(calendar, tariff)
+    store = MemoryStore()
+    first_s = calendar.slots_of(first).start
     starts = range(first_s, first_s + (FIT_DAYS + days) * DAY_S, calendar.slot_s)
     measured = starts[FIT_DAYS * DAY_S // starts.step :]
-    agents, rooms, usual_c = [], [], pump.usual_c(is_cooling=bool(pump.cooling))
+    agents = []
+    rooms = []
+    usual_c = pump.usual_c(is_cooling=bool(pump.cooling))
     for learns in (False, True):
         for seed in range(houses):
             name = f"{'learning' if learns else 'average'}{seed}"
@@ -89,7 +94,8 @@ def run(season: str, *, houses: int = 10, days: int = 7, slot_minutes: int = 15)
 
 def _errors_k(agent: Agent, fit: HouseFit, true_c: FloatArray, starts: range) -> list[float]:
     """Return the errors of the average and of the learned house, given the real weather and power."""
-    model, name = fit.model or HouseModel(), agent.household.home
+    model = fit.model or HouseModel()
+    name = agent.household.home
     days = agent.store.readings(starts.start, starts.stop, source=Source.LIVE, home=name)
     own = {midnight: by_home[name] for midnight, by_home in days.items()}
     known = stretches_of(own, starts, agent.ledger.calendar.zone, full_sun_kw=model.full_sun_kw)
@@ -99,7 +105,8 @@ def _errors_k(agent: Agent, fit: HouseFit, true_c: FloatArray, starts: range) ->
 
 
 def _cost(agent: Agent, starts: range) -> float:
-    name, (tariff,) = agent.household.home, agent.ledger.tariffs([agent.household], starts)
+    name = agent.household.home
+    (tariff,) = agent.ledger.tariffs([agent.household], starts)
     days = agent.store.readings(starts.start, starts.stop, source=Source.LIVE, home=name)
     net_kwh = np.concatenate([days[midnight][name].net_wh for midnight in sorted(days)]) / 1_000
     prices = np.where(net_kwh > 0, tariff.energy_prices(len(starts)), tariff.feed_in_prices(len(starts)))

@@ -93,7 +93,8 @@ def hold(homes: int, *, slots: int = 24) -> dict[str, Any]:
     """Hold a session of the synthetic community on a new ledger."""
     community = synthetic_community(homes=homes, slots=slots)
     solvers: list[HomeSolver] = [TimedSolver(home) for home in community.homes]
-    terms, phases = offered_terms(community, slot_start_s=tomorrow_s()), Phases()
+    terms = offered_terms(community, slot_start_s=tomorrow_s())
+    phases = Phases()
     with TemporaryDirectory(prefix="wattloom-bench-") as folder:
         ledger = create_day_ledger(EngineName.SOLO, Path(folder) / "ledger")
         started = time.perf_counter()

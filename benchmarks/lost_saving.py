@@ -76,7 +76,8 @@ class WiserTown(TownInMemory):
         super().__init__(replayed, writes_per_day=None, limits=(), **how)
         measured = {each.home_id: (each.load_kwh, each.pv_kwh) for each in replayed.measured.homes}
         use, sun = np.array([measured[each.meter] for each in self.homes]).swapaxes(0, 1)
-        self._true_kwh, self._again_s = (use if knows[0] else None, sun if knows[1] else None), again_s
+        self._true_kwh = (use if knows[0] else None, sun if knows[1] else None)
+        self._again_s = again_s
 
     def months(self, alone_as: TownInMemory | None = None) -> Iterator[tuple[date, TownResult]]:
         """Replay the months. Agents allow for no error in what they know."""
@@ -106,7 +107,8 @@ class WiserTown(TownInMemory):
     def _plan_again(self, day: date, start_s: int) -> None:
         """Plan 24 hours together, from the batteries' present levels and the newest forecasts."""
         starts = range(start_s, start_s + DAY_S, self.settings.slot_s)
-        ahead, tariffs = forecast_homes(self.agents, starts), self.ledger.tariffs(self.homes, starts)
+        ahead = forecast_homes(self.agents, starts)
+        tariffs = self.ledger.tariffs(self.homes, starts)
         homes = [
             build_home_problem(
                 home, tariff, outlook, load_kwh=load, sun_kwh=sun, state=state, resale=self.ledger.resale
@@ -116,8 +118,10 @@ class WiserTown(TownInMemory):
         terms = masked_terms(tariffs[0], starts, homes=len(homes), start_price_per_kwh=np.zeros(1))
         joint = plan_hosted(homes, [each.home_id for each in homes], [], terms, keeps_peak=False)
         if joint is not None:
-            today_wh, place = self.ledger.planned[day][0], self.ledger.calendar.place(start_s)[1]
-            new_wh, left = to_wh(joint.trade_kwh), min(today_wh.shape[1] - place, len(starts))
+            today_wh = self.ledger.planned[day][0]
+            place = self.ledger.calendar.place(start_s)[1]
+            new_wh = to_wh(joint.trade_kwh)
+            left = min(today_wh.shape[1] - place, len(starts))
             today_wh[:, place : place + left] = new_wh[:, :left]
             if (tomorrow := self.ledger.planned.get(day + timedelta(days=1))) is not None:
                 tomorrow[0][:, : len(starts) - left] = new_wh[:, left:]
@@ -137,7 +141,8 @@ def main(
         first: TownInMemory | None = None
         for name in way or WAYS:
             town = WiserTown(replayed, **WAYS[name])
-            months, first = [each for _, each in town.months(alone_as=first)], first or town
+            months = [each for _, each in town.months(alone_as=first)]
+            first = first or town
             by_month = {
                 "kept_percent_by_month": [round(100 * each.kept, 1) for each in months],
                 "months_worse_than_sharing": sum(each.kept < each.kept_by("sharing") for each in months),

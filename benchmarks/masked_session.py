@@ -42,7 +42,8 @@ MOST_COMPARED = 300
 
 def _problems(measured: MeasuredDays, rows: Sequence[int], slots: range) -> list[Home]:
     first = (slots.start - measured.slot_start_s) // slots.step
-    day, outlook = slice(first, first + len(slots)), Outlook(slots, measured.zone, None)
+    day = slice(first, first + len(slots))
+    outlook = Outlook(slots, measured.zone, None)
     return [
         build_home_problem(
             Household(home=f"home{row}", meter="", battery=BATTERY if each.pv_kwh.any() else None),
@@ -71,7 +72,8 @@ def measure(measured: MeasuredDays, hosted: int, agents: int, *, from_yesterday:
         slots = range(
             measured.slot_start_s + day * DAY_S, measured.slot_start_s + (day + 1) * DAY_S, measured.slot_s
         )
-        homes, began_s = _problems(measured, rows, slots), time.process_time()
+        homes = _problems(measured, rows, slots)
+        began_s = time.process_time()
         found, plans_kwh = asyncio.run(street.plan(street.open_day(slots, tariff, price), homes))
         cpu_s.append(time.process_time() - began_s)
         iterations.append(found[0].iterations)

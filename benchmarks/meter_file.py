@@ -26,7 +26,8 @@ main()
 def write_month(file: Path, homes: int) -> None:
     """Write 31 days of use and generation, home after home."""
     times = [(FIRST + timedelta(minutes=15 * at)).isoformat(timespec="minutes") for at in range(31 * 96)]
-    numbers, draw = [f"{wh / 1000:.3f}" for wh in range(900)], random.Random(1).choice  # noqa: S311 - test data
+    numbers = [f"{wh / 1000:.3f}" for wh in range(900)]
+    draw = random.Random(1).choice  # noqa: S311 - test data
     with file.open("w", encoding="utf-8") as out:
         out.write("slot_start,home_id,load_kwh,pv_kwh\n")
         for home in range(homes):
@@ -35,10 +36,12 @@ def write_month(file: Path, homes: int) -> None:
 
 def write_mscons(file: Path, homes: int, *, days_per_message: int = 31) -> None:
     """Write as many values as MSCONS, in one line, with a message for each meter, direction and period."""
-    first, size = FIRST.astimezone(UTC), 96 * days_per_message
+    first = FIRST.astimezone(UTC)
+    size = 96 * days_per_message
     edges = [f"{first + timedelta(minutes=15 * at):%Y%m%d%H%M}?+00:303'" for at in range(31 * 96 + 1)]
     times = [f"'DTM+163:{start}DTM+164:{end}" for start, end in pairwise(edges)]
-    numbers, draw = [f"{wh / 1000:.3f}" for wh in range(900)], random.Random(1).choice  # noqa: S311 - test data
+    numbers = [f"{wh / 1000:.3f}" for wh in range(900)]
+    draw = random.Random(1).choice  # noqa: S311 - test data
     messages = list(product(range(0, len(times), size), range(homes), (1, 2)))
     with file.open("w", encoding="latin-1") as out:
         out.write("UNA:+.? 'UNB+UNOC:3+9900000000003:500+9900000000010:500+250801:0600+R1++TL'")

@@ -43,7 +43,8 @@ def cloudy(suns_wh: Sequence[int]) -> Iterator[Evening]:
     def day_wh(sun_wh: float) -> list[int]:
         return [1_000 - int(sun_wh) * (8 <= hour < 16) for hour in range(24)]
 
-    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    days = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)]
+    draw = Random(1)  # noqa: S311
     suns = {f"home{number}": each for number, each in enumerate(suns_wh)}
     [sunny] = events({home: dict.fromkeys(days, day_wh(wh)) for home, wh in suns.items()}, 10)
     for _ in range(MORNINGS):
@@ -66,7 +67,8 @@ def cold(count: int, *, uneven: bool = False) -> Iterator[Evening]:
             return day_wh(load_wh * draw.uniform(0.85, 1.15), sun_wh * draw.uniform(0.15, 0.35))
         return day_wh(load_wh, sun_wh)
 
-    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    days = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)]
+    draw = Random(1)  # noqa: S311
     for _ in range(MORNINGS):
         homes = {
             f"home{number}": (draw.randint(200, 1_500), draw.choice([0, draw.randint(2_000, 8_000)]))
@@ -88,7 +90,8 @@ def cold_evenings(count: int) -> Iterator[Evening]:
         loads_wh = (factor * load_wh * (peak if 17 <= hour < 21 else 1) for hour in range(24))
         return [int(wh) - sun_wh * (8 <= hour < 16) for hour, wh in enumerate(loads_wh)]
 
-    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    days = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)]
+    draw = Random(1)  # noqa: S311
     for _ in range(MORNINGS):
         homes = {
             f"home{number}": (draw.randint(200, 800), draw.uniform(0.5, 5), draw.choice([0, 4_000]))
@@ -106,7 +109,8 @@ def heat_pumps(count: int) -> Iterator[Evening]:
     def day_wh(load_wh: int, pump_wh: int) -> list[int]:
         return [int(load_wh * draw.uniform(0.8, 1.2) + pump_wh * draw.uniform(0.9, 1.1)) for _ in range(24)]
 
-    days, draw = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)], Random(1)  # noqa: S311
+    days = [date(2024, 6, 1) + timedelta(each) for each in range(OLDEST_DAYS + 1)]
+    draw = Random(1)  # noqa: S311
     for _ in range(MORNINGS):
         homes = {f"home{number}": (draw.randint(300, 800), number % 3 == 0) for number in range(count)}
         past = {home: {day: day_wh(wh, 600 * heats) for day in days} for home, (wh, heats) in homes.items()}
@@ -121,7 +125,8 @@ def paid_share(evening: Evening, rules: int, power_w: int = POWER_W, *, partner:
     If a `partner` is named, that home draws exactly the energy that `giver` saves.
     """
     event, baselines, metered_wh = evening
-    moved_wh, [slots] = delivery.energy_wh(power_w, event.slot_s), delivery.slots_of(event)
+    moved_wh = delivery.energy_wh(power_w, event.slot_s)
+    [slots] = delivery.slots_of(event)
     rows = {home: list(each) for home, each in metered_wh.items()}
     for place in range(slots.start, slots.stop):
         rows["giver"][place] -= moved_wh

@@ -68,8 +68,11 @@ async def _measure(servers: Servers, clients: Sequence[AsyncClient], seconds: fl
     meter = UsageMeter(servers)
     times_s = await keep_busy(clients, seconds)
     used = meter.read()
-    count, blocks, took_s = len(times_s), used.blocks, used.seconds
-    app_s, engine_s = used.cpu_s(Kind.APPLICATION) / count, used.cpu_s(Kind.ENGINE) / count
+    count = len(times_s)
+    blocks = used.blocks
+    took_s = used.seconds
+    app_s = used.cpu_s(Kind.APPLICATION) / count
+    engine_s = used.cpu_s(Kind.ENGINE) / count
     return {
         "clients": len(clients),
         "tps": round(count / took_s, 1),

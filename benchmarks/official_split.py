@@ -47,13 +47,15 @@ def used(tops: Sequence[int]) -> tuple[float, int]:
 
 def measure(step: Callable[[], object], tops: Sequence[int]) -> dict[str, int]:
     """Do a step; return its time, and the CPU and peak memory of the processes that serve it."""
-    began_s, (before_s, peak_bytes) = time.monotonic(), used(tops)
+    began_s = time.monotonic()
+    before_s, peak_bytes = used(tops)
     with ThreadPoolExecutor(1) as thread:
         doing = thread.submit(step)
         while wait([doing], LOOK_S).not_done:
             peak_bytes = max(peak_bytes, used(tops)[1])
         doing.result()
-    wall_s, cpu_s = time.monotonic() - began_s, used(tops)[0] - before_s
+    wall_s = time.monotonic() - began_s
+    cpu_s = used(tops)[0] - before_s
     return {"wall_s": round(wall_s), "cpu_s": round(cpu_s), "peak_mb": peak_bytes >> 20}
 
 
@@ -95,7 +97,8 @@ class Treasurer:
     """A browser on the portal at `url`."""
 
     def __init__(self, url: str) -> None:
-        self.url, self.session = url, requests.Session()
+        self.url = url
+        self.session = requests.Session()
         self.session.trust_env = False
 
     def ask(self, method: str, path: str, **content: Any) -> requests.Response:  # noqa: ANN401
@@ -121,7 +124,9 @@ class Treasurer:
 
 def quarter(points: int, folder: Path, files: Path) -> dict[str, Any]:
     """Bill a quarter in a new market in `folder`; return the figures of each step."""
-    official, town, (ledger_port, port) = write_files(files, points), folder / "eeg", free_ports(2)
+    official = write_files(files, points)
+    town = folder / "eeg"
+    ledger_port, port = free_ports(2)
     command("init", town, "--official-split", "--time-zone", "Europe/Vienna")
     (town / "customers.yaml").write_text(UTILITY)
     (town / "market.toml").write_text((town / "market.toml").read_text().replace(":7460", f":{ledger_port}"))
@@ -137,7 +142,8 @@ def quarter(points: int, folder: Path, files: Path) -> dict[str, Any]:
         browser.ask(
             "POST", link.removeprefix(browser.url), data={"name": "tina", "password": "three plain words"}
         )
-        tops, press = (service, portal), partial(browser.ask, "POST", "/office/invoices")
+        tops = (service, portal)
+        press = partial(browser.ask, "POST", "/office/invoices")
         figures = {
             "idle_mb": used(tops)[1] >> 20,
             "upload": measure(partial(browser.upload, files / "report.xlsx"), tops),

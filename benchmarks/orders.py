@@ -140,7 +140,8 @@ def _locust(ledger: Ledger, users: int, way: Way) -> Iterator[Play]:
         return counts.actions.count
 
     options = [*ledger.locust_options, *(["--own-calls"] if way is Way.CALLS else [])]
-    file, log = HERE / "loadtest" / "users" / "orders.py", Path(ledger.path, "locust.log")
+    file = HERE / "loadtest" / "users" / "orders.py"
+    log = Path(ledger.path, "locust.log")
     with running_locust(file, options, users=users, log=log) as generator:
         yield partial(play, generator)
 
@@ -180,13 +181,17 @@ def _agents(ledger: Ledger, users: int) -> Iterator[Play]:
 
 def _measure(ledger: psutil.Process, client: Client, play: Callable[[], int]) -> Figure:
     """Return a round's figures; CPU time is the ledger's for one order, in verifications unless in µs."""
-    height, began_s = client.describe().height, perf_counter()
-    all_before_s, before_s = sum(ledger.cpu_times()[:2]), _threads_s(ledger)
+    height = client.describe().height
+    began_s = perf_counter()
+    all_before_s = sum(ledger.cpu_times()[:2])
+    before_s = _threads_s(ledger)
     orders, unit_us = with_verification_us(play)
-    seconds, all_s = perf_counter() - began_s, sum(ledger.cpu_times()[:2]) - all_before_s
+    seconds = perf_counter() - began_s
+    all_s = sum(ledger.cpu_times()[:2]) - all_before_s
     used_s = {thread: now_s - before_s.get(thread, 0.0) for thread, now_s in _threads_s(ledger).items()}
     gateway_s = used_s.pop(ledger.pid)
-    sequencer_s, unit_s = max(used_s.values()), orders * unit_us / 1e6
+    sequencer_s = max(used_s.values())
+    unit_s = orders * unit_us / 1e6
     return {
         "verifications": all_s / unit_s,
         "gateway_thread": gateway_s / unit_s,

@@ -146,7 +146,8 @@ async def _load(
         await news.readuntil(b"event: news")
         return await _visit(port, cookie, time.perf_counter(), FRESH)
 
-    chance, requests = random.Random(0), []  # noqa: S311 - no secret
+    chance = random.Random(0)  # noqa: S311 - no secret
+    requests = []
     with ExitStack() as pages:
         for cookie in cookies:
             await _visit(port, cookie, 0)
@@ -164,7 +165,8 @@ async def _load(
 
 async def _one_by_one(port: int, pid: int, cookies: Sequence[str]) -> dict[str, Any]:
     """Return how fast the portal draws pages without its cache."""
-    began_s, used_s = time.perf_counter(), cpu_s(pid)
+    began_s = time.perf_counter()
+    used_s = cpu_s(pid)
     times_s = [await _visit(port, cookie, time.perf_counter(), FRESH) for cookie in cookies]
     return _figures(times_s, began_s, cpu_s(pid) - used_s)
 
@@ -178,7 +180,9 @@ def _first_view(port: int, cookie: str) -> dict[str, Any]:
     """Return the median time until Today has loaded in a phone's empty browser, and all that it receives."""
     from playwright.sync_api import sync_playwright
 
-    times_ms, received, address = [], list[int](), f"http://localhost:{port}"
+    times_ms = []
+    received = list[int]()
+    address = f"http://localhost:{port}"
     with sync_playwright() as playwright:
         program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
         browser = playwright.chromium.launch(executable_path=program)

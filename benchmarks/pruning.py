@@ -39,7 +39,9 @@ def measure(blocks: int) -> list[dict[str, int]]:
         network = create(Path(scratch) / "network")
         [node] = network.nodes()
         [member] = issue_members(Authority.load(network.organisation_path(ORGANISATION)), 1)
-        ca_pem, rows, height = TlsAuthority.load(network.tls_path).ca_pem, [], 0
+        ca_pem = TlsAuthority.load(network.tls_path).ca_pem
+        rows = []
+        height = 0
         try:
             processes.start([node])
             with Client([node.settings().gateway_address], ca_certificate=ca_pem, identity=member) as client:
@@ -58,7 +60,8 @@ def create(path: Path, *, kept_blocks: int = KEPT_BLOCKS, evidence_s: int = EVID
         organisations=[OrganisationSpec(name=ORGANISATION, archive=False)], accounts=accounts(2)
     )
     network = create_network(with_free_ports(spec), path)
-    [node], genesis = network.nodes(), network.genesis()
+    [node] = network.nodes()
+    genesis = network.genesis()
     ages = {"evidence_max_age_blocks": kept_blocks, "evidence_max_age_ns": evidence_s * 10**9}
     node.genesis_path.write_bytes(replace(genesis, params=replace(genesis.params, **ages)).encode())
     node.write_settings(replace(node.settings(), keep_blocks=kept_blocks, snapshot_every_blocks=kept_blocks))

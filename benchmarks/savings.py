@@ -107,8 +107,10 @@ class BudgetedDevices(SimulatedDevices):
 
     def __init__(self, home: Household, around: Surroundings, *, at_s: int, per_day: int) -> None:
         super().__init__(home, around, at_s=at_s)
-        self._budgets, self._traits = Budgets(None, 1.0), {BATTERY: DeviceTraits(writes_per_day=per_day)}
-        self._now, self.writes = super().read(at_s), 0
+        self._budgets = Budgets(None, 1.0)
+        self._traits = {BATTERY: DeviceTraits(writes_per_day=per_day)}
+        self._now = super().read(at_s)
+        self.writes = 0
 
     def read(self, at_s: int) -> Telemetry:
         """Return the telemetry, and keep it for the budget."""
@@ -155,10 +157,12 @@ class TownInMemory:
         writes_per_day: int | None = None,
         limits: Sequence[Window] = (),
     ) -> None:
-        self.replayed, self.settings = replayed, replayed.town.settings
+        self.replayed = replayed
+        self.settings = replayed.town.settings
         self.ledger = Sessions(self.settings.calendar, replayed.town.tariff(), resale, windows=limits)
         self.keeps_peak = not may_raise_peak
-        records, measured = replayed.town.records(), replayed.measured
+        records = replayed.town.records()
+        measured = replayed.measured
         self.homes = [
             replace(each, consents=WITH_BALANCE) if live_balance else each for each in records.households()
         ]
@@ -174,10 +178,12 @@ class TownInMemory:
             self.store.put_readings(start_s, told, source=Source.LIVE)
         records.close()
         first_s, slot_s = measured.slot_start_s, measured.slot_s
-        starts, self.agents = range(first_s, first_s + measured.slots * slot_s, slot_s), []
+        starts = range(first_s, first_s + measured.slots * slot_s, slot_s)
+        self.agents = []
         energy = {each.home_id: (to_wh(each.load_kwh), to_wh(each.pv_kwh)) for each in measured.homes}
         if restless:
-            starts, chance = range(starts.start, starts.stop, RESTLESS_S), np.random.default_rng(0)
+            starts = range(starts.start, starts.stop, RESTLESS_S)
+            chance = np.random.default_rng(0)
             for meter, both in energy.items():
                 load, sun = map(partial(_restless, chance=chance), both, [self.ticks] * 2, RESTLESS_SHAPES)
                 energy[meter] = load, sun
@@ -196,7 +202,8 @@ class TownInMemory:
         known = {} if alone_as is None else alone_as.store.readings(0, 2**62, source=Source.ALONE)
         for start_s, told in known.items():
             self.store.put_readings(start_s, told, source=Source.ALONE)
-        first, alone = self.replayed.first, StandaloneLedger(self.ledger.calendar, self.ledger.tariff)
+        first = self.replayed.first
+        alone = StandaloneLedger(self.ledger.calendar, self.ledger.tariff)
         observe(self.agents, self.replayed.start_s)
         asyncio.run(self._live(first - timedelta(days=1)))
         for days in by_month(first, self.replayed.days):
@@ -209,10 +216,8 @@ class TownInMemory:
             yield days[0], month_result(self.homes, alone, self.store, days, billed)
 
     async def _live(self, day: date) -> None:
-        slots, session_s = (
-            self.settings.slots_of(day),
-            moment_s(day, self.settings.day.session, self.settings),
-        )
+        slots = self.settings.slots_of(day)
+        session_s = moment_s(day, self.settings.day.session, self.settings)
         for start_s in range(max(slots.start, self.replayed.start_s), slots.stop, slots.step):
             close_slots(self.agents, start_s)
             self.before_slot(day, start_s)
@@ -230,8 +235,10 @@ class TownInMemory:
         return day_problems(self.agents, self.settings.slots_of(day), at_s=at_s)
 
     def _plan_together(self, day: date, at_s: int) -> None:
-        homes, slots = self.problems(day, at_s), self.settings.slots_of(day)
-        names, stated = [each.home_id for each in homes], self.ledger.stated(day, homes=len(homes))
+        homes = self.problems(day, at_s)
+        slots = self.settings.slots_of(day)
+        names = [each.home_id for each in homes]
+        stated = self.ledger.stated(day, homes=len(homes))
         terms = masked_terms(homes[0].tariff, slots, homes=len(homes), start_price_per_kwh=np.zeros(1))
         joint = plan_hosted(homes, names, [stated], terms, keeps_peak=self.keeps_peak)
         if joint is None:  # the service would iterate on the ledger, so this understates its saving
@@ -246,7 +253,8 @@ class TownInMemory:
             self.ledger.limited[day] = _as_read(stated, joint, slot_s=slots.step), flows_wh
 
     def _period(self, day: date, plan_nano_per_wh: Ints) -> Period:
-        town, slots = self.replayed.town, self.settings.slots_of(day)
+        town = self.replayed.town
+        slots = self.settings.slots_of(day)
         organisation = self.settings.organisation
         opened = make_period(
             self.ledger.tariff, SharingKey(), first=day, days=1, slot_s=slots.step, organisation=organisation
@@ -261,7 +269,8 @@ class TownInMemory:
 
     def flows_kw(self) -> dict[str, FloatArray]:
         """Return the community's import less export in each slot so far, in the market and alone."""
-        first_s, found = self.settings.slots_of(self.replayed.first).start, {}
+        first_s = self.settings.slots_of(self.replayed.first).start
+        found = {}
         lived = self.store.readings(first_s, 2**62, source=Source.LIVE)
         for way, source in (("market", Source.LIVE), ("alone", Source.ALONE)):
             days = self.store.readings(first_s, 2**62, source=source)
@@ -283,7 +292,9 @@ class TownInMemory:
         return round(sum(writes) / max(len(writes), 1) / self.replayed.days, 1)
 
     def _bill(self, day: date) -> list[BilledPeriod]:
-        town, slots, period = self.replayed.town, self.settings.slots_of(day), self.ledger.planned[day][1]
+        town = self.replayed.town
+        slots = self.settings.slots_of(day)
+        period = self.ledger.planned[day][1]
         lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
         meters_wh = {town.party(home): np.array(each.net_wh) for home, each in lived.items()}
         billed = bill_in_memory(period, meters_wh)
@@ -338,7 +349,8 @@ def main(
             may_raise_peak=may_raise_peak,
             modes_only=modes_only,
         )
-        town, months = make_town(), []
+        town = make_town()
+        months = []
         for first, result in town.months():
             months.append(result)
             print(json.dumps(figures(f"{first:%Y-%m}", result)), flush=True)

@@ -43,13 +43,15 @@ class Found:
 def coordinated(instance: Instance, *, central: bool) -> Found:
     """Coordinate one community and, with `central`, set its cost beside the optimum."""
     community = instance.make()
-    homes, trades = Homes(community.homes), list[FloatArray]()
+    homes = Homes(community.homes)
+    trades = list[FloatArray]()
     started = time.perf_counter()
     found = run_in_process(homes, observe=lambda _, trade_kwh: trades.append(trade_kwh))
     seconds = time.perf_counter() - started
     gap = lost_10 = lost_26 = None
     if central:
-        solver, best = CommunitySolver.of(community.homes), CentralProgram(community.homes).solve().objective
+        solver = CommunitySolver.of(community.homes)
+        best = CentralProgram(community.homes).solve().objective
         alone = sum(plan.objective for plan in solver.stand_alone())
         gap = abs(repair(solver, found.trade_kwh).objective - best) / abs(best)
         lost_10, lost_26 = (_lost(solver, trades[:after][-1], alone, best) for after in USABLE)
@@ -110,7 +112,8 @@ def main(
 ) -> None:
     """Coordinate each community, print medians and worst cases, and write every community's figures."""
     out.mkdir(parents=True, exist_ok=True)
-    console, slots = Console(width=200), 24 * days
+    console = Console(width=200)
+    slots = 24 * days
     console.print(DEFAULT_SETTINGS)
     for model in models or MODELS:
         if data is None:

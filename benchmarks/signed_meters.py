@@ -28,7 +28,8 @@ def run(homes: int = 1_000) -> list[dict[str, Any]]:
     subprocess.run([sys.executable, "-c", WARM_UP], cwd=HERE.parent, check=True, capture_output=True)
     with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch:
         write_homes(file := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2)
-        towns, children = {signed: Path(scratch, f"town-{signed}") for signed in (0, homes)}, []
+        towns = {signed: Path(scratch, f"town-{signed}") for signed in (0, homes)}
+        children = []
         for signed, town in towns.items():
             words = ["--data", file, "--to", town, "--homes", homes, "--days", 1, "--signed-meters", signed]
             command = [sys.executable, "-m", "benchmarks.signed_meters", f"{town}.json", *map(str, words)]
@@ -52,17 +53,20 @@ def _replay(out: Path, words: list[str]) -> None:
     from market.service.meters.simulated import SimulatedMeters
     from wattloom.cli import app
 
-    cpu_s, counts = Counter[str](), Counter[str]()
+    cpu_s = Counter[str]()
+    counts = Counter[str]()
 
     def timed(name: str, step: Callable[..., Any]) -> Callable[..., Any]:
         @wraps(step)
         def blocking(*arguments: Any, **options: Any) -> Any:  # noqa: ANN401 - the step's own
-            began_s, result = time.process_time(), step(*arguments, **options)
+            began_s = time.process_time()
+            result = step(*arguments, **options)
             cpu_s[name] += time.process_time() - began_s  # type: ignore[assignment]
             return result
 
         async def awaited(*arguments: Any) -> Any:  # noqa: ANN401 - the step's own
-            began_s, result = time.process_time(), await step(*arguments)
+            began_s = time.process_time()
+            result = await step(*arguments)
             cpu_s[name] += time.process_time() - began_s  # type: ignore[assignment]
             counts["signed_bills"] += len(result.salts)
             return result

@@ -57,9 +57,11 @@ def _take(folder: Path, _: int) -> dict[str, Any]:
     with Store(folder / "source") as store:
         snapshots = _snapshots(folder / "kept", store)
         with _Memory() as memory:
-            started, computed = time.perf_counter(), time.process_time()
+            started = time.perf_counter()
+            computed = time.process_time()
             info = snapshots.take()
-            took_s, cpu_s = time.perf_counter() - started, time.process_time() - computed
+            took_s = time.perf_counter() - started
+            cpu_s = time.process_time() - computed
         size_bytes = sum(file.stat().st_size for file in (folder / "kept" / str(info.height)).iterdir())
     return {
         "chunks": info.chunks,
@@ -72,11 +74,13 @@ def _take(folder: Path, _: int) -> dict[str, Any]:
 
 def _restore(folder: Path, _: int) -> dict[str, Any]:
     with Store(folder / "source") as store:
-        source, root = _snapshots(folder / "kept", store), Application(store).info().app_hash
+        source = _snapshots(folder / "kept", store)
+        root = Application(store).info().app_hash
     [info] = source.list()
     with Store(folder / "joined") as store, _Memory() as memory:
         snapshots = _snapshots(folder / "none", store)
-        times, computed = [time.perf_counter()], time.process_time()
+        times = [time.perf_counter()]
+        computed = time.process_time()
         _require(snapshots.offer(info, root) is OfferAnswer.ACCEPT)
         for index in range(info.chunks):
             chunk = source.load_chunk(info.height, info.format, index)
@@ -107,7 +111,8 @@ def _key(number: int) -> str:
 
 
 def _value(chance: random.Random, number: int) -> bytes:
-    owner, amount_nano = chance.randbytes(20).hex(), chance.randrange(10**12)
+    owner = chance.randbytes(20).hex()
+    amount_nano = chance.randrange(10**12)
     start_s = 1_700_000_000 + number
     return (
         f'{{"free_nano":{amount_nano},"held_nano":{number},"owner":"{owner}","slot_start_s":{start_s},'

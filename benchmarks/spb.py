@@ -47,7 +47,9 @@ async def _commit(servers: Servers, trades: int) -> list[dict[str, Any]]:
         )
         purse = wallet.purses()[0].name
         nodes = await home.nodes()
-        held_s, paid_s, meter = [], [], UsageMeter(servers)
+        held_s = []
+        paid_s = []
+        meter = UsageMeter(servers)
         for _ in range(trades):
             began_s = time.perf_counter()
             wanted = wallet.commit(purse, deal, deal.price_nano, expires_at_s=now_s + DAY_S)

@@ -45,7 +45,8 @@ def run(
 class _State:
     def __init__(self, store: Store, keys: int) -> None:
         self._chance = random.Random(1)  # noqa: S311 - repeatable load, no secret
-        self._keys, self._store = keys, store
+        self._keys = keys
+        self._store = store
         self._fresh = iter(range(keys, 1 << 40))
         self._world = WorldState(store, CONTRACTS)
         started = time.perf_counter()

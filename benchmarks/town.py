@@ -62,7 +62,8 @@ def run(
 def write_homes(file: Path, homes: int, *, days: int, slot_minutes: int = 15) -> None:
     """Write slots after `market.communities.synthetic`; every third home has sun, and so gets a battery."""
     per_hour = 60 // slot_minutes
-    chance, hours = np.random.default_rng(1), np.arange(days * 24 * per_hour) // per_hour
+    chance = np.random.default_rng(1)
+    hours = np.arange(days * 24 * per_hour) // per_hour
     sky = chance.uniform(0.8, 1.2, days).repeat(24 * per_hour) * chance.uniform(0.7, 1.3, len(hours))
     midnight = datetime.combine(FIRST, time())
     starts = (midnight + timedelta(minutes=slot_minutes * slot) for slot in range(len(hours)))

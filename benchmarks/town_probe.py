@@ -76,7 +76,8 @@ def timed(
     """Return `work`, which adds to `steps` what each call has cost."""
 
     async def measured(*arguments: object) -> object:
-        began_s, began_cpu_s = time.perf_counter(), cpu_s()
+        began_s = time.perf_counter()
+        began_cpu_s = cpu_s()
         try:
             return await work(*arguments)
         finally:

@@ -71,7 +71,8 @@ def write_validators(state: State, validators: Sequence[GenesisSeat]) -> None:
     if len(validators) > seats.MOST_SEATS:
         raise InvalidArgument(reason=f"validators has {len(validators)} seats, at most {seats.MOST_SEATS}")
     for each in validators:
-        key, owner = governance_keys.seat(each.node), governance_keys.owner(address_of(each.public_key))
+        key = governance_keys.seat(each.node)
+        owner = governance_keys.owner(address_of(each.public_key))
         for taken in (key, owner):
             if state.exists(taken):
                 raise AlreadyExists(key=f"{seats.GOVERNANCE}:{taken}")

@@ -57,7 +57,8 @@ class MemoryLedger:
             for each in contracts
         }
         self.committed = MemoryReader()
-        self.keeps_dropped, self.dropped = keeps_dropped, MemoryReader()
+        self.keeps_dropped = keeps_dropped
+        self.dropped = MemoryReader()
         self.events: list[Event] = []
         self.timer_outcomes: list[Outcome] = []
         self.height = 0

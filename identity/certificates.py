@@ -207,7 +207,8 @@ class Authority(Credential):
         From rules 4 on, the ledger accepts its certificates only for officers, homes and meters.
         """
         self._require_room_below()
-        own, key = parse(self.certificate), key or SigningKey.generate()
+        own = parse(self.certificate)
+        key = key or SigningKey.generate()
         mark = x509.UnrecognizedExtension(x509.ObjectIdentifier(MEMBERSHIP_OID), MARKET_CA)
         chain = self._certify(
             "market CA",

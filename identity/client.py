@@ -48,7 +48,8 @@ class Refused(IdentityClientError):
 
     def __init__(self, code: str, sentence: str) -> None:
         super().__init__(code, sentence)
-        self.code, self.sentence = code, sentence
+        self.code = code
+        self.sentence = sentence
 
     def __str__(self) -> str:
         return self.sentence
@@ -90,7 +91,8 @@ class IdentityClient:
     ) -> None:
         self._channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(ca_certificate))
         self.stub: Final = IdentityStub(self._channel)
-        self._log_key, self._patience_s = log_key, patience_s
+        self._log_key = log_key
+        self._patience_s = patience_s
 
     def close(self) -> None:
         """End the connection."""
@@ -118,7 +120,8 @@ class IdentityClient:
 
     def renew(self, identity: ClientIdentity, *, key: SigningKey) -> ClientIdentity:
         """Renew `identity` with the new `key`, and return the new identity; raise as `enrol` does."""
-        nonce, certificate_id = self._nonce(), sha256(identity.certificate).digest()
+        nonce = self._nonce()
+        certificate_id = sha256(identity.certificate).digest()
         statement = statements.renewal(nonce, certificate_id, key.public_key.spki)
         request = wire.RenewRequest(
             nonce=nonce,

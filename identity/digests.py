@@ -92,7 +92,8 @@ def enrolment_statement(
     replaces : the meter's present registration on the ledger, if it has one
     request : SHA-256 of what concerns the identity service alone
     """
-    label, names = b"wattloom/identity/enrol/v1", (chain_id.encode(), organisation.encode())
+    label = b"wattloom/identity/enrol/v1"
+    names = (chain_id.encode(), organisation.encode())
     return with_lengths(label, *names, *map(bytes.fromhex, (lfdi, replaces or "", request)))
 
 

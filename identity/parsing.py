@@ -79,7 +79,8 @@ def parse(certificate: bytes) -> ParsedCertificate:
     loaded = load_certificate(certificate)
     with malformed_is_ours():
         spki = public_key_of(loaded)
-        tbs, (r, s) = loaded.tbs_certificate_bytes, _signature(loaded)
+        tbs = loaded.tbs_certificate_bytes
+        r, s = _signature(loaded)
         if certificate_profile.encode_signed(tbs, r, s) != certificate or spki not in tbs:
             raise _malformed("must be strict DER, with an uncompressed public key")
         if loaded.version is not x509.Version.v3 or loaded.serial_number <= 0:

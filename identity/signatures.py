@@ -69,7 +69,8 @@ class VerifyingKey:
                 Code.SIGNATURE_LENGTH,
                 f"signature: {len(signature)} bytes, must be {SIGNATURE_BYTES} (r then s)",
             )
-        r, s = int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big")
+        r = int.from_bytes(signature[:32], "big")
+        s = int.from_bytes(signature[32:], "big")
         # (2) both numbers in 1 .. n-1
         if not (0 < r < P256_ORDER and 0 < s < P256_ORDER):
             raise IdentityRejected(Code.SIGNATURE_RANGE, "signature: r and s must be in 1 .. n-1")

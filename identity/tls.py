@@ -198,7 +198,8 @@ def extend_tls(folder: Path, *, now_s: int) -> None:
     present = TlsIdentity.load(folder)
     if to_seconds(load_certificate(present.certificate).not_valid_after_utc) > now_s + EXTEND_WITHIN_S:
         return
-    authority, hosts = TlsAuthority.load(folder), describe(present.certificate).hosts
+    authority = TlsAuthority.load(folder)
+    hosts = describe(present.certificate).hosts
     _require_issuer(authority, present, folder)
     extended = authority.issue_server(hosts, not_before_s=now_s - certificates.BACKDATE_S, key=present.key)
     files.replace(folder / "tls.pem", to_pem(extended.chain), mode=files.PUBLIC)
@@ -206,11 +207,9 @@ def extend_tls(folder: Path, *, now_s: int) -> None:
 
 def renew_tls_authority(folder: Path, *, now_s: int) -> None:
     """Renew a TLS root and its server's certificate. Clients can use the old root until it expires."""
-    old, server, since_s = (
-        TlsAuthority.load(folder),
-        TlsIdentity.load(folder),
-        now_s - certificates.BACKDATE_S,
-    )
+    old = TlsAuthority.load(folder)
+    server = TlsIdentity.load(folder)
+    since_s = now_s - certificates.BACKDATE_S
     [name] = load_certificate(old.certificate).subject
     root = TlsAuthority.create(str(name.value), not_before_s=since_s, key=old.key)
     renewed = root.issue_server(describe(server.certificate).hosts, not_before_s=since_s, key=server.key)

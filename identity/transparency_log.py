@@ -92,7 +92,8 @@ def verify_consistency(
         if last == 0:
             raise _rejected("the path goes on above the root")
         if at & 1 or at == last:
-            first, second = node_hash(node, first), node_hash(node, second)
+            first = node_hash(node, first)
+            second = node_hash(node, second)
             while at and not at & 1:
                 at, last = at >> 1, last >> 1
         else:
@@ -190,9 +191,12 @@ class MonitorState(msgspec.Struct, frozen=True):
 
     def grown(self, entry: bytes) -> "MonitorState":
         """Return a copy of the state with one more log entry added."""
-        frontier, node, size = list(self.frontier), leaf_hash(entry), self.tree_size
+        frontier = list(self.frontier)
+        node = leaf_hash(entry)
+        size = self.tree_size
         while size & 1:
-            node, size = node_hash(frontier.pop(), node), size >> 1
+            node = node_hash(frontier.pop(), node)
+            size = size >> 1
         return msgspec.structs.replace(self, tree_size=self.tree_size + 1, frontier=(*frontier, node))
 
 
@@ -208,8 +212,10 @@ class Monitor:
     def __init__(
         self, source: Source, log_key: VerifyingKey, announcements: Announcements, *, grace_s: int
     ) -> None:
-        self._source, self._log_key = source, log_key
-        self._announcements, self._grace_s = announcements, grace_s
+        self._source = source
+        self._log_key = log_key
+        self._announcements = announcements
+        self._grace_s = grace_s
 
     def check(self, seen: MonitorState, *, now_s: int) -> tuple[MonitorState, list[Pending]]:
         """Return the new state, and the entries that were not announced in time.

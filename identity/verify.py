@@ -284,7 +284,8 @@ def verify_voucher(blind_key: bytes, message: bytes, signature: bytes) -> None:
 
 def verify_blind_signature(blind_key: bytes, blinded: bytes, signature: bytes) -> None:
     """Raise `IdentityRejected` unless the key has signed just these blinded bytes. Source: RFC 9474, 4.3."""
-    n, s = modulus(blind_key), int.from_bytes(signature, "big")
+    n = modulus(blind_key)
+    s = int.from_bytes(signature, "big")
     if s >= n or pow(s, EXPONENT, n) != int.from_bytes(blinded, "big"):
         raise IdentityRejected(Code.SIGNATURE_INVALID, "blind signature: not this key's over these bytes")
 

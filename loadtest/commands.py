@@ -166,7 +166,8 @@ def run(
             fail(f"--rate {rate:g}: a step has at most {MAX_ARRIVALS:,} actions; lower it, or --seconds")
     elif max_p95_ms is not None:
         fail("--max-p95-ms: also give --rate, the load in actions per second at which the target applies")
-    earlier, began_s = _prepare(out, against), time.time()
+    earlier = _prepare(out, against)
+    began_s = time.time()
     if earlier and setup not in [each.setup for each in earlier.runs]:
         fail(f"--against {against}: has no run of {setup} with {setup.users} users; use the same options")
     with show_progress() as shown:
@@ -211,7 +212,8 @@ def compare(
 
     The exit code is 1 if a figure has become worse, or a check failed in the later run.
     """
-    before, after = read_report(earlier), read_report(later)
+    before = read_report(earlier)
+    after = read_report(later)
     if before.towns or after.towns:
         fail("these are reports of towns; compare them with `wattloom loadtest check`")
     missed = [check for check in after.checks if not check.holds and AGAINST not in check.name]
@@ -231,7 +233,8 @@ def check(
 
     The exit code is 1 if a prediction is off by more than the factor.
     """
-    small, large = _town_in(fitted), _town_in(measured)
+    small = _town_in(fitted)
+    large = _town_in(measured)
     if small.setup.ledger != large.setup.ledger:
         fail(f"{measured}: ran on {large.setup.ledger}, not {small.setup.ledger}; use the same --validators")
     found = check_town(large, fit_town([small]))
@@ -279,10 +282,12 @@ def size(
     for path, each in reports.items():
         if not (each.towns or any(run.quarter_hour for run in each.runs)):
             fail(f"--report {path}: has no town and no orders; make one with `wattloom loadtest run town`")
-    costs, shares = sizing.costs_of(list(reports.values())), _traffic(1, at_home_percent, views_a_day)
+    costs = sizing.costs_of(list(reports.values()))
+    shares = _traffic(1, at_home_percent, views_a_day)
     homes = homes or list(sizing.HOMES)
     towns = [size_town(replace(shares, homes=each), costs.town, costs.hosted) for each in homes]
-    limits, most = find_limits(shares, costs.town, costs.hosted), costs.most_homes(window_s)
+    limits = find_limits(shares, costs.town, costs.hosted)
+    most = costs.most_homes(window_s)
     sizes = [sizing.size_for(each, costs, window_s) for each in homes]
     if as_json:
         show_json({"most_homes": most, "sizes": sizes, "costs": costs, "towns": towns, "limits": limits})

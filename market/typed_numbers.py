@@ -36,7 +36,8 @@ def parse_number(text: str, *, decimals: int, units: tuple[str, ...] = ()) -> De
     text = text.casefold().translate(_SAME_SIGNS)
     if unit := next((each for each in units if text.startswith(each) or text.endswith(each)), None):
         text = (text.removeprefix(unit) if text.startswith(unit) else text.removesuffix(unit)).strip()
-    sign, text = "-" * text.startswith("-"), text.removeprefix("-")
+    sign = "-" * text.startswith("-")
+    text = text.removeprefix("-")
     found = _PLAIN.fullmatch(text) or _GROUPED.fullmatch(text)
     if found is None or len(fraction := found["decimals"] or "") > decimals:
         return None

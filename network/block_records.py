@@ -118,7 +118,8 @@ def oldest_height(view: View) -> int | None:
 def require_no_later_block(store: Store) -> None:
     """Raise `StateCorrupt` if a store holds blocks above the height of its state."""
     with store.snapshot() as view:
-        version, last = read_version(view), view.last(BLOCKS)
+        version = read_version(view)
+        last = view.last(BLOCKS)
     height = 0 if version is None else version.height
     if last is not None and (stored := int.from_bytes(last[0], "big")) > height:
         raise StateCorrupt(f"height {height} of {store.path}", f"blocks are stored up to height {stored}")

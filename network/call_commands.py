@@ -24,7 +24,9 @@ from wattloom.aliases import note_new_name
 from wattloom.moved import MOVED_FUNCTIONS, REMOVED_FUNCTIONS
 from wattloom.terminal import AsJson, Commands, fail, show_table, warn
 
-submit_app, query_app, account_app = Commands("submit"), Commands("query"), Commands("account")
+submit_app = Commands("submit")
+query_app = Commands("query")
+account_app = Commands("account")
 
 FunctionName = Annotated[
     str | None,

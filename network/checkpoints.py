@@ -111,7 +111,8 @@ class CheckpointFolder:
 
     def save(self, checkpoint: Checkpoint, store: Store, tables: Sequence[str]) -> None:
         """Replace the checkpoint durably, with these tables of the store. May raise `CheckpointUnusable`."""
-        beside, digest = self.path / "checkpoint.new", hashlib.sha256()
+        beside = self.path / "checkpoint.new"
+        digest = hashlib.sha256()
         with self._faults():
             descriptor = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, files.PRIVATE)
             with os.fdopen(descriptor, "wb") as file:

@@ -135,7 +135,8 @@ def monitor(
             announced, gateway or [], gateway_ca, member, read_passphrase(passphrase_file)
         ) as known,
     ):
-        root, key = load_roots(tls_ca), load_log_key(log_key)
+        root = load_roots(tls_ca)
+        key = load_log_key(log_key)
         with IdentityClient(service, ca_certificate=root) as client:
             looking = Monitor(ServiceLog(client), key, known, grace_s=grace)
             while True:
@@ -172,7 +173,8 @@ def _announcements(
         return
     if not gateways or gateway_ca is None or member is None:
         fail("say where certificates are announced: --announced, or --gateway with --gateway-ca and --as")
-    identity, root = ClientIdentity.load(member, password=passphrase), load_roots(gateway_ca)
+    identity = ClientIdentity.load(member, password=passphrase)
+    root = load_roots(gateway_ca)
     with Client(gateways, ca_certificate=root, identity=identity) as client:
         yield AnnouncedOnLedger(client)
 

@@ -133,7 +133,9 @@ class LedgerOptions:
 
     async def _run_simulated(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
         """Run `act` with a client that signs by the simulated ledger's time instead of the machine's."""
-        roots, member, now_s = self.ca_certificate(), self.identity(), 0
+        roots = self.ca_certificate()
+        member = self.identity()
+        now_s = 0
 
         async def follow() -> None:
             nonlocal now_s

@@ -38,7 +38,8 @@ class Pause:
     """
 
     def __init__(self, *, blocks: int, clock: Callable[[], float] = time.monotonic) -> None:
-        self._blocks, self._clock = blocks, clock
+        self._blocks = blocks
+        self._clock = clock
         self._changed = threading.Condition(threading.Lock())
         self._arrived: dict[bytes, SignedTransaction] = {}
         self._arrived_bytes = 0

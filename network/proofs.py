@@ -126,7 +126,8 @@ def verify_lineage(lineage: Lineage) -> tuple[str, int, ValidatorSet]:
 
 
 def _verify_header(signed: SignedHeader, chain_id: str, validators: ValidatorSet, *, since: int) -> Header:
-    header, commit = Header.decode(signed.header), Commit.decode(signed.commit)
+    header = Header.decode(signed.header)
+    commit = Commit.decode(signed.commit)
     if header.chain_id != chain_id:  # (1) of this chain
         raise ProofRejected(f"block {header.height} is of the chain {header.chain_id!r}, not {chain_id!r}")
     if header.height < since or header.validators_hash != validators.hash:  # (2) in these validators' time

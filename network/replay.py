@@ -36,7 +36,8 @@ class LedgerRejected(WattloomError):
 
     def __init__(self, *, height: int, what: str) -> None:
         super().__init__(f"height {height}: {what}")
-        self.height, self.what = height, what
+        self.height = height
+        self.what = what
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +81,8 @@ class Replay(ABC):
         self.tip = resumed.tip if resumed else start
         self.transactions = resumed.transactions if resumed else 0
         self.compared_height = resumed.compared_height if resumed else 0
-        self._genesis, self._scratch = genesis, scratch
+        self._genesis = genesis
+        self._scratch = scratch
         self._first_height = self.tip.height
         self._not_compared: list[str] = []
         self._save_at_s = time.monotonic() + SAVE_EVERY_S
@@ -106,7 +108,8 @@ class Replay(ABC):
             what = f"the checkpoint has this block, and the ledger ends at {last_height}"
             raise LedgerRejected(height=self.height, what=f"{what}: it is an older copy, or was rolled back")
         with _rejected_at(self.height):
-            found, checked = self.read(self.height).block_id, self.tip.last_block_id
+            found = self.read(self.height).block_id
+            checked = self.tip.last_block_id
         if found != checked:
             what = f"the history was changed: this is not the checkpoint's block {checked.hash.hex()}"
             raise LedgerRejected(height=self.height, what=what)
@@ -139,7 +142,8 @@ class Replay(ABC):
 
         A checkpoint has none, so those of a run that was interrupted are not compared.
         """
-        kept, before = kept_now(stored), self._first_height - 1
+        kept = kept_now(stored)
+        before = self._first_height - 1
         if kept is None:
             if stored.has(DROPPED) and stored.count(DROPPED):
                 self._not_compared.append("dropped records, which the node is still recovering")

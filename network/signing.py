@@ -35,7 +35,8 @@ def spare_validators(validators: Sequence[ValidatorHealth]) -> int:
 
 def describe_signing(validators: Sequence[ValidatorHealth]) -> str:
     """Say how many validators sign, what that means for the ledger, and which ones are missing."""
-    total, missing = len(validators), [each.node for each in validators if not each.signs]
+    total = len(validators)
+    missing = [each.node for each in validators if not each.signs]
     if not missing:
         return f"all {total} sign"
     spare = spare_validators(validators)

@@ -48,7 +48,8 @@ def test_all_modules_of_billing_can_be_imported(wattloom, tmp_path):
 
 def test_a_command_that_needs_solvers_names_the_extra(wattloom, tmp_path):
     code, said = run(tmp_path, *wattloom, "market", "replay", "--to", "town")
-    assert (code, said.endswith("is not installed; run: pip install 'wattloom[market]'\n")) == (2, True), said
+    assert code == 2, said
+    assert said.endswith("is not installed; run: pip install 'wattloom[market]'\n"), said
     assert not list(tmp_path.iterdir())
 
 
@@ -62,9 +63,11 @@ def test_one_command_sets_a_community_up_and_continues_later(wattloom, tmp_path)
         account = {"name": "kasse", "password": FORMS["vzev"]["password"]}
         assert "Import your members" in browser.post(f"{first.url}/sign-in", account).text
         code, said = run(tmp_path, *wattloom, "market", "start", "vzev")
-        assert (code, said) == (1, f"error: vzev: is running already; open {first.url}\n")
+        assert code == 1
+        assert said == f"error: vzev: is running already; open {first.url}\n"
         assert run(tmp_path, *wattloom, "market", "backup", "vzev", "--to", "vzev.tar.gz")[0] == 0
-    assert (first.process.returncode, "error" in first.log.read_text()) == (0, False)
+    assert first.process.returncode == 0
+    assert "error" not in first.log.read_text()
     with started(wattloom, folder, port=port) as again:
         assert again.link == again.url
         assert browser.get(f"{again.url}/office/community.json").json()["community"]["name"] == "Sonnenweg"

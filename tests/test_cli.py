@@ -23,7 +23,8 @@ HEAVY = {"cvxpy", "matplotlib", "numba", "scipy", "sqlalchemy"}
 @pytest.mark.parametrize("word", ["serve", "portal"])
 def test_a_command_of_the_market_without_its_group_names_the_whole_command(word):
     result = RUN.invoke(app, [word, "town"], env={"COLUMNS": "200"})
-    assert (result.exit_code, f"`wattloom market {word}`" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert f"`wattloom market {word}`" in result.stderr
 
 
 def test_a_long_step_is_repeated_if_the_output_is_no_terminal(capsys):
@@ -104,7 +105,9 @@ def test_on_windows_a_command_ends_with_one_sentence_about_wsl():
     )
     command = [sys.executable, "-c", script, "market", "init", "town"]
     done = subprocess.run(command, capture_output=True, text=True)
-    assert (done.returncode, done.stderr.count("\n"), "(WSL)" in done.stderr) == (1, 1, True)
+    assert done.returncode == 1
+    assert done.stderr.count("\n") == 1
+    assert "(WSL)" in done.stderr
 
 
 @pytest.mark.parametrize(("command", "package"), [("demo", "numpy"), ("identity serve", "sqlalchemy")])
@@ -205,7 +208,8 @@ def test_a_table_that_is_piped_cuts_no_name(capsys):
 )
 def test_a_day_at_the_edge_of_the_calendar_is_refused_in_one_line(tmp_path, line):
     result = CliRunner().invoke(app, line.format(make_town(tmp_path / "town").path))
-    assert (result.exit_code, "check the year" in result.output) == (2, True)
+    assert result.exit_code == 2
+    assert "check the year" in result.output
 
 
 def test_no_text_of_a_user_steers_the_terminal(capsys):

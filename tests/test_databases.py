@@ -48,7 +48,8 @@ def test_commits_and_checkpoints_run_under_the_lock(database, tmp_path):
     assert locked == dict.fromkeys(
         ["BEGIN IMMEDIATE", "DELETE FROM notes", "COMMIT", "PRAGMA wal_checkpoint(TRUNCATE)"], True
     )
-    assert (is_locked(tmp_path), (tmp_path / "notes.db-wal").stat().st_size) == (False, 0)
+    assert is_locked(tmp_path) is False
+    assert (tmp_path / "notes.db-wal").stat().st_size == 0
 
 
 def test_a_writer_waits_for_a_checkpoint_and_then_gives_up_as_sqlite_does(database, tmp_path, monkeypatch):

@@ -174,7 +174,8 @@ def test_a_full_disk_leaves_the_format_of_a_folder_as_it_was(tmp_path, before):
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert newer.require(tmp_path).get("format") == before
     newer.write(tmp_path)
-    assert (newer.require(tmp_path)["format"], len(list(tmp_path.iterdir()))) == (2, 1)
+    assert newer.require(tmp_path)["format"] == 2
+    assert len(list(tmp_path.iterdir())) == 1
 
 
 def test_two_programs_may_state_a_folders_format_at_once(tmp_path, monkeypatch):
@@ -186,4 +187,5 @@ def test_two_programs_may_state_a_folders_format_at_once(tmp_path, monkeypatch):
 
     monkeypatch.setattr("os.fsync", let_the_other_write)
     kind.write(tmp_path)
-    assert (kind.require(tmp_path)["format"], [each.name for each in tmp_path.iterdir()]) == (1, ["FORMAT"])
+    assert kind.require(tmp_path)["format"] == 1
+    assert [each.name for each in tmp_path.iterdir()] == ["FORMAT"]

@@ -63,21 +63,24 @@ def test_module_that_still_exists_warns_only_of_the_name_that_left():
 def test_module_keeps_its_own_lazy_names():
     from shop.lazy import gross, late
 
-    assert (gross, late) == (import_module("shop.prices").gross, 7)
+    assert gross == import_module("shop.prices").gross
+    assert late == 7
 
 
 @quietly
 def test_split_module_is_found_below_a_package_that_is_gone():
     from shop.gone.both import LIMIT, gross
 
-    assert (LIMIT, gross) == (3, import_module("shop.prices").gross)
+    assert LIMIT == 3
+    assert gross == import_module("shop.prices").gross
 
 
 @quietly
 def test_what_moved_twice_is_found():
     from shop.oldest.till import LIMIT, gross
 
-    assert (LIMIT, gross) == (3, import_module("shop.prices").gross)
+    assert LIMIT == 3
+    assert gross == import_module("shop.prices").gross
 
 
 @quietly

@@ -160,7 +160,8 @@ def main(arguments: list[str]) -> int:
     began_s = time.monotonic()
     with ThreadPoolExecutor(AT_ONCE) as pool:
         results = list(pool.map(lambda lane: run(lanes, lane, reports[lane], rest), lanes))
-    cases, codes = read_cases(reports.values()), [each.exit_code for each in results]
+    cases = read_cases(reports.values())
+    codes = [each.exit_code for each in results]
     print_cpu_times(dict(zip(lanes, results, strict=True)), cases)
     _say(f"{(time.monotonic() - began_s) / 60:.1f} minutes\n")
     complete = all(report.exists() for report in reports.values())

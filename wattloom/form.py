@@ -30,7 +30,9 @@ class FieldError(WattloomError):
         elif field != WHOLE_FILE:
             where = f"{where}, {field}"
         super().__init__(f"{where}: {what}")
-        self.field, self.what, self.lines = field, what, lines
+        self.field = field
+        self.what = what
+        self.lines = lines
 
     def in_file(self, file: Path) -> str:
         """Return the error message with the file's name in front."""
@@ -42,7 +44,8 @@ class WrongField(ValueError):
 
     def __init__(self, place: str | Place, what: str, *, other: Place | None = None) -> None:
         self.place: Place = (place,) if isinstance(place, str) else place
-        self.what, self.other = what, other
+        self.what = what
+        self.other = other
         super().__init__(f"{field_name(self.place)}: {what}")
 
     def below(self, outer: Place) -> "WrongField":

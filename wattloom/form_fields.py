@@ -210,7 +210,8 @@ def _require_length(given: Sized, kind: kinds.CollectionType | kinds.DictType, p
 
 def _refusal(given: object, declared: kinds.Type) -> str:
     """Return an error message that says what a field contains, and what to write instead."""
-    choices, wanted = _choices(declared), _wanted(declared)
+    choices = _choices(declared)
+    wanted = _wanted(declared)
     if given is None or given == "":
         return f"is empty; write {wanted}"
     if isinstance(given, dict | list | tuple):

@@ -17,7 +17,8 @@ class Forwarder:
     """An import finder that redirects old module paths and names, using the tables in `wattloom.moved`."""
 
     def __init__(self, moved: Mapping[str, str], removed: Mapping[str, str]) -> None:
-        self._moved, self._removed = moved, removed
+        self._moved = moved
+        self._removed = removed
         self._modules = {old.partition(":")[0] for old in (*moved, *removed)}
         # A package that has no row must be there for the modules below it that have one.
         self._packages = {name[:end] for name in self._modules for end, c in enumerate(name) if c == "."}

@@ -162,7 +162,8 @@ def check_disks(part: Part, folders: Iterable[Path]) -> Check:
 
     def judge(folder: Path) -> Check:
         total, _, free = shutil.disk_usage(folder)
-        state, share = state_of_disk(free, total), free / total if total else 1
+        state = state_of_disk(free, total)
+        share = free / total if total else 1
         return disk.found(state, f"the disk of {folder} has {free / GB:.1f} GB free ({share:.0%})")
 
     return disk.judge(lambda: max(map(judge, folders), key=lambda each: each.state.level))
@@ -178,7 +179,8 @@ def state_of_disk(free_bytes: int, total_bytes: int) -> State:
 def check_certificates(concern: Concern, ends_s: Mapping[str, int], *, now_s: float) -> Check:
     """Return a check of the certificate that expires first; `ends_s` maps names to expiry times."""
     name, end_s = min(ends_s.items(), key=lambda each: each[1])
-    left_days, day = (end_s - now_s) / DAY_S, f"{datetime.fromtimestamp(end_s, UTC):%Y-%m-%d}"
+    left_days = (end_s - now_s) / DAY_S
+    day = f"{datetime.fromtimestamp(end_s, UTC):%Y-%m-%d}"
     if left_days < 0:
         return concern.failing(f"{name} has expired on {day}", since_s=end_s)
     return concern.found(state_by_days_left(left_days), f"{name} ends on {day}")

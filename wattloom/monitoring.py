@@ -43,7 +43,8 @@ class CheckMetrics(Collector):
     """Exports health checks to Prometheus, without their messages, which change and may name homes."""
 
     def __init__(self, checks: Checks, organisation: str) -> None:
-        self._checks, self._organisation = checks, organisation
+        self._checks = checks
+        self._organisation = organisation
 
     def collect(self) -> Iterable[GaugeMetricFamily]:
         """Return the metrics of this moment."""

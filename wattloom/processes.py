@@ -130,12 +130,14 @@ def run_until_stopped(work: Coroutine[object, None, object], *, within_s: float 
     """
     import asyncio  # as above
 
-    stop, ended = _Stop(), threading.Event()
+    stop = _Stop()
+    ended = threading.Event()
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
 
     async def main() -> None:
         _stop.set(stop)
-        task, loop = asyncio.create_task(work), asyncio.get_running_loop()
+        task = asyncio.create_task(work)
+        loop = asyncio.get_running_loop()
         stop.task = task
 
         def cancel() -> None:

@@ -56,7 +56,8 @@ class _Response(HTTPResponse):
 
 class _Limited(io.RawIOBase):
     def __init__(self, raw: io.RawIOBase, within_s: float) -> None:
-        self._raw, self._until_s = raw, time.monotonic() + within_s
+        self._raw = raw
+        self._until_s = time.monotonic() + within_s
 
     def readable(self) -> bool:
         return True

@@ -47,7 +47,8 @@ def _remove(value: object, shape: inspect.Type, *, is_whole: bool) -> Iterator[s
     parts: list[tuple[object, inspect.Type]] = []
     match shape, value:
         case inspect.Metadata(), _:
-            parts, is_whole = [(value, shape.type)], is_whole or _WHOLE in (shape.extra or ())
+            parts = [(value, shape.type)]
+            is_whole = is_whole or _WHOLE in (shape.extra or ())
         case inspect.UnionType(), dict() | list():
             parts = [(value, each) for each in shape.types]
         case inspect.StructType(), dict() if _has_tag(value, shape):

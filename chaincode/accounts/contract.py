@@ -182,8 +182,10 @@ def transfer(ctx: Context, request: Transfer) -> None:
     """
     # READ
     state, caller = ctx.state, ctx.caller.party_id
-    from_key, to_key = keys.account(caller), keys.account(request.payee)
-    payer, payee = state.get(from_key, Account), state.get(to_key, Account)
+    from_key = keys.account(caller)
+    to_key = keys.account(request.payee)
+    payer = state.get(from_key, Account)
+    payee = state.get(to_key, Account)
     # CHECK
     if request.payee == caller:
         raise InvalidArgument(reason="payee is the caller, name another party")

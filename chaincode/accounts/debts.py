@@ -92,7 +92,8 @@ def read_debt_statement(ctx: Context, request: DebtDays) -> DebtStatement:
 
     debt = ctx.state.find(keys.debt(first, second), Debt)
     now_nano = 0 if debt is None else sign * debt.amount_nano
-    within, later = lines(request.from_day, request.until_day), lines(request.until_day, LAST_DAY)
+    within = lines(request.from_day, request.until_day)
+    later = lines(request.until_day, LAST_DAY)
     closing_nano = now_nano - _total(later)
     opening_nano = closing_nano - _total(within)
     booked = next(ctx.state.scan(key("debt_booking", request.until_day), key("debt_booking", LAST_DAY)), None)

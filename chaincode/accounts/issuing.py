@@ -64,7 +64,8 @@ def issue(ctx: Context, party_id: str, amount_nano: int) -> Account:
     IssuingLimitReached : the organisation would be liable for more than the members allow
     SupplyTooLarge : the money supply would exceed 2^62 nano
     """
-    state, key = ctx.within("accounts").state, keys.account(party_id)
+    state = ctx.within("accounts").state
+    key = keys.account(party_id)
     account = state.find(key, Account) or Account(party_id=party_id)
     supply = (state.find(keys.SUPPLY, Supply) or Supply()).grown(amount_nano)
     add_liability(state, organisation_of(party_id), amount_nano)
@@ -81,7 +82,8 @@ def lend_for(ctx: Context, party_id: str, amount_nano: int) -> None:
     ------
     IssuingLimitReached, SupplyTooLarge : as in `issue`
     """
-    accounts, key = ctx.within("accounts"), keys.account(party_id)
+    accounts = ctx.within("accounts")
+    key = keys.account(party_id)
     before = accounts.state.get(key, Account)
     account = before.able_to_pay(amount_nano)
     if lent_nano := account.credit_limit_nano - before.credit_limit_nano:
@@ -103,7 +105,8 @@ def owe(
     if debtor == creditor or not amount_nano:
         return
     first, second = sorted((debtor, creditor))
-    state, key = ctx.within("accounts").state, keys.debt(first, second)
+    state = ctx.within("accounts").state
+    key = keys.debt(first, second)
     line = DebtLine(contract=ctx.contract, kind=kind, energy_wh=energy_wh, amount_nano=amount_nano)
     line = line.times(1 if debtor == first else -1)
     before = state.find(key, Debt) or Debt(debtor=first, creditor=second)

@@ -32,7 +32,8 @@ def save_account(ctx: Context, account: Account) -> None:
 def lock(ctx: Context, party_id: str, amount_nano: int) -> None:
     """Lock free money of a party; raise `NotFound` or `InsufficientFunds`."""
     _require_not_negative(amount_nano)
-    state, key = ctx.within("accounts").state, keys.account(party_id)
+    state = ctx.within("accounts").state
+    key = keys.account(party_id)
     state.put(key, state.get(key, Account).lock(amount_nano))
 
 
@@ -48,7 +49,8 @@ def set_due(ctx: Context, party_id: str, slot_start_s: int, amount_nano: int, *,
 
     An existing reservation is always updated or deleted. A new one is created only with `may_add`.
     """
-    state, key = ctx.within("accounts").state, keys.due(party_id, slot_start_s)
+    state = ctx.within("accounts").state
+    key = keys.due(party_id, slot_start_s)
     is_kept = state.exists(key)
     if amount_nano > 0 and (is_kept or may_add):
         state.put(key, Due(amount_nano=amount_nano))
@@ -80,7 +82,8 @@ def lock_own(ctx: Context, party_id: str, amount_nano: int) -> None:
 def unlock(ctx: Context, party_id: str, amount_nano: int) -> None:
     """Give locked money back to its party; raise `NotFound`."""
     _require_not_negative(amount_nano)
-    state, key = ctx.within("accounts").state, keys.account(party_id)
+    state = ctx.within("accounts").state
+    key = keys.account(party_id)
     state.put(key, state.get(key, Account).release(amount_nano).credit(amount_nano))
 
 
@@ -93,7 +96,9 @@ def pay_locked(ctx: Context, *, payer: str, payee: str, amount_nano: int) -> Non
         unlock(ctx, payer, amount_nano)
         return
     # READ
-    state, from_key, to_key = ctx.within("accounts").state, keys.account(payer), keys.account(payee)
+    state = ctx.within("accounts").state
+    from_key = keys.account(payer)
+    to_key = keys.account(payee)
     paying = state.get(from_key, Account)
     receiving = Account(party_id=payee) if is_bearer(payee) else None
     receiving = state.find(to_key, Account) or receiving or state.get(to_key, Account)
@@ -128,7 +133,8 @@ def pay_free(ctx: Context, *, payer: str, payee: str, amount_nano: int) -> None:
 
 def hold(ctx: Context, party_id: str, amount_nano: int) -> None:
     """Put a party's earnings on hold, or release them if the amount is negative; raise `NotFound`."""
-    state, key = ctx.within("accounts").state, keys.account(party_id)
+    state = ctx.within("accounts").state
+    key = keys.account(party_id)
     state.put(key, state.get(key, Account).hold(amount_nano))
 
 
@@ -156,7 +162,8 @@ def settle_obligations(ctx: Context, obligations: Iterable[Obligation], *, clear
     NotFound : a party or the clearing house has no account
     """
     state = ctx.within("accounts").state
-    grown_nano, house = 0, organisation_of(clearing_house)
+    grown_nano = 0
+    house = organisation_of(clearing_house)
     for party_id, unlock_nano, owes_nano in obligations:
         if party_id == clearing_house or owes_nano > unlock_nano or unlock_nano < 0:
             raise ValueError(f"{party_id} cannot owe {owes_nano} nano of {unlock_nano} to {clearing_house}")
@@ -170,7 +177,8 @@ def settle_obligations(ctx: Context, obligations: Iterable[Obligation], *, clear
 
 
 def _add_locked(ctx: Context, party_id: str, amount_nano: int) -> None:
-    state, key = ctx.within("accounts").state, keys.account(party_id)
+    state = ctx.within("accounts").state
+    key = keys.account(party_id)
     account = state.get(key, Account)
     if amount_nano < 0:
         account = account.release(-amount_nano)

@@ -110,7 +110,8 @@ class Contract:
     def _copy(self, version: int, functions: dict[str, Function]) -> "Contract":
         copy = Contract(self.name, summary=self.summary, version=version)
         copy.functions = functions
-        copy._before, copy._after = list(self._before), list(self._after)
+        copy._before = list(self._before)
+        copy._after = list(self._after)
         copy._unknown = self._unknown
         return copy
 

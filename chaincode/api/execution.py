@@ -201,7 +201,8 @@ def run_timers(
     oldest timer of each contract always runs. Otherwise a large timer would have to wait for all older
     timers.
     """
-    work, served = TimerWork(), set[str]()
+    work = TimerWork()
+    served = set[str]()
     for number, (key, due) in enumerate(due_timers(overlay, time_s=block.time_s)):
         contract = due.function.partition(":")[0]
         work.must_fit = block.rules_version >= EACH_CONTRACT_RUNS_A_TIMER and contract not in served

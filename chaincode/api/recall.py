@@ -37,7 +37,8 @@ class WithDropped:
     """A reader of the state and the dropped records together. If both have a key, the state wins."""
 
     def __init__(self, state: Reader, dropped: Reader) -> None:
-        self._state, self._dropped = state, dropped
+        self._state = state
+        self._dropped = dropped
 
     def get(self, contract: str, key: str) -> bytes | None:
         """Return the value, or None."""

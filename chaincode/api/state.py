@@ -96,14 +96,16 @@ class MemoryReader:
 
     def scan(self, contract: str, start: str, stop: str) -> Iterator[tuple[str, bytes]]:
         """Yield the range in key order."""
-        values, ordered = self.values.get(contract, {}), self._keys.get(contract, [])
+        values = self.values.get(contract, {})
+        ordered = self._keys.get(contract, [])
         for key in ordered[bisect_left(ordered, start) : bisect_left(ordered, stop)]:
             yield key, values[key]
 
     def apply(self, changes: dict[str, dict[str, bytes | None]]) -> None:
         """Apply an overlay's changes to the stored values."""
         for contract, pending in changes.items():
-            values, ordered = self.values.setdefault(contract, {}), self._keys.setdefault(contract, [])
+            values = self.values.setdefault(contract, {})
+            ordered = self._keys.setdefault(contract, [])
             for key, value in pending.items():
                 if value is not None:
                     if key not in values:

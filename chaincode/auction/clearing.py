@@ -57,8 +57,10 @@ def bill_trades(
     bids: Sequence[Order], asks: Sequence[Order], trades: Iterable[Trade]
 ) -> list[HomeSettlement]:
     """Return every home's settlement: buyers pay price and fee, sellers are paid the price."""
-    bought, paid = [0] * len(bids), [0] * len(bids)
-    sold, earned = [0] * len(asks), [0] * len(asks)
+    bought = [0] * len(bids)
+    paid = [0] * len(bids)
+    sold = [0] * len(asks)
+    earned = [0] * len(asks)
     for bid, ask, energy_wh, price_nano_per_wh in trades:
         bought[bid] += energy_wh
         sold[ask] += energy_wh
@@ -154,14 +156,16 @@ def _settle_home(ctx: Context, market: Market, slot: Slot, due: HomeSettlement) 
     where = (market.market_id, slot.slot_start_s, due.party_id)
     held = slots.load_exposure(ctx, *where)
     if due.side is not None and due.ordered_wh > due.traded_wh:
-        unsold_wh, flow = due.ordered_wh - due.traded_wh, market.slot(slot.slot_start_s)
+        unsold_wh = due.ordered_wh - due.traded_wh
+        flow = market.slot(slot.slot_start_s)
         held = slots.reduce_exposure(held, due.side, unsold_wh)
         slots.promise(ctx, due.party_id, flow, due.side, -unsold_wh)
     slots.save_exposure(
         ctx, market.market_id, slot.slot_start_s, replace(held, fills=[*held.fills, *due.fills])
     )
     if due.traded_wh:
-        flow, fee_nano = market.slot(slot.slot_start_s), sum(fill.fee_nano or 0 for fill in due.fills)
+        flow = market.slot(slot.slot_start_s)
+        fee_nano = sum(fill.fee_nano or 0 for fill in due.fills)
         slots.record_trade(ctx, due.party_id, flow, _bought_wh(due), paid_nano=due.owes_nano)
         slots.record_prepaid(ctx, market, due.party_id, flow, Prepaid(paid_nano=fee_nano))
 
@@ -228,7 +232,8 @@ def _matched(ctx: Context, market: Market, slot: Slot) -> tuple[Slot, list[HomeS
 
 
 def _match(market: Market, bids: Sequence[Order], asks: Sequence[Order]) -> list[Trade]:
-    bid_quotes, ask_quotes = map(quote_of, bids), map(quote_of, asks)
+    bid_quotes = map(quote_of, bids)
+    ask_quotes = map(quote_of, asks)
     return match_orders(list(bid_quotes), list(ask_quotes), market.pricing)
 
 
@@ -271,7 +276,8 @@ def _batches(dues: Sequence[HomeSettlement]) -> Iterator[list[HomeSettlement]]:
         orders += len(due.fills)
         if len(batch) == HOMES_PER_BLOCK or orders > ORDERS_PER_BATCH:
             yield batch
-            batch, orders = [], len(due.fills)
+            batch = []
+            orders = len(due.fills)
         batch.append(due)
     if batch:
         yield batch

@@ -61,7 +61,8 @@ def _weighted(ctx: Context, organisation: str, at_s: int, end_s: int) -> Iterato
 
 
 def _period_at(ctx: Context, organisation: str, at_s: int) -> Period:
-    state, stop = ctx.within("metering").state, keys.period(organisation, at_s + 1)
+    state = ctx.within("metering").state
+    stop = keys.period(organisation, at_s + 1)
     for back_s in (LONGEST_DAY_S, LONGEST_PERIOD_S):  # most periods are days
         if begun := list(state.scan(keys.period(organisation, max(at_s - back_s, 0)), stop)):
             period = decode(begun[-1][1], Period)

@@ -47,7 +47,8 @@ def open_market(ctx: Context, request: OpenMarket) -> Market:
     NotFound : the caller has no account
     """
     # READ
-    key, rules = keys.market(request.market_id), market_rules(ctx)
+    key = keys.market(request.market_id)
+    rules = market_rules(ctx)
     names = [zone.name for zone in request.zones]
     # CHECK
     if ctx.state.exists(key):

@@ -71,13 +71,16 @@ def _at_one_price(book: Book) -> list[Trade]:
     if not volume_wh:
         return []
     price = (bid_worth - ask_worth) // 2
-    bought, sold = demand.share(bid_worth, volume_wh), supply.share(ask_worth, volume_wh)
+    bought = demand.share(bid_worth, volume_wh)
+    sold = supply.share(ask_worth, volume_wh)
     if not wishes:
         return [Trade(*pair, price) for pair in book.trade(bought, sold)]
     possible = list(book.trade([*demand.energy_wh], [*supply.energy_wh]))
     busiest = _busiest_price(book, possible)
     if 2 * _traded_wh(book, possible, price) < _traded_wh(book, possible, busiest):
-        price, bought, sold = busiest, [0] * len(bought), [0] * len(sold)
+        price = busiest
+        bought = [0] * len(bought)
+        sold = [0] * len(sold)
     wanted_wh = [bid.energy_wh if bid.price_nano_per_wh >= price else 0 for bid in book.bids]
     offered_wh = [ask.energy_wh if ask.price_nano_per_wh <= price else 0 for ask in book.asks]
     pairs = list(book.trade(bought, sold))
@@ -131,7 +134,8 @@ class _Side(NamedTuple):
 
     def share(self, last_worth: int, volume_wh: int) -> list[int]:
         """Share a volume among the quotes: better prices in full, the marginal price in proportion."""
-        shares, last = [0] * len(self.rank), []
+        shares = [0] * len(self.rank)
+        last = []
         for at in self.rank:
             if self.worth[at] > last_worth:
                 shares[at] = self.energy_wh[at]
@@ -148,10 +152,12 @@ NOBODY = (-(2**62), 0)
 
 def _margin(ones: Iterator[tuple[int, int]], others: Iterator[tuple[int, int]]) -> tuple[int, int, int]:
     """Match two sides in merit order; return the traded volume and the worth of the last pair to trade."""
-    (one, one_wh), (other, other_wh) = next(ones, NOBODY), next(others, NOBODY)
+    one, one_wh = next(ones, NOBODY)
+    other, other_wh = next(others, NOBODY)
     volume_wh, last = 0, (0, 0)
     while one + other >= 0:
-        last, part_wh = (one, other), min(one_wh, other_wh)
+        last = (one, other)
+        part_wh = min(one_wh, other_wh)
         volume_wh, one_wh, other_wh = volume_wh + part_wh, one_wh - part_wh, other_wh - part_wh
         if not one_wh:
             one, one_wh = next(ones, NOBODY)
@@ -172,7 +178,8 @@ def _limit(
     A quote with no compatible counterpart at its price does not count. For each kind of quote, at most twice
     the energy counts that this kind could trade if it had no competitors.
     """
-    counted_wh, places = [0] * len(kinds), dict[Kind, list[int]]()
+    counted_wh = [0] * len(kinds)
+    places = dict[Kind, list[int]]()
     for at in side.rank:
         places.setdefault(kinds[at], []).append(at)
     for kind, own in places.items():

@@ -63,12 +63,14 @@ class Book:
     """
 
     def __init__(self, bids: Sequence[Quote], asks: Sequence[Quote]) -> None:
-        self.bids, self.asks = bids, asks
+        self.bids = bids
+        self.asks = asks
         self.bid_rank = sorted(
             range(len(bids)), key=lambda at: (-bids[at].price_nano_per_wh, bids[at].position)
         )
         self.ask_rank = rank_asks(asks)
-        self.bid_kinds, self.ask_kinds = list(map(kind_of, bids)), list(map(kind_of, asks))
+        self.bid_kinds = list(map(kind_of, bids))
+        self.ask_kinds = list(map(kind_of, asks))
         self.suited_kinds = {
             (bid_kind, ask_kind)
             for (bid_kind, bid), (ask_kind, ask) in product(

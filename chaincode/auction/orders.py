@@ -45,7 +45,8 @@ def place_order(ctx: Context, request: PlaceOrder) -> Order:
     # READ
     home = slots.load_home_slot(ctx, request.market_id, request.slot_start_s)
     account = transfers.load_account(ctx, home.party_id)
-    order_id, terms = keys.order_id(ctx.position), request.terms
+    order_id = keys.order_id(ctx.position)
+    terms = request.terms
     # CHECK
     if home.market.sealing is not None:
         raise WrongForm(needed="sealed")
@@ -105,7 +106,8 @@ def cancel_order(ctx: Context, request: OrderRef) -> None:
     BookClosed : the slot takes no more orders
     """
     # READ
-    market, order = markets.load_market(ctx, request.market_id), load_order(ctx, request)
+    market = markets.load_market(ctx, request.market_id)
+    order = load_order(ctx, request)
     # CHECK
     require_owner(ctx, order.party_id)
     slots.require_gate_open(ctx, market, request.slot_start_s)
@@ -169,7 +171,8 @@ def reveal_order(ctx: Context, request: RevealOrder) -> Order:
     # READ
     home = slots.load_home_slot(ctx, request.market_id, request.slot_start_s)
     account = transfers.load_account(ctx, home.party_id)
-    sealing, terms = _sealing_of(home.market), request.terms
+    sealing = _sealing_of(home.market)
+    terms = request.terms
     key = keys.sealed(request.market_id, request.slot_start_s, request.order_id)
     sealed = ctx.state.get(key, SealedOrder)
     # CHECK
@@ -278,7 +281,8 @@ def _sealing_of(market: Market) -> Sealing:
 
 
 def _require_revealing(ctx: Context, market: Market, slot_start_s: int) -> None:
-    from_s, until_s = market.closes_s(slot_start_s), market.clears_s(slot_start_s)
+    from_s = market.closes_s(slot_start_s)
+    until_s = market.clears_s(slot_start_s)
     if not from_s < ctx.block_time_s <= until_s:
         raise NotRevealing(from_s=from_s, until_s=until_s, block_time_s=ctx.block_time_s)
 

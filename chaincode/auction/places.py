@@ -31,7 +31,8 @@ def find_worst(ctx: Context, home: HomeSlot, order: Order | SealedOrder) -> str 
     ------
     BookFull : no order offers less
     """
-    slot, group = home.slot, _group(order)
+    slot = home.slot
+    group = _group(order)
     if slot.orders < MAX_ORDERS:
         return None
     worst = ctx.state.get(keys.worst(home.market.market_id, slot.slot_start_s), WorstPlaces).places
@@ -44,7 +45,8 @@ def find_worst(ctx: Context, home: HomeSlot, order: Order | SealedOrder) -> str 
 
 def update(ctx: Context, home: HomeSlot, order: Order | SealedOrder, *, stays: bool = True) -> None:
     """Update the list of worst orders. Call this after saving or deleting an order, its home and slot."""
-    slot, group = home.slot, _group(order)
+    slot = home.slot
+    group = _group(order)
     key = keys.worst(home.market.market_id, slot.slot_start_s)
     worst = ctx.state.find(key, WorstPlaces)
     if worst is None:
@@ -53,7 +55,8 @@ def update(ctx: Context, home: HomeSlot, order: Order | SealedOrder, *, stays: b
         return
     places = [each for each in worst.places[group] if each.order_id != order.order_id]
     if stays:
-        place, all_listed = _place(ctx, home, order), len(places) + 1 == _count(slot, group)
+        place = _place(ctx, home, order)
+        all_listed = len(places) + 1 == _count(slot, group)
         if all_listed or (places and _merit(place) > _merit(places[0])):
             insort(places, place, key=_merit)
     if not places and _count(slot, group):
@@ -100,7 +103,8 @@ def _read_worst(ctx: Context, market: Market, slot_start_s: int) -> dict[str, li
     """Read the whole order book, and return its lowest-ranked bids, asks and sealed orders."""
     where = (market.market_id, api_keys.number(slot_start_s))
     places: dict[str, list[Place]] = {Side.BUY: [], Side.SELL: [], SEALED: []}
-    rates, homes = prices.slot_rates(ctx, market, slot_start_s), Counter[str]()
+    rates = prices.slot_rates(ctx, market, slot_start_s)
+    homes = Counter[str]()
     for _, order in ctx.state.range(Order, "order", *where):
         places[order.terms.side].append(_open_place(order, rates))
     for _, sealed in ctx.state.range(SealedOrder, "sealed", *where):

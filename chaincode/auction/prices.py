@@ -174,7 +174,8 @@ def count_paid(ctx: Context, due: SlotRef) -> None:
     for party_id, selling_wh in sellers.items():
         [net] = firm_trades.in_slots(ctx.within("metering"), party_id, market.slot(due.slot_start_s))
         if net.energy_wh < 0:
-            sold_wh, price = min(-net.energy_wh, selling_wh), net.paid_nano // net.energy_wh
+            sold_wh = min(-net.energy_wh, selling_wh)
+            price = net.paid_nano // net.energy_wh
             energy_wh += sold_wh
             amount_nano += sold_wh * min(max(price, feed_in), grid)
     ctx.state.put(key, Paid(energy_wh=energy_wh, amount_nano=amount_nano))

@@ -68,7 +68,8 @@ def drop_day(ctx: Context, due: MarketDay) -> None:
     After a long standstill a book or a request may still be open; then the day waits for another day.
     """
     # READ
-    key, last_key = keys.day(due.market_id, due.day), keys.last_dropped(due.market_id)
+    key = keys.day(due.market_id, due.day)
+    last_key = keys.last_dropped(due.market_id)
     has_begun = ctx.state.get(key, TradingDay).status is DayStatus.DROPPING
     last = ctx.state.find(last_key, LastDropped) or LastDropped(day=due.day)
     # CHECK

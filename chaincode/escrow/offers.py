@@ -151,8 +151,10 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offered:
     NotFound, IssuingLimitReached : see `purses.load_purse`
     """
     # READ
-    offer, offer_id = request.offer, purpose_of(request.offer)
-    term, key = require_running(ctx, offer.term), keys.offer(offer.starts_at_s, offer_id)
+    offer = request.offer
+    offer_id = purpose_of(request.offer)
+    term = require_running(ctx, offer.term)
+    key = keys.offer(offer.starts_at_s, offer_id)
     # CHECK
     verify_offer(ctx.block.chain_id, request, term, at_s=ctx.block_time_s)
     if ctx.state.exists(key):
@@ -188,7 +190,8 @@ def publish_offer(ctx: Context, request: PublishOffer) -> Offered:
 
 def verify_offer(chain_id: str, request: PlaceOffer, term: Term, *, at_s: int) -> None:
     """Raise `InvalidArgument` or `ProofRefused` unless an offer can be delivered, and is signed."""
-    offer, offer_id = request.offer, purpose_of(request.offer)
+    offer = request.offer
+    offer_id = purpose_of(request.offer)
     # (1) there is energy, in the future of the purse's term
     if not at_s < offer.starts_at_s < offer.ends_at_s <= term.ends_at_s or not offer.energy_wh:
         reason = f"an offer has energy, and is delivered between {at_s} and {term.ends_at_s}"
@@ -313,7 +316,8 @@ def list_offers(ctx: Context, request: PageOfOffers) -> Page[Offered]:
 
 def list_public_offers(ctx: Context, request: PageOfOffers) -> Page[PublicOffer]:
     """Show what `list_offers` shows, and each offer's negotiation key."""
-    page, items = list_offers(ctx, request), []
+    page = list_offers(ctx, request)
+    items = []
     for offered in page.items:
         found = ctx.state.find(keys.offer_key(offered.offer_id), OfferKey)
         items.append(PublicOffer(offered=offered, negotiation_key=found.negotiation_key if found else None))

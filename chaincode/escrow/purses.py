@@ -152,7 +152,8 @@ def restore_order(ctx: Context, request: RestoreOrder) -> Ordered:
     InsufficientFunds, NothingLeft : the payer does not have enough free money of its own
     InvalidArgument, ProofRefused : as for `sign_order`, or the opening is invalid
     """
-    order, order_id = request.order, purpose_of(request.order)
+    order = request.order
+    order_id = purpose_of(request.order)
     require_own(ctx, order.organisation)
     require_own(ctx, organisation_of(request.payer))
     series = _series_of(ctx, order)
@@ -275,7 +276,8 @@ def load_purse(ctx: Context, purse: str, term: int, opening: Opening | None) -> 
     ProofRefused : its signature is invalid
     IssuingLimitReached : the organisation has signed purses that nobody paid for, beyond its limit
     """
-    key, organisation = keys.purse(term, purse), organisation_of(purse)
+    key = keys.purse(term, purse)
+    organisation = organisation_of(purse)
     known = ctx.state.find(key, Purse)
     if opening is None or (known is not None and known.filled):
         if known is None and not transfers.locked_nano(ctx, purse):

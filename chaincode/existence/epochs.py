@@ -41,7 +41,8 @@ def open_epoch(ctx: Context) -> Epoch:
     EpochNotReady : the epoch that was opened last has not begun
     """
     # READ
-    rules, newest = existence_rules(ctx), ctx.state.find(keys.NEWEST, Newest)
+    rules = existence_rules(ctx)
+    newest = ctx.state.find(keys.NEWEST, Newest)
     before = None if newest is None else load_epoch(ctx, newest.number)
     # CHECK
     if before is not None and ctx.block_time_s < before.starts_at_s:
@@ -102,7 +103,8 @@ def choose_signers(ctx: Context, request: EpochRef) -> None:
     Among equals the one that was drawn first; revoked ones come last.
     """
     # READ
-    epoch, tally = load_epoch(ctx, request.number), load_tally(ctx, request.number)
+    epoch = load_epoch(ctx, request.number)
+    tally = load_tally(ctx, request.number)
     silent = tally.silent or [0] * len(epoch.witnesses)
     revoked = [witnesses.is_revoked(ctx, each.organisation, each.lfdi) for each in epoch.witnesses]
     # WRITE

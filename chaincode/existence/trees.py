@@ -61,8 +61,10 @@ def request_trees(ctx: Context, request: RequestTrees) -> None:
     MeterRevoked, ProofRefused : the meter is revoked, or has not signed this
     """
     # READ
-    epoch, meter = epochs.load_epoch(ctx, request.epoch), registered_meter(ctx, request.lfdi)
-    tally, key = epochs.load_tally(ctx, epoch.number), keys.tree_request(epoch.number, request.lfdi)
+    epoch = epochs.load_epoch(ctx, request.epoch)
+    meter = registered_meter(ctx, request.lfdi)
+    tally = epochs.load_tally(ctx, epoch.number)
+    key = keys.tree_request(epoch.number, request.lfdi)
     requested = tally.requested.get(meter.organisation, 0) + request.trees
     # CHECK
     if ctx.block_time_s > epoch.requests_until_s:
@@ -97,10 +99,14 @@ def report_silence(ctx: Context, request: ReportSilence) -> None:
     MeterRevoked, ProofRefused : the meter is revoked, or has not signed this
     """
     # READ
-    epoch, meter = epochs.load_epoch(ctx, request.epoch), registered_meter(ctx, request.lfdi)
-    tally, key = epochs.load_tally(ctx, epoch.number), keys.tree_request(epoch.number, request.lfdi)
+    epoch = epochs.load_epoch(ctx, request.epoch)
+    meter = registered_meter(ctx, request.lfdi)
+    tally = epochs.load_tally(ctx, epoch.number)
+    key = keys.tree_request(epoch.number, request.lfdi)
     asked = ctx.state.get(key, TreeRequest)
-    drawn, before, silent = range(len(epoch.witnesses)), asked.silent, request.silent
+    drawn = range(len(epoch.witnesses))
+    before = asked.silent
+    silent = request.silent
     # CHECK
     if not epoch.drawn:
         raise EpochNotReady(epoch=epoch.number, after_s=epoch.requests_until_s)
@@ -138,7 +144,8 @@ def publish(ctx: Context, request: Publish) -> None:
     ProofRefused : a signature is invalid
     """
     # READ
-    epoch, tally = epochs.load_epoch(ctx, request.epoch), epochs.load_tally(ctx, request.epoch)
+    epoch = epochs.load_epoch(ctx, request.epoch)
+    tally = epochs.load_tally(ctx, request.epoch)
     roots = [tree.root for tree in request.trees]
     # CHECK
     _check_open(ctx, epoch)

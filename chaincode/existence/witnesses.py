@@ -70,7 +70,8 @@ def enlist(ctx: Context, request: Enlist) -> Witness:
     ProofRefused : it has not signed this, or the key has not the form of a witness's
     """
     # READ
-    meter, before = registered_meter(ctx, request.lfdi), find_witness(ctx, request.lfdi)
+    meter = registered_meter(ctx, request.lfdi)
+    before = find_witness(ctx, request.lfdi)
     roll = ctx.state.find(keys.roll(meter.organisation), Roll) or Roll()
     last = ctx.state.find(keys.enlisted(meter.lfdi), Enlisted)
     # CHECK
@@ -123,7 +124,8 @@ def revoke_meter(ctx: Context, request: MeterRef) -> RevokedMeter:
     AlreadyExists : it is revoked already
     """
     # READ
-    meter, witness = registered_meter(ctx, request.lfdi), find_witness(ctx, request.lfdi)
+    meter = registered_meter(ctx, request.lfdi)
+    witness = find_witness(ctx, request.lfdi)
     key = keys.revoked(meter.organisation, meter.lfdi)
     # CHECK
     require_own(ctx, meter.organisation)

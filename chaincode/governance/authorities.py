@@ -72,7 +72,8 @@ def approve_authority(ctx: Context, request: NewAuthority) -> AuthorityVotes:
     CertificateRefused : it is no CA of this organisation, is not valid now, or was its CA before
     """
     # READ
-    name, now_s = request.organisation, ctx.block.machine_s(ctx.block_time_s)
+    name = request.organisation
+    now_s = ctx.block.machine_s(ctx.block_time_s)
     others = {each: votes for each, votes in seats.electorate(ctx.overlay).items() if each != name}
     new = Organisation(organisation=name, ca_certificate=request.ca_certificate)
     # CHECK

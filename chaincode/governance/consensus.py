@@ -123,7 +123,8 @@ def take_up_rules(overlay: Overlay, version: int, *, height: int) -> None:
     InvalidArgument : they are no later than the rules in force
     """
     state = State(overlay, seats.GOVERNANCE, read_only=False)
-    before, plan = rules.rules_in_force(state, height), rules.planned_rules(state, height - 1)
+    before = rules.rules_in_force(state, height)
+    plan = rules.planned_rules(state, height - 1)
     if plan is not None:
         raise UpgradePlanned(version=plan.version, from_height=plan.from_height)
     if version <= before.version:

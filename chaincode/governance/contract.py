@@ -40,7 +40,8 @@ def read_proposal(ctx: Context, request: ProposalNumber) -> ProposalView:
     NotFound : no such proposal
     """
     proposal = ctx.state.get(keys.proposal(request.number), Proposal)
-    votes, electors = proposals.votes_on(ctx, request.number), electorate(ctx.overlay)
+    votes = proposals.votes_on(ctx, request.number)
+    electors = electorate(ctx.overlay)
     tally = Tally(electors, votes)
     return ProposalView(
         proposal=proposal,

@@ -40,7 +40,8 @@ def require_quorum(ctx: Context, after: Sequence[Seat]) -> None:
     three validators all must sign, so when one is added, the proof of its key has to be enough.
     """
     signing = sum(seat in after for seat in _signing(ctx))
-    last, before = ctx.state.find(keys.TURNOVER, Turnover), len(seats.active_seats(ctx.state))
+    last = ctx.state.find(keys.TURNOVER, Turnover)
+    before = len(seats.active_seats(ctx.state))
     earlier = last.active if last is not None and last.height == ctx.block.height else 0
     most = max(earlier, before, len(_active(after)))
     needed = seats.majority(most)
@@ -67,7 +68,8 @@ def require_balance(ctx: Context, after: Sequence[Seat]) -> None:
 
 def _signing(ctx: Context) -> list[Seat]:
     """Return the active seats that signed the last block and have installed any rules about to begin."""
-    signers, prepared = ctx.block.signers, rules.prepared_for_change(ctx)
+    signers = ctx.block.signers
+    prepared = rules.prepared_for_change(ctx)
     return [
         seat
         for seat in seats.active_seats(ctx.state)

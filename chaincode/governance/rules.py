@@ -125,7 +125,8 @@ def plan_upgrade(ctx: Context, action: Upgrade) -> None:
     """
     # READ
     height = ctx.block.height
-    before, plan = rules_in_force(ctx.state, height), planned_rules(ctx.state, height)
+    before = rules_in_force(ctx.state, height)
+    plan = planned_rules(ctx.state, height)
     # CHECK
     if plan is not None:
         raise UpgradePlanned(version=plan.version, from_height=plan.from_height)
@@ -189,7 +190,8 @@ def settle_upgrade(ctx: Context) -> None:
 
     A validator counts as live if it signed any of the last blocks, because single signatures may be late.
     """
-    height, plan = ctx.block.height, planned_rules(ctx.state, ctx.block.height)
+    height = ctx.block.height
+    plan = planned_rules(ctx.state, ctx.block.height)
     if plan is None or height < plan.from_height - ROLL_CALL_BLOCKS:
         return
     signers = None if ctx.block.signers is None else _call_roll(ctx, plan, ctx.block.signers)
@@ -231,7 +233,8 @@ def support_of(ctx: Context, plan: Rules, signers: Sequence[bytes] | None = None
     If their plug-ins differ, the group with the most votes is returned. With `signers`, the addresses of live
     validators, only those validators' votes count.
     """
-    before, electors = rules_in_force(ctx.state, plan.from_height - 1), seats.electorate(ctx.overlay)
+    before = rules_in_force(ctx.state, plan.from_height - 1)
+    electors = seats.electorate(ctx.overlay)
     votes: Mapping[str, int] = electors
     if signers is not None:
         live = (seat for seat in seats.active_seats(ctx.state) if address_of(seat.public_key) in signers)

@@ -103,7 +103,8 @@ def member_organisations(reader: Reader) -> list[str]:
 
 def require_elector(ctx: Context) -> dict[str, int]:
     """Return the votes of all voters, including the caller's organisation; raise `NotAnElector`."""
-    electors, caller = electorate(ctx.overlay), ctx.caller.organisation
+    electors = electorate(ctx.overlay)
+    caller = ctx.caller.organisation
     if ctx.state.exists(keys.newcomer(caller)) and not active_seats(ctx.state):
         return electors | {caller: 1}
     if caller not in electors:

@@ -58,7 +58,8 @@ class SetTypes:
 
     def _learn(self, scope: Scope) -> None:
         """Find all names in a scope that are ever assigned a set, repeating until no new name is found."""
-        names, known = self._names[id(scope)], -1
+        names = self._names[id(scope)]
+        known = -1
         while known != len(names):
             known = len(names)
             names.update(name for name, value in _assigned(scope) if self.is_set(value, scope))

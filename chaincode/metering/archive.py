@@ -159,7 +159,8 @@ def _walk(
     ranges += [(*keys.of_homes(kind, organisation), METERING) for kind in days]
     ranges.append((*keys.promises(organisation, span.start, span.stop), SERVICES))
     for start, stop, contract in sorted(each for each in ranges if bookmark < each[1]):
-        kind, first = start.partition(SEPARATOR)[0], max(start, bookmark)
+        kind = start.partition(SEPARATOR)[0]
+        first = max(start, bookmark)
         if kind not in days:
             for key, value in ctx.within(contract).state.scan(first, stop):
                 yield [Row(contract=contract, key=key, value=value.decode())], key + "!"
@@ -173,7 +174,8 @@ def _walk(
 
 def _step(walk: Iterator[tuple[list[Row], str]]) -> Page[Row]:
     """Collect rows from `_walk` into one page, up to `STEP_ROWS` or `STEP_BYTES`."""
-    rows, size_bytes = list[Row](), 0
+    rows = list[Row]()
+    size_bytes = 0
     for count, (found, bookmark) in enumerate(walk, start=1):
         rows += found
         size_bytes += sum(len(row.value) for row in found)

@@ -87,7 +87,8 @@ def sums_of(period: Period, homes: Sequence[HomeEnergy], others: Missed | None =
     if not period.by_meter:
         return sharing.sum_up([_deviations(home) for home in homes], parts, rules)
     prices = prices_of(period)
-    metered_wh, agreed_wh = [home.metered_wh for home in homes], [_agreed(home) for home in homes]
+    metered_wh = [home.metered_wh for home in homes]
+    agreed_wh = [_agreed(home) for home in homes]
     untraded = [_untraded(*home, prices) for home in zip(metered_wh, agreed_wh, strict=True)]
     across = sum_up_across(metered_wh, agreed_wh, others)
     agreed = sum_up_agreed(metered_wh, agreed_wh, across)
@@ -111,7 +112,8 @@ class Billing:
     """Computes a period's bills from one version of its sums, doing the work common to all homes once."""
 
     def __init__(self, period: Period, sums: Sums) -> None:
-        self.period, self.sums = period, sums
+        self.period = period
+        self.sums = sums
         self.prices = prices_of(period, sums if period.by_meter else None)
         self._parts = _parts(period)
         self._allocation = sharing.Allocation(sums, period.sharing.rounds) if period.sharing else None

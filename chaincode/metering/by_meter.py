@@ -117,7 +117,8 @@ def bill_slot(
     flowed = gain = flowed_purses = 0
     unkept = max(paid_nano, 0)  # the loss from trades that cancel each other
     if agreed_wh:
-        agreed, kept = agreed_wh * NANO_KWH_PER_WH, kept_wh(metered_wh, agreed_wh)
+        agreed = agreed_wh * NANO_KWH_PER_WH
+        kept = kept_wh(metered_wh, agreed_wh)
         flowed = _flowed(kept, short)
         worth = price.highest if agreed_wh > 0 else price.surplus
         gain = (worth * agreed_wh - paid_nano) * flowed // agreed
@@ -164,7 +165,8 @@ def _most_gain_nano(
         (max(price.highest - price.surplus, 0) + cap.margin_nano_per_wh, firm_nano_kwh),
         (max(price.highest if metered_wh > 0 else -price.surplus, 0), private_nano_kwh),
     )
-    most, left = 0, abs(metered_wh) * NANO_KWH_PER_WH - abs(bill.shared_nano_kwh)
+    most = 0
+    left = abs(metered_wh) * NANO_KWH_PER_WH - abs(bill.shared_nano_kwh)
     for nano_per_wh, energy in sorted(parts, reverse=True):
         counted = min(energy, left)
         most, left = most + nano_per_wh * counted, left - counted
@@ -187,7 +189,8 @@ def _unkept(agreed_wh: int, paid_nano: int, *, kept: int, flowed: int, short: Sh
     that never flowed. If the surplus price is above the highest price, this guarantee also needs `cap_gain`.
     """
     best, worst = (price.highest, price.surplus) if agreed_wh > 0 else (price.surplus, price.highest)
-    missed, covered = abs(agreed_wh - kept) * NANO_KWH_PER_WH, 0
+    missed = abs(agreed_wh - kept) * NANO_KWH_PER_WH
+    covered = 0
     if agreed_wh * short.unmatched_wh < 0:
         covered = missed * short.covered_nano_kwh // (short.missed_wh * NANO_KWH_PER_WH)
     let_down = abs(kept * NANO_KWH_PER_WH - flowed)

@@ -37,7 +37,9 @@ def sign_charter(ctx: Context, request: Charter) -> SignedCharter:
     AlreadyExists : the caller's organisation has signed it
     """
     # READ
-    own, names, key = ctx.caller.organisation, request.organisations, keys.charter(request.charter_id)
+    own = ctx.caller.organisation
+    names = request.organisations
+    key = keys.charter(request.charter_id)
     before = ctx.state.find(key, SignedCharter) or SignedCharter(charter=request, signed=[])
     highest = market_rules(ctx).highest_price_cap_nano_per_wh
     # CHECK
@@ -76,7 +78,8 @@ def leave_charter(ctx: Context, request: LeaveCharter) -> SignedCharter:
     InvalidArgument : the session of the day `from_s` has opened
     """
     # READ
-    own, key = ctx.caller.organisation, keys.charter(request.charter_id)
+    own = ctx.caller.organisation
+    key = keys.charter(request.charter_id)
     before = ctx.state.get(key, SignedCharter)
     planned_s = ctx.block_time_s + before.charter.planning.lead_s
     # CHECK

@@ -38,7 +38,8 @@ def hourly_limit_wh(ctx: Context, party_id: str) -> int:
 
     That is its grid connection limit, or less if the caller is its agent and has a lower limit.
     """
-    limit_wh, mandate = homes.load_home(ctx, party_id).limit_wh, ctx.caller.mandate
+    limit_wh = homes.load_home(ctx, party_id).limit_wh
+    mandate = ctx.caller.mandate
     return limit_wh if mandate is None else min(limit_wh, mandate.limit_wh)
 
 
@@ -50,7 +51,8 @@ def room_wh(ctx: Context, party_id: str, slots: range) -> int:
     NotFound : the home is not registered
     BeyondCapacity : it can promise nothing more
     """
-    days, limit = days_of(slots), hourly_limit_wh(ctx, party_id) * slots.step // HOUR_S
+    days = days_of(slots)
+    limit = hourly_limit_wh(ctx, party_id) * slots.step // HOUR_S
     found = [_load(ctx, party_id, day) for day in days]
     buying = flows([each.buying_wh for each in found], days, slots)
     selling = flows([each.selling_wh for each in found], days, slots)
@@ -69,10 +71,12 @@ def promise(ctx: Context, party_id: str, more: Promise) -> None:
     BeyondCapacity : with what it has promised before it would exceed its grid connection limit
     """
     # READ
-    state, days = ctx.within("metering").state, days_of(more.slots)
+    state = ctx.within("metering").state
+    days = days_of(more.slots)
     day_keys = [keys.promised(party_id, day) for day in days]
     found = [state.find(key, Promised) or NO_PROMISE for key in day_keys]
-    buying, selling = [each.buying_wh for each in found], [each.selling_wh for each in found]
+    buying = [each.buying_wh for each in found]
+    selling = [each.selling_wh for each in found]
     # CHECK
     if any(more.buying_wh):
         buying = _with_more(ctx, party_id, more.slots, more.buying_wh, buying)
@@ -87,7 +91,8 @@ def _with_more(
     ctx: Context, party_id: str, slots: range, energy_wh: Sequence[int], before: Sequence[Int64Array]
 ) -> list[Int64Array]:
     """Add promised energy to each day's quarter hours and return them; raise `BeyondCapacity`."""
-    days, shares = days_of(slots), by_day(slots, energy_wh)
+    days = days_of(slots)
+    shares = by_day(slots, energy_wh)
     after = [add_shares(quarters, shares.get(day, [])) for day, quarters in zip(days, before, strict=True)]
     if max(energy_wh) > 0:
         hourly_wh = hourly_limit_wh(ctx, party_id)

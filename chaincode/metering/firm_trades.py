@@ -63,7 +63,8 @@ def record(
     slots : when each slot begins, and as its step how long it lasts, in seconds
     """
     state = ctx.within("metering").state
-    energy, money = by_day(slots, trades_wh), by_day(slots, paid_nano)
+    energy = by_day(slots, trades_wh)
+    money = by_day(slots, paid_nano)
     for day in sorted(energy):
         key = keys.traded(party_id, day)
         before = state.find(key, Traded) or Traded()
@@ -78,7 +79,8 @@ def record(
 def record_prepaid(ctx: Context, party_id: str, slot: range, prepaid: Prepaid) -> None:
     """Record which part of a trade is with the home's own utility, so that the bill can deduct it."""
     state = ctx.within("metering").state
-    energy, money = by_day(slot, [prepaid.grid_wh]), by_day(slot, [prepaid.paid_nano])
+    energy = by_day(slot, [prepaid.grid_wh])
+    money = by_day(slot, [prepaid.paid_nano])
     for day in sorted(energy):
         key = keys.traded(party_id, day)
         before = state.get(key, Traded)
@@ -163,7 +165,8 @@ def hold_earnings(
 
 
 def _hold(ctx: Context, party_id: str, day: int, amount_nano: int) -> None:
-    metering, key = ctx.within("metering"), keys.traded(party_id, day)
+    metering = ctx.within("metering")
+    key = keys.traded(party_id, day)
     before = metering.state.find(key, Traded) or Traded()
     transfers.hold(ctx, party_id, amount_nano)
     metering.state.put(key, replace(before, held_nano=before.held_nano + amount_nano))
@@ -253,7 +256,9 @@ def by_day(slots: range, amounts: Sequence[int]) -> dict[int, Shares]:
         if amount == 0:
             continue
         at, offset_s = divmod(start_s - first * QUARTER_S, QUARTER_S)
-        size, sign, flowed = abs(amount), -1 if amount < 0 else 1, 0
+        size = abs(amount)
+        sign = -1 if amount < 0 else 1
+        flowed = 0
         for until_s in range(QUARTER_S - offset_s, length_s, QUARTER_S):
             reached = size * until_s // length_s
             quarters[at] += sign * (reached - flowed)
@@ -295,6 +300,7 @@ def _flowing(quarters: Sequence[int], begins: int, start_s: int, end_s: int) -> 
     flowed = 0
     for quarter in range(start_s // QUARTER_S, (end_s - 1) // QUARTER_S + 1):
         amount, opens_s = quarters[quarter - begins], quarter * QUARTER_S
-        first, last = max(start_s - opens_s, 0), min(end_s - opens_s, QUARTER_S)
+        first = max(start_s - opens_s, 0)
+        last = min(end_s - opens_s, QUARTER_S)
         flowed += amount * last // QUARTER_S - amount * first // QUARTER_S
     return flowed

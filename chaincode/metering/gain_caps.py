@@ -95,7 +95,8 @@ def bill_awaited_until_s(ctx: Context, party_id: str, traded: Sequence[range]) -
     Returns None if no such bill is awaited. If the home was billed by an estimate, the correction is still
     awaited. `traded` holds the delivery times of the trades, in order and within one day.
     """
-    organisation, ends_s = organisation_of(party_id), []
+    organisation = organisation_of(party_id)
+    ends_s = []
     for period in _periods_during(ctx, organisation, traded[0].start, traded[-1].stop) if traded else ():
         start_s = period.slot_start_s
         has_trades = any(each.start < period.end_s and start_s < each.stop for each in traded)
@@ -108,7 +109,8 @@ def bill_awaited_until_s(ctx: Context, party_id: str, traded: Sequence[range]) -
 
 def _periods_during(ctx: Context, organisation: str, start_s: int, end_s: int) -> list[Period]:
     """Return the periods that begin between `start_s` and `end_s`, and the last period before them."""
-    first, stop = keys.period(organisation, start_s + 1), keys.period(organisation, end_s)
+    first = keys.period(organisation, start_s + 1)
+    stop = keys.period(organisation, end_s)
     for back_s in (2 * DAY_S, MAX_SLOTS * 3_600):  # most periods are days
         if begun := list(ctx.state.scan(keys.period(organisation, max(start_s - back_s, 0)), first))[-1:]:
             break

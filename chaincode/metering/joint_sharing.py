@@ -102,7 +102,8 @@ def _match_slot(offers: Mapping[str, tuple[int, Prices]]) -> Iterator[tuple[tupl
         for buyer, (need_wh, buys_at) in offers.items()
         if spare_wh < 0 < need_wh and buys_at.highest > sells_at.surplus
     ]
-    wanted_wh, offered_wh = Counter[str](), Counter[str]()
+    wanted_wh = Counter[str]()
+    offered_wh = Counter[str]()
     for seller, spare_wh, buyer, need_wh in pairs:
         wanted_wh[seller] += need_wh
         offered_wh[buyer] += spare_wh
@@ -146,7 +147,8 @@ def corrected(flows: Sequence[JointFlow], organisation: str, sums: Sums) -> list
 
 def joint_sums(flows: Sequence[JointFlow], organisation: str, sums: Sums) -> JointSums | UnsetType:
     """Return what an organisation's homes get from a match together, given their newest sums."""
-    energy_wh, rebate_nano = [0] * len(sums.surplus_wh), [0] * len(sums.surplus_wh)
+    energy_wh = [0] * len(sums.surplus_wh)
+    rebate_nano = [0] * len(sums.surplus_wh)
     for flow in corrected(flows, organisation, sums):
         flowed_wh = flow.taken_wh if flow.buyer == organisation else map(neg, flow.given_wh)
         energy_wh = list(map(add, energy_wh, flowed_wh))

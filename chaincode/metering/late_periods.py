@@ -60,7 +60,8 @@ def require_past_and_free(ctx: Context, start_s: int, end_s: int) -> None:
         raise NotYetDelivered(end_s=end_s, block_time_s=ctx.block_time_s)
     if start_s < ctx.block_time_s - OLDEST_S:
         raise InvalidArgument(reason="slot_start_s is more than five years ago: check the date")
-    organisation, earliest_s = ctx.caller.organisation, max(start_s - MAX_SLOTS * 3_600, 0)
+    organisation = ctx.caller.organisation
+    earliest_s = max(start_s - MAX_SLOTS * 3_600, 0)
     for key, kind in ((keys.period, Period), (keys.archive, Archive), (keys.split, OfficialSplit)):
         for _, value in list(ctx.state.scan(key(organisation, earliest_s), key(organisation, end_s)))[-1:]:
             other: Period | Archive | OfficialSplit = decode(value, kind)  # type: ignore[assignment]

@@ -57,7 +57,8 @@ def settle_let_down(ctx: Context, period: Period, sums: Sums) -> None:
             ctx.state.put(key, stated)
         after = _owed(ctx, day)
         for pair in sorted({*before, *after}):
-            (wh, nano), (had_wh, had_nano) = after.get(pair, (0, 0)), before.get(pair, (0, 0))
+            wh, nano = after.get(pair, (0, 0))
+            had_wh, had_nano = before.get(pair, (0, 0))
             issuing.owe_for_energy(ctx, *pair, nano - had_nano, kind=MISSED, energy_wh=wh - had_wh)
         _forget_old(ctx, day)
 

@@ -61,7 +61,8 @@ def offer_rest(ctx: Context, request: PeriodRef) -> RestOffer:
     # READ
     period = own_period(ctx, request.slot_start_s)
     own = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
-    community, key = charters.read_community(ctx, own), keys.offer(own.organisation, own.slot_start_s)
+    community = charters.read_community(ctx, own)
+    key = keys.offer(own.organisation, own.slot_start_s)
     last_s = period.end_s + OFFER_WITHIN_S
     # CHECK
     if request != own:
@@ -108,13 +109,15 @@ def match_rests(ctx: Context, due: PeriodRef) -> None:
     if own.is_matched:
         return
     community = charters.read_community(ctx, due)  # the members of a day that has begun never change
-    offers, charter = _open_offers(ctx, own, community.members), community.charter
+    offers = _open_offers(ctx, own, community.members)
+    charter = community.charter
     ctx.take_work(len(offers) ** 2 * (own.end_s - own.slot_start_s) // charter.slot_s // SLOTS_PER_WORK)
     rests = {each.organisation: _rest(ctx, each, charter) for each in offers}
     flows = joint_sharing.match(rests, energy_nano_per_wh=charter.energy_nano_per_wh)
     for flow in flows:
         ctx.state.put(keys.flow(own.slot_start_s, flow.seller, flow.buyer), flow)
-        energy_wh, paid_nano = sum(flow.matched_wh), sum(map(mul, flow.matched_wh, flow.price_nano_per_wh))
+        energy_wh = sum(flow.matched_wh)
+        paid_nano = sum(map(mul, flow.matched_wh, flow.price_nano_per_wh))
         issuing.owe_for_energy(ctx, flow.buyer, flow.seller, paid_nano, energy_wh=energy_wh, kind=SHARED)
         worth_nano = energy_wh * flow.energy_nano_per_wh
         issuing.owe_for_energy(ctx, flow.seller, flow.buyer, worth_nano, energy_wh=energy_wh)
@@ -129,7 +132,8 @@ def match_rests(ctx: Context, due: PeriodRef) -> None:
 
 def _rest(ctx: Context, offer: RestOffer, charter: Charter) -> Rest:
     period = ctx.state.get(keys.period(offer.organisation, offer.slot_start_s), Period)
-    sums, most_wh = newest_sums(ctx, period), _most_wh(charter, offer.organisation)
+    sums = newest_sums(ctx, period)
+    most_wh = _most_wh(charter, offer.organisation)
     rest_wh = joint_sharing.rest_wh(sums) if sums else [0] * period.slots
     return Rest(period, [min(max(wh, -most_wh), most_wh) for wh in rest_wh])
 

@@ -45,8 +45,10 @@ def state_split(ctx: Context, request: StateSplit) -> Summed:
         length; or a correction has other slots
     """
     # READ
-    organisation, slots = ctx.caller.organisation, len(request.received_milli_wh)
-    key, end_s = keys.split(organisation, request.slot_start_s), request.slot_start_s + slots * request.slot_s
+    organisation = ctx.caller.organisation
+    slots = len(request.received_milli_wh)
+    key = keys.split(organisation, request.slot_start_s)
+    end_s = request.slot_start_s + slots * request.slot_s
     before = ctx.state.find(key, OfficialSplit)
     # CHECK
     for row in (request.received_milli_wh, request.given_milli_wh):
@@ -95,7 +97,8 @@ def bill_split(ctx: Context, request: BillSplit) -> BilledTogether:
         raise Forbidden(needed="the utility of the period")
     if len({each.party_id for each in request.bills} - {split.utility}) < len(request.bills):
         raise InvalidArgument(reason="bills are of different members, and none is the utility's")
-    received, given = sum(split.received_milli_wh), sum(split.given_milli_wh)
+    received = sum(split.received_milli_wh)
+    given = sum(split.given_milli_wh)
     if any(each.received_milli_wh > received or each.given_milli_wh > given for each in request.bills):
         raise InvalidArgument(reason="a bill has more energy than the period's sums: state these first")
     changes = [_bill(ctx, split, each, highest=highest) for each in request.bills]

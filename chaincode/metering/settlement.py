@@ -158,7 +158,8 @@ def _is_scheduled(ctx: Context, bill: HomeBill) -> bool:
 
 def _schedule(ctx: Context, period: Period, homes: list[str]) -> None:
     """Schedule the timers that pay the homes' bills."""
-    at_s, start_s = max(period.pays_s, ctx.block_time_s), period.slot_start_s
+    at_s = max(period.pays_s, ctx.block_time_s)
+    start_s = period.slot_start_s
     if ctx.rules_version < BILLS_PAID_IN_BATCHES:
         for party_id in homes:
             ctx.schedule(at_s, "reconcile", HomePeriod(party_id=party_id, slot_start_s=start_s))
@@ -211,7 +212,8 @@ def pay(ctx: Context, request: HomePeriod) -> HomeBill:
     InsufficientFunds : the payer has nothing free
     """
     # READ
-    owed, organisation = load_bill(ctx, request), organisation_of(request.party_id)
+    owed = load_bill(ctx, request)
+    organisation = organisation_of(request.party_id)
     dropped = is_dropped(ctx, organisation, owed.slot_start_s)
     pays_s = 0 if dropped else load_period(ctx, organisation, owed.slot_start_s).pays_s
     # CHECK
@@ -286,7 +288,8 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
     # READ
     home = homes.load_home(ctx, stated.party_id, since_s=period.slot_start_s)
     before = ctx.state.find(keys.bill(stated.party_id, period.slot_start_s), HomeBill)
-    quality, held = _quality(ctx, period, stated), _still_vouched(ctx, before)
+    quality = _quality(ctx, period, stated)
+    held = _still_vouched(ctx, before)
     if before is not None and before.digest == stated.digest:
         quality = max(quality, held, key=lambda each: each.rank)
     # CHECK
@@ -381,7 +384,8 @@ def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
 
     A home pays first with what it has earned on the bill's days.
     """
-    payer, before_nano = _payer(owed), owed.paid_nano
+    payer = _payer(owed)
+    before_nano = owed.paid_nano
     if payer == owed.party_id:
         firm_trades.free_for_bill(ctx, payer, _whole(owed), owed.due_nano)
     payee = owed.utility if payer == owed.party_id else owed.party_id

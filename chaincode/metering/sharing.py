@@ -97,7 +97,8 @@ class Allocation:
     def __init__(self, sums: Sums, rules: Sequence[Rule]) -> None:
         offers = enumerate(offers_wh(sums) if sums.rounds else ())
         self._rounds = [list(_rounds_of(sums, slot, offered_wh, rules)) for slot, offered_wh in offers]
-        self._spare_wh, self._sold = sums.surplus_wh.values, sold_nano_kwh(sums)
+        self._spare_wh = sums.surplus_wh.values
+        self._sold = sold_nano_kwh(sums)
 
     def shares(self, deviations_wh: Sequence[int], part: int) -> list[int]:
         """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh."""

@@ -145,10 +145,8 @@ def revoke_client(ctx: Context, request: ClientId) -> None:
     # READ
     organisation = ctx.caller.organisation
     key = keys.revocation(organisation, request.client_id)
-    limited_key, is_limited = (
-        keys.limited_revocation(organisation, request.client_id),
-        origins.is_limited(ctx),
-    )
+    limited_key = keys.limited_revocation(organisation, request.client_id)
+    is_limited = origins.is_limited(ctx)
     client = ctx.state.find(keys.client(request.client_id), Client)
     # CHECK
     if client is not None:

@@ -52,7 +52,8 @@ def register_home(ctx: Context, request: Home) -> Home:
     InvalidArgument : the party acts in another role than home
     """
     # READ
-    key, former_key = keys.home(request.party_id), keys.former_home(request.party_id)
+    key = keys.home(request.party_id)
+    former_key = keys.former_home(request.party_id)
     client = acting_client(ctx, request.party_id)
     # CHECK
     require_own(ctx, organisation_of(request.party_id))
@@ -223,7 +224,8 @@ def move_back(ctx: Context, request: Home) -> Home:
     InvalidArgument : it has moved out under rules 1, or was bound to a certificate since
     """
     # READ
-    key, party_key = keys.home(request.party_id), keys.party(request.party_id)
+    key = keys.home(request.party_id)
+    party_key = keys.party(request.party_id)
     bound = ctx.state.find(party_key, Binding)
     # CHECK
     require_own(ctx, organisation_of(request.party_id))

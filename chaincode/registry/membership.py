@@ -195,7 +195,8 @@ def _note_origin(state: State, client: Client, *, is_limited: bool) -> None:
 
 def _authority_of(state: State, organisation: Organisation, chain: Sequence[bytes], *, at_s: int) -> bytes:
     """Return the CA to verify a chain against: the current one, or a former one that is still accepted."""
-    name, root_id = organisation.organisation, handle(chain[-1])
+    name = organisation.organisation
+    root_id = handle(chain[-1])
     former = state.find(keys.former_authority(name, root_id), FormerAuthority)
     if former is not None and at_s <= former.accept_until_s and not origins.is_outdated(state, name, root_id):
         return former.ca_certificate

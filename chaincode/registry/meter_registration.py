@@ -101,7 +101,8 @@ def find_announced(ctx: Context, request: ClientIds) -> Announced:
 def _check_enrolment(ctx: Context, request: MeterEnrolment) -> Meter:
     """Return the meter as it will be registered; raise the refusals of `enrol_meters`."""
     # READ
-    manufacturer, organisation = claimed_organisation(request.chain[0]), ctx.caller.organisation
+    manufacturer = claimed_organisation(request.chain[0])
+    organisation = ctx.caller.organisation
     root = ctx.state.get(keys.manufacturer(manufacturer), Manufacturer).root_certificate
     # CHECK
     with rejections_as(CertificateRefused):
@@ -138,7 +139,8 @@ def _enrol(ctx: Context, meter: Meter, client_id: str) -> None:
             _leave(ctx, before)
         ctx.state.put(keys.meter(meter.lfdi), meter)
         ctx.emit("meter_registered", meter)
-    certificate, binding = MeterCertificate(lfdi=meter.lfdi, client_id=client_id), _binding(meter, client_id)
+    certificate = MeterCertificate(lfdi=meter.lfdi, client_id=client_id)
+    binding = _binding(meter, client_id)
     certified = ctx.state.find(keys.meter_certificate(meter.organisation, meter.lfdi), MeterCertificate)
     bound = ctx.state.find(keys.party(binding.party_id), Binding)
     if (certified, bound) != (certificate, binding):

@@ -34,7 +34,8 @@ def admit_organisation(ctx: Context, request: Organisation) -> None:
     """
     # READ
     registry = ctx.within(REGISTRY)
-    key, former_key = keys.organisation(request.organisation), keys.former_organisation(request.organisation)
+    key = keys.organisation(request.organisation)
+    former_key = keys.former_organisation(request.organisation)
     former = registry.state.find(former_key, Organisation)
     # CHECK
     if registry.state.exists(key):
@@ -60,7 +61,8 @@ def dismiss_organisation(ctx: Context, name: str) -> None:
     NotFound : it is not a member
     """
     # READ
-    registry, key = ctx.within(REGISTRY), keys.organisation(name)
+    registry = ctx.within(REGISTRY)
+    key = keys.organisation(name)
     organisation = registry.state.get(key, Organisation)
     # WRITE
     former = Organisation(organisation=name, ca_certificate=organisation.ca_certificate)
@@ -78,7 +80,8 @@ def trust_manufacturer(ctx: Context, request: Manufacturer) -> None:
     CertificateRefused : the certificate is no root of this manufacturer
     """
     # READ
-    registry, key = ctx.within(REGISTRY), keys.manufacturer(request.manufacturer)
+    registry = ctx.within(REGISTRY)
+    key = keys.manufacturer(request.manufacturer)
     # CHECK
     if registry.state.exists(key):
         raise AlreadyExists(key=f"{REGISTRY}:{key}")
@@ -140,7 +143,8 @@ def check_replacement(ctx: Context, new: Organisation) -> None:
 
     It may be the current CA, because a thief could otherwise block the replacement by rotating to it first.
     """
-    state, name = ctx.within(REGISTRY).state, new.organisation
+    state = ctx.within(REGISTRY).state
+    name = new.organisation
     check_authority(new.ca_certificate, organisation=name, at_s=ctx.block.machine_s(ctx.block_time_s))
     last = state.find(keys.replacement(name), Replacement)
     is_done = last is not None and last.certificate_id == client_id(new.ca_certificate)
@@ -151,7 +155,8 @@ def check_replacement(ctx: Context, new: Organisation) -> None:
 def replace_authority(ctx: Context, new: Organisation) -> None:
     """Install a CA that `check_replacement` has accepted, and end all earlier CAs and their certificates."""
     # READ
-    registry, name = ctx.within(REGISTRY), new.organisation
+    registry = ctx.within(REGISTRY)
+    name = new.organisation
     present = registry.state.get(keys.organisation(name), Organisation).ca_certificate
     # WRITE
     if present != new.ca_certificate:

@@ -102,7 +102,8 @@ def announce(ctx: Context, request: Announce) -> GridEvent:
         request.start_s,
         request.start_s + request.duration_s,
     )
-    key, book = keys.event(organisation, start_s, request.programme_id), load_book(ctx, organisation)
+    key = keys.event(organisation, start_s, request.programme_id)
+    book = load_book(ctx, organisation)
     others = [load_event(ctx, ref) for ref in book.events]
     overlapping = [each for each in others if each.start_s < end_s and start_s < each.end_s]
     # CHECK
@@ -169,14 +170,16 @@ def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wan
 
     A programme of rules 2 shares the wanted power by opt-ins. Later ones share it at the gate, by promises.
     """
-    registry, free = ctx.within("registry").state, []
+    registry = ctx.within("registry").state
+    free = []
     for _, member in list(ctx.state.range(Member, "member", event.organisation, event.programme_id)):
         if not registry.exists(registry_keys.home(member.party_id)):
             remove_member(ctx, member)  # it has moved out
         elif not any(_is_bound(ctx, member.party_id, other) for other in overlapping):
             free.append(member)
     offered_w = sum(member.power_w for member in free)
-    taken_w, least_w = min(wanted_w or offered_w, offered_w), event.terms.least_w
+    taken_w = min(wanted_w or offered_w, offered_w)
+    least_w = event.terms.least_w
     if (
         taken_w < offered_w
         and load_rules(ctx, event.organisation, event.programme_id).rules_version >= SERVICES_COUNT_ALL_HOMES
@@ -233,7 +236,8 @@ def promise(ctx: Context, request: SetPromise) -> Promise:
     OutsideTerms : the home has skipped it; or the power is neither 0 nor between the least and the most
     """
     event, before = _own_promise(ctx, request.event)
-    least_w, most_w = event.terms.least_w, min(before.most_w, hourly_limit_wh(ctx, before.party_id))
+    least_w = event.terms.least_w
+    most_w = min(before.most_w, hourly_limit_wh(ctx, before.party_id))
     if before.is_skipped:
         raise OutsideTerms(reason="the home has skipped this event")
     if request.power_w and not least_w <= request.power_w <= most_w:

@@ -58,7 +58,8 @@ def open_programme(ctx: Context, request: OpenProgramme) -> Programme:
     """
     # READ
     organisation, terms = ctx.caller.organisation, request.terms
-    key, book = keys.programme(organisation, request.programme_id), load_book(ctx, organisation)
+    key = keys.programme(organisation, request.programme_id)
+    book = load_book(ctx, organisation)
     # CHECK
     if ctx.state.exists(key):
         raise AlreadyExists(key=f"services:{key}")
@@ -117,8 +118,10 @@ def opt_in(ctx: Context, request: OptIn) -> Member:
     ServicesFull : the programme has the maximum number of homes
     """
     # READ
-    party_id, programme = ctx.caller.party_id, load_programme(ctx, request.programme_id)
-    key, limit_w = keys.member(party_id, request.programme_id), hourly_limit_wh(ctx, party_id)
+    party_id = ctx.caller.party_id
+    programme = load_programme(ctx, request.programme_id)
+    key = keys.member(party_id, request.programme_id)
+    limit_w = hourly_limit_wh(ctx, party_id)
     before = ctx.state.find(key, Member)
     # CHECK
     if not programme.terms.least_w <= request.power_w <= limit_w:

@@ -84,7 +84,8 @@ def _check_phase(ctx: Context, event: GridEvent) -> None:
 
 def _proven(ctx: Context, event: GridEvent, promise: Promise, stated: Mapping[str, list[int]]) -> Promise:
     """Return a promise with its delivery and its reading's hash filled in; see `prove` for the errors."""
-    home, asked = promise.party_id, delivery.asked_wh(event, promise.power_w)
+    home = promise.party_id
+    asked = delivery.asked_wh(event, promise.power_w)
     bill = ctx.within("metering").state.find(metering_keys.bill(home, event.period_start_s), HomeBill)
     delivered = stated.get(home)
     if delivered == []:

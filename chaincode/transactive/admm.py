@@ -157,7 +157,8 @@ def row_of(values: Numbers, home: int, *, homes: int, slots: int, mirrored: int)
     row: list[int] = []
     for partner in range(homes):
         if partner != home:
-            first, second = min(home, partner), max(home, partner)
+            first = min(home, partner)
+            second = max(home, partner)
             at = (first * (2 * homes - first - 1) // 2 + second - first - 1) * slots
             sign = 1 if home == first else mirrored
             row += [sign * value for value in values[at : at + slots]]

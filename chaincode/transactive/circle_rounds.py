@@ -52,7 +52,8 @@ def end_circle_round(ctx: Context, due: StepDeadline) -> None:
         ctx.take_work(1)
     else:
         session, _, masking = masked.load(ctx, session_id)
-        agents, groups = session.numbers // session.terms.slots, len(masking.groups)
+        agents = session.numbers // session.terms.slots
+        groups = len(masking.groups)
         ctx.take_work(20 + 5 * agents + (10 + agents // 4 + masking.hosted // 20) * groups)
         progress = (start if progress.phase is Phase.JOINING else close)(ctx, session_id)
     if progress.phase is due.phase:
@@ -81,7 +82,8 @@ def start(ctx: Context, session_id: str) -> Progress:
     for host in hosts:
         number = len(circles) + 1 if session.is_joint else HOST_CIRCLE
         circles.append(replace(_circle(number, [joined[host]]), homes=hosted_by[host]))
-    count, hosting = sum(hosted_by[host] for host in hosts), set(map(organisation_of, hosts))
+    count = sum(hosted_by[host] for host in hosts)
+    hosting = set(map(organisation_of, hosts))
     seating = {party_id: circle for circle in circles for party_id in circle.public_keys}
     for circle in circles:
         ctx.state.put(keys.circle(session_id, circle.number), circle)
@@ -95,10 +97,8 @@ def start(ctx: Context, session_id: str) -> Progress:
         else:
             seated = replace(seat, fate=Fate.TOO_FEW)
         ctx.state.put(keys.circle_seat(session_id, party_id), seated)
-    agents, groups = (
-        sorted(each for circle in drawn for each in circle),
-        hosted.load(ctx, session_id, masking.groups),
-    )
+    agents = sorted(each for circle in drawn for each in circle)
+    groups = hosted.load(ctx, session_id, masking.groups)
     listed = {home for group in groups for home in group.homes}
     own = {home for home in listed if organisation_of(home) in hosting and home not in invited}
     hidden = congestion.hidden(own, groups)
@@ -115,7 +115,8 @@ def start(ctx: Context, session_id: str) -> Progress:
     if session.is_joint:  # only now is it known how many homes take part
         terms = joint_terms.with_tolerances(session.terms, homes=count + len(agents))
         within_s = ctx.state.get(keys.joint(session_id), JointSession).within_s
-        session, masking = replace(session, terms=terms), replace(masking, ends_s=ctx.block_time_s + within_s)
+        session = replace(session, terms=terms)
+        masking = replace(masking, ends_s=ctx.block_time_s + within_s)
         ctx.state.put(keys.session(session_id), session)
     ctx.state.put(keys.masking(session_id), masking)
     _wake(ctx, session_id)
@@ -157,10 +158,12 @@ def close(ctx: Context, session_id: str) -> Progress:
     """Close a round: drop circles with incomplete or implausible sums, and update prices from the rest."""
     # READ
     session, progress, masking = masked.load(ctx, session_id)
-    empty, slots = ctx.state.get(keys.tally(session_id), Tally), session.terms.slots
+    empty = ctx.state.get(keys.tally(session_id), Tally)
+    slots = session.terms.slots
     circles = [each for _, each in ctx.state.range(Circle, "circle", session_id) if not each.is_out]
     tallies = {each.number: tally_of(ctx, session_id, each.number, empty) for each in circles}
-    circling, round_s = ctx.state.get(keys.circling(session_id), Circling), session.terms.round_s
+    circling = ctx.state.get(keys.circling(session_id), Circling)
+    round_s = session.terms.round_s
     # CHECK
     late = {each.number for each in circles if len(tallies[each.number].answered) < len(each.public_keys)}
     out = [
@@ -170,7 +173,8 @@ def close(ctx: Context, session_id: str) -> Progress:
         or _slow(each, round_s)
         or not _is_possible(tallies[each.number].total.values, each, masking, slots)
     ]
-    gone, is_host_late = {each.number for each in out}, not late.isdisjoint(_host_circles(ctx, session))
+    gone = {each.number for each in out}
+    is_host_late = not late.isdisjoint(_host_circles(ctx, session))
     left = [each for each in circles if each.number not in gone]
     # While answers keep coming in, the ledger may be what is slow.
     is_busy = 2 * circling.answered_s > 2 * progress.deadline_s - round_s
@@ -197,7 +201,8 @@ def close(ctx: Context, session_id: str) -> Progress:
             seat for each in out for seat in _fall_out(ctx, session, each, tallies[each.number], is_outage)
         ]
         ctx.emit("fell_out", FellOut(session_id=session_id, seats=seats))
-        senders, homes = sum(len(each.public_keys) for each in left), sum(each.homes for each in left)
+        senders = sum(len(each.public_keys) for each in left)
+        homes = sum(each.homes for each in left)
         if HOST_CIRCLE in gone or homes < MIN_HOMES:
             reason = (
                 "participants-missing"
@@ -225,7 +230,8 @@ def note_delay(ctx: Context, session_id: str, seat: CircleSeat, progress: Progre
     delay_s = min(idle_s, round_s) - round_s // FREE_PARTS  # one stall must not exclude an agent
     if delay_s <= 0:
         return
-    empty, key = ctx.state.get(keys.tally(session_id), Tally), keys.circle(session_id, seat.circle)
+    empty = ctx.state.get(keys.tally(session_id), Tally)
+    key = keys.circle(session_id, seat.circle)
     hosts = _host_circles(ctx, session)
     if seat.circle not in hosts and all(tally_of(ctx, session_id, each, empty).answered for each in hosts):
         circle = ctx.state.get(key, Circle)
@@ -281,13 +287,15 @@ def _fall_out(
     ctx: Context, session: Session, circle: Circle, tally: Tally, is_outage: bool
 ) -> list[CircleSeat]:
     """Remove a circle from the session, and return its seats. Silence during an outage is not a fault."""
-    session_id, parties = session.session_id, sorted(circle.public_keys)
+    session_id = session.session_id
+    parties = sorted(circle.public_keys)
     slow = _slow(circle, session.terms.round_s)
     silent = [each for each in parties if each not in tally.answered or each in slow]
     blamed = (slow if is_outage else silent) if silent else parties
     hosts = sessions.coordinators(ctx, session)
     until_s = {each: conduct.note_fault(ctx, each) for each in blamed if each not in hosts}
-    others, seats = Fate.BESIDE_SILENT if silent else Fate.IMPOSSIBLE_SUM, []
+    others = Fate.BESIDE_SILENT if silent else Fate.IMPOSSIBLE_SUM
+    seats = []
     for party_id in parties:
         key = keys.circle_seat(session_id, party_id)
         seat = replace(

@@ -27,13 +27,15 @@ def open_circles(ctx: Context, request: OpenCircles) -> Receipt:
     InvalidArgument, WrongShape, NotFound, SessionBound : as `open_masked`
     """
     session, masking, groups = masked.create(ctx, request)
-    session_id, members = session.session_id, [set(group.homes) for group in groups]
+    session_id = session.session_id
+    members = [set(group.homes) for group in groups]
     seats = []
     for party_id in request.agents:
         inside = [at for at, homes in enumerate(members) if party_id in homes]
         seats.append(agent_seat(ctx, party_id, inside, slot_s=session.terms.slot_s))
     if masking.hosted:
-        host, every = session.coordinator, list(range(len(groups)))
+        host = session.coordinator
+        every = list(range(len(groups)))
         seats.append(CircleSeat(party_id=host, fate=Fate.ABSENT, limit_wh=masking.limit_wh, groups=every))
     for seat in seats:
         ctx.state.put(keys.circle_seat(session_id, seat.party_id), seat)
@@ -150,7 +152,8 @@ def read_circle(ctx: Context, request: SessionId) -> CircleView:
         has_answered = tally is not None and tally.round == present.round and party_id in tally.answered
         present = replace(present, answered=[party_id] if has_answered or seat.round else [])
     elif seat is not None and progress.phase is Phase.JOINING:
-        public_keys, inside = {party_id: seat.public_key} if seat.public_key else {}, [party_id]
+        public_keys = {party_id: seat.public_key} if seat.public_key else {}
+        inside = [party_id]
     is_agent = seat is not None and seat.fate is not Fate.KEPT_OUT and party_id != session.coordinator
     masking = replace(
         masking,

@@ -98,7 +98,9 @@ def step(
     before: Congestion, flows_nano_kwh: Sequence[int], masking: Masking, terms: Terms, rho_nano: int
 ) -> tuple[Int64Array, int]:
     """Return the next congestion prices per group and slot, and the squared primal residual, (1e-9 kWh)^2."""
-    cap, most, slots = cap_pico_per_kwh(terms, depth=masking.depth), masking.depth, terms.slots
+    cap = cap_pico_per_kwh(terms, depth=masking.depth)
+    most = masking.depth
+    slots = terms.slots
     prices, residual = [], 0
     for number, group in enumerate(masking.groups):
         homes = len(group.homes) + group.hosted
@@ -113,11 +115,9 @@ def step(
                 before.price_pico_per_kwh[number * slots + slot],
                 flows_nano_kwh[number * slots + slot],
             )
-            upper, lower, after = (
-                imports[slot] if before.peak_wh is None else before.peak_wh,
-                exports[slot],
-                0,
-            )
+            upper = imports[slot] if before.peak_wh is None else before.peak_wh
+            lower = exports[slot]
+            after = 0
             if upper is not None:
                 after += max(price + round_half_up(rho_nano * (flow - upper * NANO_KWH_PER_WH), divisor), 0)
             if lower is not None:
@@ -135,7 +135,8 @@ def plan_of(
     homes = [] if number is None else groups[number].homes
     if number is None or not homes or not (stated.group == ALL or set(homes) <= set(stated.homes)):
         return None
-    slots, size = len(stated.import_wh), max(stated.size, len(homes))
+    slots = len(stated.import_wh)
+    size = max(stated.size, len(homes))
     flows = congestion.flow_wh.values[number * slots : (number + 1) * slots]
     prices = congestion.price_pico_per_kwh.values[number * slots : (number + 1) * slots]
     imports, exports = (

@@ -80,7 +80,8 @@ def state_limits(ctx: Context, request: StateLimits) -> Group:
     InvalidArgument : windows are empty, overlap, are out of order or all over, or the group has too many
     """
     # READ
-    key, now_s = keys.group(request.organisation, request.group), ctx.block_time_s
+    key = keys.group(request.organisation, request.group)
+    now_s = ctx.block_time_s
     if request.group == ALL:
         group = ctx.state.find(key, Group) or Group(group=ALL, homes=[], windows=[])
     else:
@@ -129,7 +130,8 @@ def read_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
 def _day_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     first_s, organisation = request.slot_start_s, request.organisation
     slots = range(first_s, first_s + request.slots * request.slot_s, request.slot_s)
-    metering, period_key = ctx.within("metering"), metering_keys.period(organisation, first_s)
+    metering = ctx.within("metering")
+    period_key = metering_keys.period(organisation, first_s)
     period = metering.state.find(period_key, Period)
     if period is None and kept.is_dropped(ctx, organisation, first_s):
         metering.recalls(period_key)
@@ -167,7 +169,8 @@ def limits_over(ctx: Context, organisation: str, slots: range) -> list[Limited]:
 
 def overlaid(before: Sequence[Window], new: Sequence[Window]) -> list[Window]:
     """Overlay new limit windows on old ones, merge equal neighbours, and drop windows without limits."""
-    parts, at = list(new), 0
+    parts = list(new)
+    at = 0
     for old in before:
         start_s = old.start_s
         while at < len(new) and new[at].start_s < old.end_s:

@@ -69,7 +69,8 @@ def list_hosted(ctx: Context, request: PageOfRecords) -> Page[HostedHomes]:
 
 def store(ctx: Context, session_id: str, groups: Sequence[Limited], agents: Collection[str]) -> list[Limited]:
     """Store which groups the hosted homes are in; return the groups with those homes replaced by a count."""
-    named, counted = set(agents), []
+    named = set(agents)
+    counted = []
     bits: dict[str, int] = {}
     for number, group in enumerate(groups):
         hosted = [home for home in group.homes if home not in named]
@@ -78,7 +79,8 @@ def store(ctx: Context, session_id: str, groups: Sequence[Limited], agents: Coll
         counted.append(
             replace(group, homes=[home for home in group.homes if home in named], hosted=len(hosted))
         )
-    before, homes = dict(ctx.state.range(HostedHomes, "hosted", session_id)), sorted(bits)
+    before = dict(ctx.state.range(HostedHomes, "hosted", session_id))
+    homes = sorted(bits)
     for first in range(0, len(homes), MAX_HOMES):
         key = keys.hosted(session_id, first // MAX_HOMES)
         page = HostedHomes(groups={home: bits[home] for home in homes[first : first + MAX_HOMES]})

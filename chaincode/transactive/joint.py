@@ -51,7 +51,9 @@ def enter_joint(ctx: Context, request: EnterJoint) -> Receipt:
     GateClosed, TooFarAhead, PriceCapTooHigh : as `open_session`
     """
     # READ
-    organisation, start_s, market = ctx.caller.organisation, request.slot_start_s, market_rules(ctx)
+    organisation = ctx.caller.organisation
+    start_s = request.slot_start_s
+    market = market_rules(ctx)
     period = ctx.within("metering").state.get(metering_keys.period(organisation, start_s), Period)
     slots = range(start_s, start_s + period.slots * period.slot_s, period.slot_s)
     community = charters.in_force(ctx, organisation, start_s)
@@ -113,7 +115,8 @@ def _check_homes(
 
 def _session_to_enter(ctx: Context, community: Community, terms: Terms) -> JointSession:
     """Return the community's session for these slots if it is open for entries; the first call creates it."""
-    planning, pace = community.charter.planning, _pace(ctx)
+    planning = community.charter.planning
+    pace = _pace(ctx)
     window = joint_terms.entry_window(planning, terms.slot_start_s, pace=pace)
     day_key = keys.joint_day(community.charter_id, terms.slot_start_s, terms.slots)
     known = ctx.state.find(day_key, SessionId)
@@ -143,7 +146,8 @@ def _session_to_enter(ctx: Context, community: Community, terms: Terms) -> Joint
 
 def _create(ctx: Context, joint: JointSession, terms: Terms, *, keeps_peak: bool) -> None:
     """Store a session without homes. Each member counts as one awaited participant until it has entered."""
-    session_id, nothing = joint.session_id, Int64Array.zeros(terms.slots)
+    session_id = joint.session_id
+    nothing = Int64Array.zeros(terms.slots)
     session = Session(session_id=session_id, coordinator="", terms=terms, numbers=0)
     masking = Masking(
         hosted=0,
@@ -171,7 +175,8 @@ def _admit(
     ctx: Context, joint: JointSession, offered: Terms, invited: Invitation, agents: list[str]
 ) -> Progress:
     """Add the caller's utility to a session, and emit the event `opened` for it."""
-    session_id, count = joint.session_id, len(invited.homes) - len(agents)
+    session_id = joint.session_id
+    count = len(invited.homes) - len(agents)
     session, progress, masking = masked.load(ctx, session_id)
     entrant = Entrant(
         organisation=ctx.caller.organisation,

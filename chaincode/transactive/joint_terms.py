@@ -32,7 +32,8 @@ class EntryWindow(NamedTuple):
 
 def entry_window(planning: JointPlanning, slot_start_s: int, *, pace: int) -> EntryWindow:
     """Return the time for entries into the session that plans the period from `slot_start_s` on."""
-    opens_s, enter_s = slot_start_s - planning.lead_s, min(planning.enter_s * pace, LONGEST_STEP_S)
+    opens_s = slot_start_s - planning.lead_s
+    enter_s = min(planning.enter_s * pace, LONGEST_STEP_S)
     return EntryWindow(opens_s - enter_s, opens_s, opens_s + enter_s)
 
 

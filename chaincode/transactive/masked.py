@@ -90,7 +90,8 @@ def create(ctx: Context, request: OpenMasked) -> tuple[Session, Masking, list[Li
     # CHECK
     terms, agents = request.terms, request.agents
     invited = hosted.take_invited(ctx, request.session_id, request.homes, pages=request.pages)
-    homes, count = invited.homes, len(invited.homes) - len(agents)
+    homes = invited.homes
+    count = len(invited.homes) - len(agents)
     if not terms.metered or terms.form is not Form.EXCHANGE:
         raise InvalidArgument(reason="a masked session is metered, and in exchange form")
     if agents != sorted(set(agents) & set(homes)):
@@ -289,7 +290,8 @@ def load(ctx: Context, session_id: str) -> tuple[Session, Progress, Masking]:
 
 
 def _first_congestion(request: OpenMasked, masking: Masking) -> Congestion:
-    cap, nothing = congestion.cap_pico_per_kwh(request.terms, depth=masking.depth), [0] * request.terms.slots
+    cap = congestion.cap_pico_per_kwh(request.terms, depth=masking.depth)
+    nothing = [0] * request.terms.slots
     rows = [request.start_congestion_pico_per_kwh.get(each.group, nothing) for each in masking.groups]
     prices = Int64Array(clamp(price, -cap, cap) for row in rows for price in row)
     return Congestion(price_pico_per_kwh=prices, flow_wh=Int64Array.zeros(len(prices)))
@@ -325,7 +327,8 @@ def _start(ctx: Context, session: Session, progress: Progress, masking: Masking)
     session_id, host = session.session_id, session.coordinator
     joined = [each for each in masking.agents if each in masking.public_keys]
     agents = set(congestion.hidden(joined, masking.groups))
-    count, invited = masking.hosted if host in masking.public_keys else 0, set(masking.agents)
+    count = masking.hosted if host in masking.public_keys else 0
+    invited = set(masking.agents)
     groups = hosted.load(ctx, session_id, masking.groups)
     present = {home for each in groups for home in each.homes if count and home not in invited} | agents
     groups = congestion.summed(groups, present)
@@ -391,11 +394,14 @@ def update(ctx: Context, session: Session, progress: Progress, masking: Masking,
     trades = rows[: terms.slots]
     mu = ctx.state.get(keys.prices(session_id), Prices).mu_pico_per_kwh
     # CHECK
-    homes, rho_nano, fifths = progress.participants, terms.rho_at(iteration), terms.relaxation_fifths
+    homes = progress.participants
+    rho_nano = terms.rho_at(iteration)
+    fifths = terms.relaxation_fifths
     imbalance = sum(trade**2 for trade in trades)
     moves = fifths**2 * max(moved * NANO_KWH_PER_MWH**2 - imbalance // homes, 0) // 25
     before = _congestion_after(ctx, session, masking, rows[terms.slots :]) if masking.groups else None
-    congested, excess = Int64Array(()), 0
+    congested = Int64Array(())
+    excess = 0
     if before is not None:
         congested, excess = congestion.step(before, rows[terms.slots :], masking, terms, rho_nano)
     residuals = Residuals.of(primal_squared=imbalance + excess, moves_squared=moves, rho_nano=rho_nano)
@@ -433,7 +439,8 @@ def update(ctx: Context, session: Session, progress: Progress, masking: Masking,
 def _congestion_after(ctx: Context, session: Session, masking: Masking, flows: Sequence[int]) -> Congestion:
     """Return the congestion record updated with a round's flows. The first round also sets the peak limit."""
     known = ctx.state.get(keys.congestion(session.session_id), Congestion)
-    count, peak_wh = len(known.flow_wh), known.peak_wh
+    count = len(known.flow_wh)
+    peak_wh = known.peak_wh
     if masking.keeps_peak and peak_wh is None:
         peak_wh = congestion.peak_wh(
             flows[count:], homes=len(masking.groups[0].homes) + masking.groups[0].hosted

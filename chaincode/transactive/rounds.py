@@ -110,7 +110,8 @@ def is_held(seat: Seat, prices: Prices, terms: Terms) -> bool:
     """
     if terms.billing is Billing.FIXED:
         return True
-    own, money = whole_decision(seat.trades.values, terms), money_prices(terms, prices)
+    own = whole_decision(seat.trades.values, terms)
+    money = money_prices(terms, prices)
     rounding_nano = sum(map(abs, own)) + sum(map(abs, money))
     return bill_nano(own, money) - rounding_nano <= prices.costs_nano[seat.index]
 

@@ -306,7 +306,9 @@ def _start_session(ctx: Context, session: Session, progress: Progress) -> Progre
 
 def _seat_everybody(ctx: Context, session: Session, seats: list[Seat]) -> None:
     """Give every seat its index and its starting trades."""
-    session_id, slots, partners = session.session_id, session.terms.slots, len(seats) - 1
+    session_id = session.session_id
+    slots = session.terms.slots
+    partners = len(seats) - 1
     exchange = session.terms.form is Form.EXCHANGE
     zero = Int64Array.zeros(slots if exchange else partners * slots)
     starts = [seat.trades if len(seat.trades) else zero for seat in seats]

@@ -38,7 +38,8 @@ def withdrawal_bills(trades: Sequence[Trade], *, nano_per_wh: int) -> list[int]:
     The payments sum to zero. The other homes are paid for each Wh by which their trade has moved since the
     first proposal. No home pays for more energy than was proposed to it then.
     """
-    left, moved = [0] * len(trades), [0] * len(trades)
+    left = [0] * len(trades)
+    moved = [0] * len(trades)
     for home, trade in enumerate(trades):
         if trade.status is TradeStatus.WITHDRAWN:
             left[home] = sum(map(abs, trade.first_wh))

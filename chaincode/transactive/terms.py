@@ -22,7 +22,8 @@ MAX_NUMBERS = {"exchange": 200_000, "pairwise": 90_000}
 """Maximum values in one iteration (`Terms.numbers`) for each form, which limits run time and record size."""
 
 SessionSlotS = Literal[900, 1800, 3600]
-SLOTS_S, MAX_SLOTS = get_args(SessionSlotS), 672
+SLOTS_S = get_args(SessionSlotS)
+MAX_SLOTS = 672
 
 MAX_SAVING_NANO = 10**18
 """The largest saving that a session lets a home declare: a thousand million of the currency."""
@@ -153,7 +154,8 @@ def check_terms(terms: Terms, *, homes: int) -> None:
     ------
     TooManyNumbers, WrongShape, InvalidArgument : see their sentences
     """
-    numbers, limit = terms.numbers(homes), MAX_NUMBERS[terms.form]
+    numbers = terms.numbers(homes)
+    limit = MAX_NUMBERS[terms.form]
     if numbers > limit:
         raise TooManyNumbers(numbers=numbers, limit=limit)
     start = terms.start_price_pico_per_kwh

@@ -8,7 +8,8 @@ from chaincode.api import AlreadyExists, Forbidden, NotFound, Page
 from chaincode.lint.linter import lint
 from chaincode.testing import MemoryLedger, caller
 
-ANN, BOB = caller("riverside.ann", "trader"), caller("hills.bob", "trader")
+ANN = caller("riverside.ann", "trader")
+BOB = caller("hills.bob", "trader")
 CAR = NewAsset(asset_id="car", color="red", size=5, appraised_nano=300_000_000_000)
 
 

@@ -25,7 +25,8 @@ class WitnessKey:
     def __init__(self, key: rsa.RSAPrivateKey) -> None:
         self._key = key
         numbers = key.private_numbers()
-        self._n, self._d = numbers.public_numbers.n, numbers.d
+        self._n = numbers.public_numbers.n
+        self._d = numbers.d
 
     @classmethod
     def generate(cls) -> "WitnessKey":

@@ -68,8 +68,11 @@ class Batch:
         per_day: int,
         now_s: int,
     ) -> None:
-        self._connection, self._issuers, self._now_s = connection, issuers, now_s
-        self._first_index, self._per_day = first_index, per_day
+        self._connection = connection
+        self._issuers = issuers
+        self._now_s = now_s
+        self._first_index = first_index
+        self._per_day = per_day
         self._nonces = UsedNonces(connection, [order.nonce for order in orders])
         self._renewed = _certificates(connection, [order.renews for order in orders if order.renews])
         lfdis = {order.meter.lfdi for order in orders if order.meter}
@@ -131,7 +134,8 @@ class Batch:
         return known.facts, certificate_id
 
     def _record(self, facts: MeterFacts, der: bytes, before: bytes | None, consent: Consent | None) -> int:
-        index, certificate_id = self._first_index + len(self.rows), sha256(der).digest()
+        index = self._first_index + len(self.rows)
+        certificate_id = sha256(der).digest()
         self.rows.append(
             {
                 "certificate_id": certificate_id,

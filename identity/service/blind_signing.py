@@ -82,7 +82,8 @@ def request_blind_signatures(
     NotPossessed : a question is not signed by the meter that it names
     TooOften : the meter has asked too many questions today
     """
-    lfdi, epoch = asked[0].lfdi.hex(), asked[0].epoch
+    lfdi = asked[0].lfdi.hex()
+    epoch = asked[0].epoch
     with database.writing() as connection:
         # READ
         key = _key_of(

@@ -131,7 +131,9 @@ class IssuanceQueue:
         *,
         clock: Callable[[], float] = time.time,
     ) -> None:
-        self._write, self._written, self._clock = write, written, clock
+        self._write = write
+        self._written = written
+        self._clock = clock
         self._waiting: list[tuple[CertificateOrder, asyncio.Future[IssuedCertificate]]] = []
         self._writer: asyncio.Task[None] | None = None
 

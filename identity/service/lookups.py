@@ -94,7 +94,8 @@ def listing(database: Database, permit: ListingPermit, *, now_s: int) -> wire.Li
     limit = page_size(permit.limit)
     with database.reading() as connection:
         found = connection.execute(_page(permit, limit + 1, now_s)).mappings().all()
-    rows, more = found[:limit], len(found) > limit
+    rows = found[:limit]
+    more = len(found) > limit
     return wire.ListResponse(
         records=[_record(row) for row in rows], next_index=rows[-1]["leaf_index"] + 1 if more else 0
     )

@@ -72,7 +72,9 @@ class Outbox:
     """
 
     def __init__(self, database: Database, publisher: Publisher | None, *, retry_s: float = RETRY_S) -> None:
-        self._database, self._publisher, self._retry_s = database, publisher, retry_s
+        self._database = database
+        self._publisher = publisher
+        self._retry_s = retry_s
         self.tasks: Final = Supervisor()
         self._woken = asyncio.Event()
         self._idle = asyncio.Event()

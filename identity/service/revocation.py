@@ -192,7 +192,8 @@ def _revocations(connection: Connection, of: bytes) -> int:
 
 def _publish(connection: Connection, authority: Authority, of: bytes, now_s: int) -> tuple[bytes, int]:
     last = connection.execute(select(func.max(crls.c.number)).where(crls.c.issuer_id == of)).scalar_one()
-    number, next_update_s = (last or 0) + 1, now_s + VALID_FOR_S
+    number = (last or 0) + 1
+    next_update_s = now_s + VALID_FOR_S
     builder = _draft(authority, number, now_s, next_update_s)
     for row in connection.execute(_revoked(of, now_s)):
         builder = builder.add_revoked_certificate(_entry(row))

@@ -62,7 +62,8 @@ class IdentityServer:
     ) -> None:
         self._folder = folder
         self._database = folder.database()
-        settings, tls = folder.settings, folder.tls()
+        settings = folder.settings
+        tls = folder.tls()
         self.register: Final = Register(
             self._database, folder.issuers(), folder.log_key(), per_day=settings.certificates_per_day
         )
@@ -138,7 +139,8 @@ class IdentityServer:
     def reload(self) -> None:
         """Read issuing authorities and manufacturers again; on an error, keep the present ones."""
         try:
-            issuers, terms = self._folder.issuers(), _terms(self._folder)
+            issuers = self._folder.issuers()
+            terms = _terms(self._folder)
         except IdentityError as error:
             log.error("folder not reloaded", reason=str(error))
         else:
@@ -173,7 +175,8 @@ async def serve_identity(
     server = IdentityServer(
         folder, connect() if connect else None, address=address, metrics_port=metrics_port
     )
-    loop, told = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    told = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, told.set)
     loop.add_signal_handler(signal.SIGHUP, server.reload)

@@ -148,9 +148,13 @@ class IdentityService:
         host: Host | None = None,
         clock: Callable[[], float] | None = None,
     ) -> None:
-        self._host, self._clock = host, clock
-        self._register, self.terms = register, terms
-        self._outbox, self._crls, self._publisher = outbox, crls, publisher
+        self._host = host
+        self._clock = clock
+        self._register = register
+        self.terms = terms
+        self._outbox = outbox
+        self._crls = crls
+        self._publisher = publisher
         self._challenges = Challenges(register.secret())
         self._limits = limits
         self._limiter = RateLimiter(per_second=limits.per_second, burst=limits.burst)
@@ -197,7 +201,8 @@ class IdentityService:
     async def Revoke(self, request: wire.RevokeRequest) -> wire.RevokeResponse:  # noqa: N802
         """Revoke a certificate."""
         self._limit_rate()
-        roots, now_s = self._register.issuers.roots, self._now_s()
+        roots = self._register.issuers.roots
+        now_s = self._now_s()
         permit = judge_revocation(request, self._challenges, roots, now_s=now_s)
         await require_accepted(permit, self._publisher)
         await asyncio.to_thread(revoke, self._register.database, permit, now_s=now_s)
@@ -208,7 +213,8 @@ class IdentityService:
     async def List(self, request: wire.ListRequest) -> wire.ListResponse:  # noqa: N802
         """List issued certificates."""
         self._limit_rate()
-        roots, now_s = self._register.issuers.roots, self._now_s()
+        roots = self._register.issuers.roots
+        now_s = self._now_s()
         permit = judge_listing(request, self._challenges, roots, now_s=now_s)
         await require_accepted(permit, self._publisher)
         return await self._read(lookups.listing, self._register.database, permit, now_s=now_s)
@@ -287,7 +293,8 @@ class IdentityService:
             if await self._witness_key(each.witness) is None:
                 break  # the caller is not verified yet, so it may cause only one query that finds nothing
             on_ledger.add(each.witness)
-        database, now_s = self._register.database, self._now_s()
+        database = self._register.database
+        now_s = self._now_s()
         return await asyncio.to_thread(
             blind_signing.request_blind_signatures, database, asked, now_s=now_s, on_ledger=on_ledger
         )

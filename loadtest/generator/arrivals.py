@@ -56,13 +56,15 @@ class Arrivals:
         """Return exactly `actions` arrival times in one period, so a short step gets its full load."""
         if self.pattern is Pattern.CONSTANT:
             return [number * period_s / actions for number in range(actions)]
-        chance, parts = Random(0), len(self.weights)
+        chance = Random(0)
+        parts = len(self.weights)
         chosen = chance.choices(range(parts), self.weights, k=actions)
         return sorted((part + chance.random()) * period_s / parts for part in chosen)
 
     def _poisson(self, per_s: float, period_s: float) -> Iterator[float]:
         """Yield Poisson arrival times whose rate in each part of the period follows its weight."""
-        chance, part_s = Random(0), period_s / len(self.weights)
+        chance = Random(0)
+        part_s = period_s / len(self.weights)
         shares = [per_s * period_s * weight / sum(self.weights) for weight in self.weights]
         ahead = chance.expovariate(1)
         for part, expected in enumerate(cycle(shares)):

@@ -92,10 +92,8 @@ def _prepare(environment: Environment, **_: object) -> None:
     if hasattr(LedgerUser, "community"):  # of the test before, on Locust's page
         LedgerUser.community.close()
     ca_pem, authority = _read_folders(environment)
-    addresses, own_calls = (
-        str(environment.host).split(","),
-        getattr(environment.parsed_options, "own_calls", False),
-    )
+    addresses = str(environment.host).split(",")
+    own_calls = getattr(environment.parsed_options, "own_calls", False)
     try:
         LedgerUser.community = Community(addresses, ca_pem=ca_pem, authority=authority, own_calls=own_calls)
     except ClientError as error:

@@ -74,7 +74,8 @@ class MeasuredUser(User):
             raise RescheduleTask
 
     def _count(self, kind: str, name: str, began_s: float, failure: Exception | None) -> None:
-        now_s, self._answered_s = time.perf_counter(), None
+        now_s = time.perf_counter()
+        self._answered_s = None
         if failure:
             tally.fail(f"{name}: {failure}")
         elif kind == REFUSAL:

@@ -30,7 +30,8 @@ class Pace:
         self._tally = tally
         self._due: Iterator[float] = iter(())
         self._busy = self._most = self._waiting = 0
-        self._began, self._ended = Event(), Event()
+        self._began = Event()
+        self._ended = Event()
 
     @property
     def users(self) -> int:
@@ -41,7 +42,8 @@ class Pace:
         """Run actions at the `due` times, at most `users` at once; return when all have ended."""
         self._due, self._most = due, users
         self._ended.clear()
-        began, self._began = self._began, Event()
+        began = self._began
+        self._began = Event()
         began.set()
         self._ended.wait()
 

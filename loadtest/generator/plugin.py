@@ -45,8 +45,10 @@ class Plugin:
     def __init__(self, environment: Environment, **_: object) -> None:
         assert environment.runner is not None
         assert environment.parsed_options is not None
-        self._runner, self._options = environment.runner, environment.parsed_options
-        self._place, self._workers = 0, 1
+        self._runner = environment.runner
+        self._options = environment.parsed_options
+        self._place = 0
+        self._workers = 1
         self._cores: list[float] = []
         self._playing = Group()
         try:

@@ -58,7 +58,10 @@ class Generator:
     """A running Locust whose users are ready; raises `RunFailed`."""
 
     def __init__(self, pid: int, link: socket.socket, lines: BinaryIO, log: Path) -> None:
-        self.pid, self._link, self._lines, self._log = pid, link, lines, log
+        self.pid = pid
+        self._link = link
+        self._lines = lines
+        self._log = log
         self._ask(b"", 0.0)
 
     def play(self, load: Load) -> Counts:

@@ -67,7 +67,8 @@ class WaitingThreads:
 def init_grpc() -> None:
     """Let gRPC's blocking calls yield to other greenlets. Call it after Locust has forked its workers."""
     hub = gevent.get_hub()
-    usual, hub.threadpool = hub.threadpool, WaitingThreads()
+    usual = hub.threadpool
+    hub.threadpool = WaitingThreads()
     try:
         init_gevent()  # gRPC keeps the pool that the hub has now
     finally:

@@ -84,7 +84,8 @@ def _none_failed(name: str, steps: Sequence[Step]) -> Check:
 
 def compare_runs(earlier: Sequence[Run], later: Sequence[Run], tolerance_percent: float) -> list[Check]:
     """Compare runs that have the same setup; a check fails if a figure worsened beyond the tolerance."""
-    known, found = {run.setup: run for run in earlier}, []
+    known = {run.setup: run for run in earlier}
+    found = []
     for run in later:
         if before := known.get(run.setup):
             worse = list(_worse(before, run, tolerance_percent / 100))
@@ -99,7 +100,8 @@ def compare_runs(earlier: Sequence[Run], later: Sequence[Run], tolerance_percent
 
 def _worse(before: Run, after: Run, tolerance: float) -> Iterator[str]:
     for figure in FIGURES:
-        old, new = figure.read(before), figure.read(after)
+        old = figure.read(before)
+        new = figure.read(after)
         if old and new is not None:
             change = new / old - 1
             if (-change if figure.more_is_better else change) > tolerance:

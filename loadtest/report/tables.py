@@ -169,7 +169,8 @@ def town_requests(run: TownRun) -> Table:
         for reason, times in reasons:
             failed[reason.partition(": ")[0].removesuffix(_code(reason))] += times
         for name in sorted({*counts.requests, *failed}):
-            times_ms, received = counts.requests.get(name), counts.received.get(name)
+            times_ms = counts.requests.get(name)
+            received = counts.received.get(name)
             rows.append(
                 {
                     "step": step.name,

@@ -204,7 +204,8 @@ def check_town(run: TownRun, costs: TownCosts) -> list[Deviation]:
 
     CPU is corrected for the machine's speed.
     """
-    session, amounts = run.session.usage, _in_session(run)
+    session = run.session.usage
+    amounts = _in_session(run)
 
     def cpu(server: Server, step: TownStep, amounts: Amounts) -> Deviation:
         predicted_s = costs.servers[server].cpu_of(amounts, step.usage.seconds)
@@ -231,7 +232,8 @@ def check_town(run: TownRun, costs: TownCosts) -> list[Deviation]:
 
 def needs_of(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[Server, Needs]:
     """Return what the servers of one market need."""
-    homes, session = traffic.homes, traffic.in_session(costs.rounds)
+    homes = traffic.homes
+    session = traffic.in_session(costs.rounds)
     session[Activity.BLOCK] = min(costs.blocks, session[Activity.ANSWER])
     during = {**traffic.steady(), **{each: n / SESSION_S for each, n in session.items()}}
     daily = session | {Activity.BLOCK: session[Activity.BLOCK] + DAY_S / HEARTBEAT_S, Activity.HOSTED: 0}

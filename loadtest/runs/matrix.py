@@ -36,7 +36,8 @@ def plan_matrix(validators: Sequence[int]) -> list[Setup]:
 
 def run_matrix(validators: Sequence[int], *, seconds: float) -> Report:
     """Run each setup on new servers. A setup that aborts counts as a failed check; the others still run."""
-    began_s, setups = time.time(), plan_matrix(validators)
+    began_s = time.time()
+    setups = plan_matrix(validators)
     runs: list[Run] = []
     checks: list[Check] = []
     trades: list[dict[str, Any]] = []

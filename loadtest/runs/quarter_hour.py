@@ -27,7 +27,8 @@ def trade_quarter_hour(servers: Servers, homes: int, *, per_s: float) -> Quarter
         spare_s = SPARE_S + (time.time() - began_s) / 4  # a home takes four transactions, an order one
         closes_at_s = math.ceil(time.time() + due_s[-1] + spare_s)
         slot = community.open_market(closes_at_s=closes_at_s)
-        meter, start_s = UsageMeter(servers), time.time()
+        meter = UsageMeter(servers)
+        start_s = time.time()
 
         def order(home: Member, side: Side, at_s: float) -> int:
             _sleep_until(start_s + at_s)

@@ -81,13 +81,16 @@ def run_scenario(setup: Setup, arrivals: Arrivals, *, seconds: float, per_s: flo
         _start(servers, setup)
         tell(f"{setup.users} users get ready")
         ours = Path(__file__).parents[1] / "users" / f"{setup.scenario}.py"
-        file, log = ours if setup.scenario in USERS else Path(setup.scenario), servers.path / "locust.log"
+        file = ours if setup.scenario in USERS else Path(setup.scenario)
+        log = servers.path / "locust.log"
         options = [*servers.locust_options, *["--own-calls"] * setup.own_calls]
         generator = stack.enter_context(running_locust(file, options, users=setup.users, log=log))
         if setup.small:
             stack.enter_context(within_quota(_validator_pids(servers)))
         steps = Steps(servers, generator, arrivals, setup.users, seconds, tell)
-        rounds, idle, lone = steps.until_steady(), steps.idle(), steps.lone()
+        rounds = steps.until_steady()
+        idle = steps.idle()
+        lone = steps.lone()
         full_per_s = median_round(rounds).per_s
         reachable_ms = [MEDIAN_MS] if lone.counts.actions.p50_ms <= MEDIAN_MS else []
         ladder = steps.climb(full_per_s, knee_ms(lone), *reachable_ms)

@@ -86,11 +86,16 @@ class _Day:
         setup: Setup,
         tell: Callable[[str], None],
     ) -> None:
-        self._servers, self._made, self._generator = servers, made, generator
-        self._setup, self._tell, self._tally = setup, tell, Tally()
+        self._servers = servers
+        self._made = made
+        self._generator = generator
+        self._setup = setup
+        self._tell = tell
+        self._tally = Tally()
 
     async def measure(self, traffic: Traffic, seconds: float) -> TownRun:
-        turn, tally = asyncio.Lock(), self._tally
+        turn = asyncio.Lock()
+        tally = self._tally
         agents = [HomeAgent(self._servers, self._made, each, tally, turn) for each in self._made.at_home]
         self._agents = cycle(agents)
         self._utility = self._servers.async_client(self._made.town.member("utility"))
@@ -162,12 +167,16 @@ class _Day:
         keeps: bool = False,
     ) -> TownStep:
         self._tell(name)
-        meter, done = UsageMeter(self._servers, self._generator.pid, has_agents=True), Counter[Activity]()
-        loop, calls = asyncio.get_running_loop(), list[Future[None]]()
+        meter = UsageMeter(self._servers, self._generator.pid, has_agents=True)
+        done = Counter[Activity]()
+        loop = asyncio.get_running_loop()
+        calls = list[Future[None]]()
 
         def steer() -> Counts:
             """Run the step's parts in order; a thread keeps busy agents from delaying them."""
-            began_s, part_s, part = time.perf_counter(), seconds or PART_S, 0
+            began_s = time.perf_counter()
+            part_s = seconds or PART_S
+            part = 0
             while True:
                 due = schedule(rates, part * part_s, (part + 1) * part_s)
                 done.update(activity for _, activity in due)
@@ -181,7 +190,8 @@ class _Day:
                     script=[activity for _, activity in ours],
                     goes_on=part > 0,
                 )
-                counts, part = self._generator.play(load), part + 1
+                counts = self._generator.play(load)
+                part = part + 1
                 time.sleep(max(0.0, began_s + part * part_s - time.perf_counter()))
                 if until is None or until.done():
                     return counts

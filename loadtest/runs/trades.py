@@ -108,7 +108,8 @@ async def _compare(servers: Servers, trades: int) -> list[dict[str, Any]]:
 @asynccontextmanager
 async def open_home(servers: Servers, organisation: str) -> AsyncIterator[PurseOwner]:
     """Yield the organisation's test home (see `ACCOUNTS`), with a new wallet."""
-    identity, folder = servers.member(organisation, "home", "home"), servers.path / f"{organisation}-wallet"
+    identity = servers.member(organisation, "home", "home")
+    folder = servers.path / f"{organisation}-wallet"
     Wallet.create(folder)
     with Wallet(folder, chain_id=CHAIN_ID, organisation=organisation) as wallet:
         async with (
@@ -181,7 +182,8 @@ def _escrow(buyer: PurseOwner, seller: PurseOwner) -> Trade:
 
 def _negotiated(buyer: PurseOwner, seller: PurseOwner, meter: Meter, purses: list[str]) -> Trade:
     async def trade(number: int) -> tuple[float, float]:
-        began_s, now_s = time.perf_counter(), int(time.time())
+        began_s = time.perf_counter()
+        now_s = int(time.time())
         deal = Deal(
             payee=seller.wallet.open_for_payments((await seller.nodes()).term.number),
             energy_wh=ENERGY_WH,

@@ -46,7 +46,8 @@ class MeasuredClient(AsyncClient):
             chain_id=CHAIN_ID,
             patience_s=PATIENCE_S,
         )
-        self._tally, self._turn = tally, turn
+        self._tally = tally
+        self._turn = turn
         self.takes_turns = False
 
     async def submit(self, function: str, *arguments: Any, **options: Any) -> Any:  # noqa: ANN401
@@ -94,7 +95,8 @@ class HomeAgent:
         self, servers: Servers, made: NoonTown, house: House, tally: Tally, turn: asyncio.Lock
     ) -> None:
         town, self._home, self._tally = made.town, house.household, tally
-        self._party_id, self._slots = town.party(self._home.home), made.tomorrow
+        self._party_id = town.party(self._home.home)
+        self._slots = made.tomorrow
         self.client = MeasuredClient(servers, town.agent(self._home.home), tally, turn)
         self._ledger = OwnLedger(
             town.settings.calendar, town.tariff(), self.client, self._party_id, lambda _: None

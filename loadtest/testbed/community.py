@@ -66,8 +66,11 @@ class Community:
         self, addresses: Sequence[str], *, ca_pem: bytes, authority: Authority, own_calls: bool = False
     ) -> None:
         self.own_calls = own_calls
-        self._addresses, self._ca_pem, self._authority = cycle(addresses), ca_pem, authority
-        self._label, self._numbers = f"load-{secrets.token_hex(4)}", count(1)
+        self._addresses = cycle(addresses)
+        self._ca_pem = ca_pem
+        self._authority = authority
+        self._label = f"load-{secrets.token_hex(4)}"
+        self._numbers = count(1)
         self._clients: list[Client] = []
         self._shared: dict[object, Any] = {}
         self._turn = threading.Lock()
@@ -139,7 +142,8 @@ class Community:
 
     def add_agent(self) -> AgentIdentity:
         """Return the key of a new home's agent; the home keeps no connection."""
-        home, key = self.add_home(), SigningKey.generate()
+        home = self.add_home()
+        key = SigningKey.generate()
         until_s = self.market_s(time.time() + MANDATE_DAYS * DAY_S)
         with home.client:
             home.client.submit(
@@ -158,7 +162,9 @@ class Community:
 
         Returns its first slot, which takes orders until `closes_at_s`, or for about a day at least.
         """
-        grid, market_id, first_s = self.utility.client, self.new_name(), self.open_day_s()
+        grid = self.utility.client
+        market_id = self.new_name()
+        first_s = self.open_day_s()
         gate_s = GATE_CLOSURE_S if closes_at_s is None else first_s - closes_at_s
         grid.submit(
             "auction:open_market", OpenMarket(market_id=market_id, slot_s=SLOT_S, gate_closure_s=gate_s)

@@ -45,12 +45,15 @@ class Quota:
 
     def __init__(self, pids: Sequence[int]) -> None:
         self._processes = [psutil.Process(pid) for pid in pids]
-        self._at_s, self._used_s = time.monotonic(), sum(map(cpu_s, self._processes))
+        self._at_s = time.monotonic()
+        self._used_s = sum(map(cpu_s, self._processes))
         self._left_s = CORES * PERIOD_S
 
     def enforce(self) -> None:
         """Pause, resume or kill the group."""
-        at_s, used_s, was_paused = time.monotonic(), sum(map(cpu_s, self._processes)), self._left_s < 0
+        at_s = time.monotonic()
+        used_s = sum(map(cpu_s, self._processes))
+        was_paused = self._left_s < 0
         earned_s = CORES * (at_s - self._at_s) - (used_s - self._used_s)
         self._at_s, self._used_s, self._left_s = at_s, used_s, min(self._left_s + earned_s, CORES * PERIOD_S)
         if sum(each.memory_info().rss for each in self._processes) > MEMORY_BYTES:

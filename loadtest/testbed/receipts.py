@@ -31,7 +31,8 @@ class ReceiptOffice:
     """Sets up a manufacturer, a meter and its witness meters, enrolled by the organisation north."""
 
     def __init__(self, servers: Servers) -> None:
-        self._servers, self._start_s = servers, int(time.time()) - BACKDATE_S
+        self._servers = servers
+        self._start_s = int(time.time()) - BACKDATE_S
         root = Authority.create("Acme root", organisation="acme", not_before_s=self._start_s, path_length=1)
         line = root.issue_intermediate("Acme meters", not_before_s=self._start_s)
         self._decide(AddManufacturer(manufacturer="acme", root_certificate=root.certificate), 1)

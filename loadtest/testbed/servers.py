@@ -105,7 +105,8 @@ class Servers:
 
     def start_portal(self) -> None:
         """Start the demo market and its portal, in real time and with its own ledger."""
-        address, town = free_address(), self.path / "town"
+        address = free_address()
+        town = self.path / "town"
         self.start(
             "town",
             Kind.PORTAL,
@@ -219,7 +220,8 @@ class Servers:
 @contextmanager
 def serving(folder: LedgerFolder) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
     """Run `wattloom ledger serve`, and yield its address and process once it answers."""
-    address, log = free_address(), folder.path.with_suffix(".log")
+    address = free_address()
+    log = folder.path.with_suffix(".log")
     with _running("ledger", "serve", str(folder.path), "--address", address, log=log) as process:
         connect([address], ca_certificate=TlsAuthority.load(folder.tls_path).ca_pem, patience_s=60).close()
         yield address, process

@@ -26,7 +26,8 @@ def with_verification_us(work: Callable[[], T]) -> tuple[T, float]:
 
     Shared cores change speed within seconds, so a measurement after the work could be misleading.
     """
-    probe_us, ended = _new_probe(), threading.Event()
+    probe_us = _new_probe()
+    ended = threading.Event()
 
     def watch() -> float:
         times_us = [probe_us(PROBES)]
@@ -44,8 +45,10 @@ def with_verification_us(work: Callable[[], T]) -> tuple[T, float]:
 
 
 def _new_probe() -> Callable[[int], float]:
-    key, message = SigningKey.generate(), bytes(200)
-    signature, public_key = key.sign(message), key.public_key
+    key = SigningKey.generate()
+    message = bytes(200)
+    signature = key.sign(message)
+    public_key = key.public_key
 
     def probe_us(count: int) -> float:
         public_key.verify(signature, message)  # fills the processor's caches

@@ -103,7 +103,8 @@ def make_town(servers: Servers, traffic: Traffic) -> NoonTown:
 
 def start_portal(servers: Servers, made: NoonTown) -> None:
     """Start the town's portal, and write its address and the homes' credentials for Locust."""
-    town, address = made.town, free_address()
+    town = made.town
+    address = free_address()
     servers.start(HOMES_OF, Kind.PORTAL, "market", "portal", str(town.path), f"--address={address}")
     servers.wait_for(HOMES_OF, Kind.PORTAL, "the portal of")
     cookies = sign_in_all(town, made.names)
@@ -136,7 +137,9 @@ def sign_in_all(town: Town, homes: Sequence[str]) -> list[str]:
 
 def _houses(homes: int) -> list[House]:
     """Generate houses, a third of them with solar panels and a battery, as in the town benchmark."""
-    chance, hours, houses = np.random.default_rng(1), np.arange((LOAD_DAYS + 1) * SLOTS) // 4, []
+    chance = np.random.default_rng(1)
+    hours = np.arange((LOAD_DAYS + 1) * SLOTS) // 4
+    houses = []
     for number in range(homes):
         name, has_sun = f"home{number + 1:05d}", number % 3 == 0
         usual_kwh = chance.uniform(0.6, 1.4) * LOAD_KWH[(hours + chance.integers(-2, 3)) % 24] / 4
@@ -153,7 +156,8 @@ def _moved_home(town: Town, home: Household) -> Household:
 
 
 def _reading(house: House, slots: slice) -> Reading:
-    load_wh, sun_wh = to_wh(house.load_kwh[slots]), to_wh(house.sun_kwh[slots])
+    load_wh = to_wh(house.load_kwh[slots])
+    sun_wh = to_wh(house.sun_kwh[slots])
     return Reading(
         net_wh=(load_wh - sun_wh).tolist(),
         load_wh=load_wh.tolist(),

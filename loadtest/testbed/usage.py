@@ -32,17 +32,17 @@ class UsageMeter:
         self._processes = {**servers.processes, ("load", Kind.GENERATOR): psutil.Process(generator_pid)}
         if has_agents:
             self._processes["load", Kind.AGENTS] = psutil.Process()
-        self._peer_bytes, self._disk_bytes = _peer_bytes(servers), _disk_bytes(servers)
+        self._peer_bytes = _peer_bytes(servers)
+        self._disk_bytes = _disk_bytes(servers)
         self._height = self._read_height()
-        self._before, self._machine_s, self._began_s = (
-            self._read_processes(),
-            _machine_s(),
-            time.perf_counter(),
-        )
+        self._before = self._read_processes()
+        self._machine_s = _machine_s()
+        self._began_s = time.perf_counter()
 
     def read(self) -> Usage:
         """Return what was used so far. Blocks are fetched last, so that this work is not counted."""
-        seconds, machine_s = time.perf_counter() - self._began_s, _machine_s() - self._machine_s
+        seconds = time.perf_counter() - self._began_s
+        machine_s = _machine_s() - self._machine_s
         used = [
             replace(
                 now,
@@ -51,8 +51,10 @@ class UsageMeter:
             )
             for before, now in zip(self._before, self._read_processes(), strict=True)
         ]
-        height, servers = self._read_height(), self._servers
-        peer_bytes, disk_bytes = _peer_bytes(servers), _disk_bytes(servers)
+        height = self._read_height()
+        servers = self._servers
+        peer_bytes = _peer_bytes(servers)
+        disk_bytes = _disk_bytes(servers)
         transactions = transaction_bytes = chain_bytes = 0
         if height > self._height:
             for block in servers.gateways[0].blocks(self._height + 1, to_height=height):

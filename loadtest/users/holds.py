@@ -50,7 +50,8 @@ class HoldPayer(LedgerUser):
             trust = grpc.ssl_channel_credentials(certificate_of(node.address, node.public_key))
             self.nodes.append(HoldNodeStub(grpc.secure_channel(node.address, trust, OPTIONS)))
         self.folder = tempfile.TemporaryDirectory(prefix="wattloom-wallet-")
-        path, self.chain_id = Path(self.folder.name), self.community.ledger.chain_id
+        path = Path(self.folder.name)
+        self.chain_id = self.community.ledger.chain_id
         Wallet.create(path)
         self.wallet = Wallet(path, chain_id=self.chain_id, organisation=self.community.organisation)
         self.payee = self.wallet.open_for_payments(self.term.number)

@@ -25,7 +25,8 @@ class Bidder(LedgerUser):
         else:
             self.member = self.community.add_hosted_home()
         self.first = self.community.shared(Community.open_market)
-        self.side, self.placed = random.choice(list(Side)), 0
+        self.side = random.choice(list(Side))
+        self.placed = 0
 
     @task
     def place_order(self) -> None:

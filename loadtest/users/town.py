@@ -37,7 +37,8 @@ class Turns:
         self.portal = residents.portal
         self.reporting: Iterator[PortalClient] = cycle(agents)
         self.asking: Iterator[PortalClient] = cycle(agents)
-        self.cookies, self.pages = cycle(residents.cookies), cycle(PAGES)
+        self.cookies = cycle(residents.cookies)
+        self.pages = cycle(PAGES)
 
 
 @cache

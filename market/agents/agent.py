@@ -82,8 +82,11 @@ class Agent:
         uses_batches: bool = True,
     ) -> None:
         self._household, self.model_fault = steerable(household)
-        self.ledger, self.store, self.devices = ledger, store, devices
-        self.hold_s, self.uses_batches = hold_s, uses_batches
+        self.ledger = ledger
+        self.store = store
+        self.devices = devices
+        self.hold_s = hold_s
+        self.uses_batches = uses_batches
         self.busy = threading.Lock()
         self.plan = store.plans(household.home).get(household.home)
         self.telemetry: Telemetry | None = None
@@ -161,7 +164,8 @@ class Agent:
         except FAULTS as error:
             self.telemetry, self._read_fault = None, self._noted(error, self._read_fault)
             return
-        calendar, longest_s = self.ledger.calendar, max(seen.mean_s, self.hold_s)
+        calendar = self.ledger.calendar
+        longest_s = max(seen.mean_s, self.hold_s)
         self._ask_weather(at_s)
         from_s = at_s - seen.mean_s if self._heard_s is None else max(self._heard_s, at_s - longest_s)
         self._heard_s, self._read_fault = at_s, ""

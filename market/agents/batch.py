@@ -106,7 +106,8 @@ async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
     if not agents:
         return
     close_slots(agents, start_s)
-    with_runs, next_s = read_runs(agents, start_s), start_s + agents[0].ledger.calendar.slot_s
+    with_runs = read_runs(agents, start_s)
+    next_s = start_s + agents[0].ledger.calendar.slot_s
     try:
         await _plan_all(agents, start_s)
     finally:
@@ -201,13 +202,17 @@ def close_slots(agents: Sequence[Agent], at_s: int) -> None:
 
 
 def _close_slot(agents: Sequence[Agent], start_s: int) -> None:
-    calendar, store, nothing = agents[0].ledger.calendar, agents[0].store, Reading(net_wh=[])
-    (midnight, place), slot_s = calendar.place(start_s), calendar.slot_s
+    calendar = agents[0].ledger.calendar
+    store = agents[0].store
+    nothing = Reading(net_wh=[])
+    midnight, place = calendar.place(start_s)
+    slot_s = calendar.slot_s
     known = last_days(calendar, store, [each.household for each in agents], start_s)
     lived = {}
     for agent, days in zip(agents, known, strict=True):
         if (energy := agent.open_slots[start_s]).heard_s:
-            home, before = agent.household.home, state_before(days, start_s, slot_s)
+            home = agent.household.home
+            before = state_before(days, start_s, slot_s)
             try:
                 lived[home] = with_slot(days.get(midnight, nothing), place, energy, before, slot_s=slot_s)
             except HOME_FAULTS as fault:

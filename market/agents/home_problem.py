@@ -59,7 +59,8 @@ def build_home_problem(
     steered_kwh = sum(each.rated_kw(household) for each in KINDS) * slot_s / 3600
     netted = at_one_meter(tariff, net_kwh=load_kwh - sun_kwh, steered_kwh=steered_kwh)
     devices: list[Device] = [MustRun(load_kwh), Renewable("pv", sun_kwh, curtailable=netted is None)]
-    tariff, free_kwh = netted or tariff, limit_kwh - load_kwh
+    tariff = netted or tariff
+    free_kwh = limit_kwh - load_kwh
     peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
     dearest = max(float(np.abs(tariff.energy_prices(load_kwh.size)).max()) + peak_per_kwh, 0.01)
     bounds = None

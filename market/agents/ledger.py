@@ -245,7 +245,8 @@ class OwnLedger:
 
     async def shared_prices(self, day: date, /) -> FloatArray | None:
         """Return the price between neighbours if supply meets demand, (T,) per kWh; raise `ClientError`."""
-        organisation, start_s = self.party_id.partition(".")[0], self.calendar.slots_of(day).start
+        organisation = self.party_id.partition(".")[0]
+        start_s = self.calendar.slots_of(day).start
         asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
         try:
             return shared_prices_of(await self.client.evaluate("metering:read_period", asked, Period))
@@ -256,7 +257,8 @@ class OwnLedger:
 
     async def envelopes(self, _homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
         """Return the home's share of the grid's limits on a day, (1, T); with `ask`, raise `ClientError`."""
-        organisation, slots = self.party_id.partition(".")[0], self.calendar.slots_of(day)
+        organisation = self.party_id.partition(".")[0]
+        slots = self.calendar.slots_of(day)
         limits = await self.limits.of(day, self.client if ask else None, organisation, slots)
         flows_wh = {self.party_id: flow_wh} if (flow_wh := self.flows(day)) else {}
         return envelopes_of(limits, [self.party_id], flows_wh, len(slots))

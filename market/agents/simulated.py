@@ -77,12 +77,17 @@ class SimulatedDevices:
     ) -> None:
         state = state or DeviceState()
         self.counted_s = self.counted_wh = 0
-        self._home, self._around, self._at_s = household, around, at_s
+        self._home = household
+        self._around = around
+        self._at_s = at_s
         self._pump = None if around.outdoor_c is None else household.heat_pump
-        self._points, self._meter_wh, self._car_spare_wh = NORMAL_MODE, 0.0, 0
+        self._points = NORMAL_MODE
+        self._meter_wh = 0.0
+        self._car_spare_wh = 0
         self._floor_share = floor_share
         capacity_wh = 0.0 if household.battery is None else household.battery.capacity_kwh * WH_PER_KWH
-        self._stored_wh, self._car_wh = min(state.stored_wh, capacity_wh), float(state.car_wh)
+        self._stored_wh = min(state.stored_wh, capacity_wh)
+        self._car_wh = float(state.car_wh)
         self._is_cooling = bool(self._pump and self._pump.cooling) and is_cooling is not False
         self._usual_c = 0.0 if self._pump is None else self._pump.usual_c(is_cooling=self._is_cooling)
         indoor_c = self._usual_c if state.indoor_c is None else state.indoor_c
@@ -94,7 +99,8 @@ class SimulatedDevices:
 
         Raises `DeviceError` for a time of which the surroundings know nothing.
         """
-        starts, mean_s = self._around.starts, max(at_s - self._at_s, 0)
+        starts = self._around.starts
+        mean_s = max(at_s - self._at_s, 0)
         if self._at_s < starts.start or max(at_s, self._at_s) > starts.stop:
             raise DeviceError(f"{self._home.home}: the measurements of this simulation have ended")
         load_w, sun_w, battery_w, car_w, pump_w = self._advance_to(at_s) if mean_s else self._powers_w(1)
@@ -144,7 +150,8 @@ class SimulatedDevices:
         place = (self._at_s - around.starts.start) // slot_s
         self._ends_s = around.starts.start + (place + 1) * slot_s
         last = len(around.starts) - 1
-        before, place = min(max(place - 1, 0), last), min(max(place, 0), last)
+        before = min(max(place - 1, 0), last)
+        place = min(max(place, 0), last)
         self._load_w = float(around.load_wh[place]) * 3600 / slot_s
         self._sun_w = float(around.sun_wh[place]) * 3600 / slot_s
         if around.outdoor_c is not None:  # a slot's mean is reported once it is over: nobody sees the future
@@ -228,7 +235,8 @@ class SimulatedDevices:
         self._at_s += for_s
         if self._at_s == self._ends_s:
             self.counted_s = self._ends_s - self._around.starts.step
-            self.counted_wh, self._meter_wh = whole_wh(self._meter_wh), 0.0
+            self.counted_wh = whole_wh(self._meter_wh)
+            self._meter_wh = 0.0
             self._stored_wh, self._car_wh = whole_wh(self._stored_wh), whole_wh(self._car_wh)
             if self._pump is not None:
                 self._house.indoor_c = round(self._house.indoor_c, 3)

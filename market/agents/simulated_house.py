@@ -55,7 +55,8 @@ class OneMassHouse:
     """The house that plans assume by default, losing `heat_loss` times as much heat; its sensor is exact."""
 
     def __init__(self, indoor_c: float, *, heat_loss: float = 1.0) -> None:
-        self.indoor_c, self._k_per_kw = indoor_c, HOUSE_K_PER_KW / heat_loss
+        self.indoor_c = indoor_c
+        self._k_per_kw = HOUSE_K_PER_KW / heat_loss
 
     def measured_c(self) -> float:
         """Return the true room temperature."""
@@ -101,7 +102,9 @@ class TwoMassHouse:
         seed: int = 0,
     ) -> None:
         self.indoor_c = self.wall_c = indoor_c
-        self._sun_gain_kw, self._noise_k, self._random = sun_gain_kw, noise_k, np.random.default_rng(seed)
+        self._sun_gain_kw = sun_gain_kw
+        self._noise_k = noise_k
+        self._random = np.random.default_rng(seed)
         loss_kw_per_k = heat_loss / HOUSE_K_PER_KW
         windows = WINDOW_SHARE * loss_kw_per_k
         outer_wall = 1 / (1 / (loss_kw_per_k - windows) - 1 / WALL_KW_PER_K)  # in series with the inner side
@@ -117,7 +120,9 @@ class TwoMassHouse:
     def drawn(cls, indoor_c: float, *, seed: int) -> "TwoMassHouse":
         """Return a random house with half to twice the default loss and capacity, and 1 to 3 kW of sun."""
         draw = np.random.default_rng([seed, 1]).uniform
-        loss, capacity, sun_kw = 2 ** draw(-1, 1), 2 ** draw(-1, 1), draw(1, 3)
+        loss = 2 ** draw(-1, 1)
+        capacity = 2 ** draw(-1, 1)
+        sun_kw = draw(1, 3)
         return cls(indoor_c, heat_loss=loss, heat_capacity=capacity, sun_gain_kw=sun_kw, seed=seed)
 
     def measured_c(self) -> float:

@@ -28,7 +28,8 @@ async def answer_requests(link: MarketLink, *, follows_plan: Callable[[int, int]
 
     `follows_plan` tells whether the devices are expected to follow the plan between two times.
     """
-    facts, now_s = link.facts, link.clock.now_s()
+    facts = link.facts
+    now_s = link.clock.now_s()
     if facts.answering is None or not link.clock.is_known or link.clock.problem():
         return
     calendar, slot_s, home = facts.calendar, facts.slot_s, link.store.known
@@ -41,7 +42,8 @@ async def answer_requests(link: MarketLink, *, follows_plan: Callable[[int, int]
     estimates: dict[date, dict[int, SharingEstimate]] = {}
     closing_s = range(now_s + 1, now_s + slot_s + 1)
     async for asked in closing_requests(link.client, facts.answering.market_id, slots, closing_s):
-        start_s, day = asked.slot_start_s, calendar.day(asked.slot_start_s)
+        start_s = asked.slot_start_s
+        day = calendar.day(asked.slot_start_s)
         may_sell = home.trades_on(day) and follows_plan(start_s, start_s + slot_s)
         if asked.request_id in answered or not may_sell:
             continue

@@ -31,7 +31,9 @@ class HomeClock:
     def __init__(
         self, *, fast: MarketClock | None = None, is_replayed: bool = False, not_before_s: int = 0
     ) -> None:
-        self.fast, self.is_replayed, self.not_before_s = fast, is_replayed, not_before_s
+        self.fast = fast
+        self.is_replayed = is_replayed
+        self.not_before_s = not_before_s
         self._block_time_s = 0
         self._moved = asyncio.Event()
         self._witnesses: dict[str, float] = {}  # their time minus our monotonic clock, which is never reset

@@ -36,7 +36,9 @@ def in_calendar(days: Mapping[int, Reading], old: SlotCalendar, new: SlotCalenda
 
 def _quarters_of(reading: Reading, midnight_s: int, slot_s: int) -> dict[int, _Quarter]:
     """Split the known slots of a day evenly into quarter hours, without losing a Wh to rounding."""
-    parts, missing, found = slot_s // QUARTER_S, set(reading.missing), {}
+    parts = slot_s // QUARTER_S
+    missing = set(reading.missing)
+    found = {}
     for place in (each for each in range(len(reading.net_wh)) if each not in missing):
         values = {
             name: row[place] for name in (*ENERGIES, *STATES) if len(row := getattr(reading, name)) > place
@@ -58,7 +60,8 @@ def _day_of(quarters: Mapping[int, _Quarter], slots: range) -> Reading:
         for name in parts[-1]:
             row = rows[name]
             if name in ENERGIES:
-                value, filler = sum(each.get(name, 0) for each in parts), 0
+                value = sum(each.get(name, 0) for each in parts)
+                filler = 0
             else:
                 value = parts[-1][name]
                 filler = row[-1] if row else value

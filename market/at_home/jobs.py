@@ -31,7 +31,8 @@ class Jobs:
 
     async def repeat(self, name: str, job: Job, pause_s: int, *, waits: bool = False) -> None:
         """Repeat a job at intervals of market time. `waits` marks a job that may block for hours."""
-        retry_s, longest_s = RETRY_S, LONGEST_ABSENCE_S if waits else pause_s
+        retry_s = RETRY_S
+        longest_s = LONGEST_ABSENCE_S if waits else pause_s
         while True:
             healing = asyncio.get_running_loop().call_later(WELL_AFTER_S, self.faults.pop, name, "")
             if not waits:

@@ -63,7 +63,8 @@ def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
                 f"{welcome.market.party_id}; get a new code, and name a new folder"
             )
     folder.put_facts(welcome.market)
-    store, home = folder.store(settings, welcome.market), welcome.market.member.home
+    store = folder.store(settings, welcome.market)
+    home = welcome.market.member.home
     # The store keeps its previous calendar until the agent starts in the market.
     calendar = welcome.market.calendar
     for start_s, reading in in_calendar(welcome.readings, calendar, store.calendar() or calendar).items():

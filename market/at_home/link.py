@@ -98,15 +98,15 @@ class MarketLink:
 
     async def _update_facts(self, facts: MarketFacts) -> None:
         before = self.facts
-        tariff, _ = (
-            facts.priced_tariff(),
-            facts.calendar,
-        )  # both raise on bad facts, before anything is replaced
+        # both raise on bad facts, before anything is replaced
+        tariff = facts.priced_tariff()
+        _ = facts.calendar
         self.folder.put_facts(facts)
         self.facts, self.tariff = facts, tariff
         self.store.known = self.folder.household(facts.member, self.settings.model)
         if (before.gateways, before.gateway_ca) != (facts.gateways, facts.gateway_ca):
-            old, self.client = self.client, self._connect()
+            old = self.client
+            self.client = self._connect()
             await old.close()
 
     @property

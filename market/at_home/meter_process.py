@@ -103,7 +103,8 @@ def _read_settings(folder: Path) -> MeterSettings:
 
 async def run_meter(folder: Path, *, password: str | None = None) -> None:
     """Run a meter until cancelled. It keeps counting and signing while market and ledger are unreachable."""
-    settings, tasks = _read_settings(folder), Supervisor()
+    settings = _read_settings(folder)
+    tasks = Supervisor()
     with ExitStack() as stack:
         try:
             stack.enter_context(files.lock(folder / "run.lock"))
@@ -122,12 +123,12 @@ class _MeterProcess:
     """The recurring tasks of one meter, each of which runs in its own thread."""
 
     def __init__(self, folder: Path, settings: MeterSettings, password: str | None, stack: ExitStack) -> None:
-        self._folder, self._settings, self._password = folder, settings, password
+        self._folder = folder
+        self._settings = settings
+        self._password = password
         self._calendar = SlotCalendar(time_zone(settings.time_zone), 60 * settings.slot_minutes)
-        self._meter, self._roots = (
-            RunningMeter(folder, password=password),
-            load_roots(folder / settings.gateway_ca),
-        )
+        self._meter = RunningMeter(folder, password=password)
+        self._roots = load_roots(folder / settings.gateway_ca)
         if not (folder / STATE_FILE).exists():
             Meter.prepare(folder, chain_id=settings.chain_id)
         with open_meter(folder, password=password) as meter:
@@ -136,16 +137,21 @@ class _MeterProcess:
                     f"{folder}: was prepared for the ledger {meter.chain_id}, not {settings.chain_id}"
                 )
         self._services = [stack.enter_context(each.connect(folder)) for each in settings.services]
-        self._counter, self._waiting = FilteredCounter(), queue.Queue[RegisterMessage](MOST_WAITING)
+        self._counter = FilteredCounter()
+        self._waiting = queue.Queue[RegisterMessage](MOST_WAITING)
         with suppress(FileNotFoundError, msgspec.DecodeError):  # then counting begins anew
             self._counter = msgspec.json.decode((folder / COUNTED).read_bytes(), type=FilteredCounter)
         self._limits = ReaderLimits(
             settings.max_power_kw, settings.allow_standstill, settings.allow_coarse_registers
         )
-        self._reader, self._taken_s = settings.reader and ReaderFields(settings.reader), 0.0
-        self._heard_at_s, self._reported = time.monotonic(), set[tuple[date, str]]()
+        self._reader = settings.reader and ReaderFields(settings.reader)
+        self._taken_s = 0.0
+        self._heard_at_s = time.monotonic()
+        self._reported = set[tuple[date, str]]()
         self._identity: ClientIdentity | None = None
-        self._mistakes, self._deliver_at_s, self._height = set[str](), 0.0, 0
+        self._mistakes = set[str]()
+        self._deliver_at_s = 0.0
+        self._height = 0
         self._name = name = parse(MeterIdentity.load(folder, password=password).certificate).common_name
         own_topic = settings.reader.topic if settings.reader else ""
         self._broker = stack.enter_context(
@@ -169,7 +175,8 @@ class _MeterProcess:
                 return
             if registers.at_s or not is_retained:  # a retained message may be of any age
                 self._waiting.put_nowait(replace(registers, at_s=at_s))
-                self._heard_at_s, self._taken_s = time.monotonic(), at_s
+                self._heard_at_s = time.monotonic()
+                self._taken_s = at_s
         except (msgspec.DecodeError, UnicodeError, RecursionError, MeterError, queue.Full) as error:
             if str(error) not in self._mistakes and len(self._mistakes) < MOST_MISTAKES:
                 self._mistakes.add(str(error))

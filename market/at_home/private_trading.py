@@ -50,12 +50,14 @@ class OwnTrading:
     """Connects a home's private trader to portal, ledger and meter. Create it in the event loop."""
 
     def __init__(self, link: MarketLink) -> None:
-        self._link, self._desk = link, TradeDesk(link.folder.path / PRIVATE)
+        self._link = link
+        self._desk = TradeDesk(link.folder.path / PRIVATE)
         self._facts = link.store.note(FACTS_NOTE, TradingFacts) or TradingFacts()
         self._trader: PrivateTrader | None = None
         self._made_for: tuple[TradingFacts, AsyncClient] | None = None
         self._balance_nano: int | None = None
-        self._is_looked_at, self._balance_at = True, float("-inf")
+        self._is_looked_at = True
+        self._balance_at = float("-inf")
         self._offers: list[PublicOffer] | None = None
         self._auction_sales_wh: dict[int, int] = {}
         self._sharing: tuple[list[Period], list[Sums]] = [], []
@@ -105,7 +107,8 @@ class OwnTrading:
         if not self._facts.servers or not link.clock.is_known or link.clock.problem():
             return
         if self._is_looked_at and time.monotonic() > self._balance_at + BALANCE_S:
-            self._is_looked_at, self._balance_at = False, time.monotonic()
+            self._is_looked_at = False
+            self._balance_at = time.monotonic()
             try:
                 await self.own_nano()
                 asked = PageOfOffers(from_s=link.clock.now_s(), limit=1_000)
@@ -141,8 +144,10 @@ class OwnTrading:
         Two days later the ledger refuses the home's key. On the last day itself the purses are not emptied
         while a trade is open, because the trade may need its purse.
         """
-        link, now_s = self._link, self._link.clock.now_s()
-        last, today = link.store.known.until, link.facts.calendar.day(now_s)
+        link = self._link
+        now_s = self._link.clock.now_s()
+        last = link.store.known.until
+        today = link.facts.calendar.day(now_s)
         if last is None or today < last or now_s < self._wound_up_s + TIDY_S:
             return
         self._wound_up_s = now_s
@@ -201,7 +206,8 @@ class OwnTrading:
     async def _read_sharing(self) -> tuple[list[Period], list[Sums]]:
         """Return the periods in which a trade may begin, and the latest sums of the days before."""
         calendar, organisation = self._link.facts.calendar, self._link.facts.organisation
-        now_s, periods = self._link.clock.now_s(), []
+        now_s = self._link.clock.now_s()
+        periods = []
         for ahead in range(3):
             start_s = calendar.slots_of(calendar.day(now_s) + timedelta(days=ahead)).start
             asked = PeriodRef(organisation=organisation, slot_start_s=start_s)

@@ -91,7 +91,9 @@ class AgentProcess(ABC, Generic[SiteT]):
     _agent_type = Agent
 
     def __init__(self, link: SiteT, *, dry_run: bool) -> None:
-        self._link, self._dry_run, self._home = link, dry_run, link.facts.member.home
+        self._link = link
+        self._dry_run = dry_run
+        self._home = link.facts.member.home
         self._devices = self._open_devices()
         self.check = None if self._devices is None else DeviceCheck(self._devices, link.clock.now_s)
         self._is_check_advised = False
@@ -103,8 +105,10 @@ class AgentProcess(ABC, Generic[SiteT]):
         self._jobs = Jobs(link.clock)
         self._signal_of: SignalOf | None = None
         self._logged_faults: list[str] = []
-        self._doing, self._page_url = "", ""
-        self._woken, self._first_answer = asyncio.Event(), asyncio.Event()
+        self._doing = ""
+        self._page_url = ""
+        self._woken = asyncio.Event()
+        self._first_answer = asyncio.Event()
         self._has_read = asyncio.Event()
         self._loop = asyncio.get_running_loop()
 
@@ -211,7 +215,8 @@ class AgentProcess(ABC, Generic[SiteT]):
 
     async def _report(self) -> None:
         """Log changes of the status, and write the status file."""
-        status, doing = self._status(), self._doing_now()
+        status = self._status()
+        doing = self._doing_now()
         for sentence in status.faults:
             if sentence not in self._logged_faults:
                 log.warning(sentence)
@@ -224,7 +229,8 @@ class AgentProcess(ABC, Generic[SiteT]):
         if unchecked and not self._is_check_advised:
             self._is_check_advised = True
             log.info(f"the check is {check_advice(unchecked)}")
-        file, last = self._link.folder.status_file, self._last_step(status, doing)
+        file = self._link.folder.status_file
+        last = self._last_step(status, doing)
         # No fsync, because frequent syncs wear out memory cards.
         file.with_suffix(".new").write_bytes(msgspec.json.encode(last))
         file.with_suffix(".new").replace(file)
@@ -255,7 +261,9 @@ class AgentProcess(ABC, Generic[SiteT]):
         return str(self._devices.status)
 
     def _status(self) -> AgentStatus:
-        devices, own, override = self._devices, dict(self._jobs.faults), self._agent.override
+        devices = self._devices
+        own = dict(self._jobs.faults)
+        override = self._agent.override
         # An unreachable ledger makes several jobs fail; report it once.
         duplicates = {"session", "ledger"} if "ledger" in own else set()
         sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in duplicates]

@@ -51,7 +51,9 @@ class HomeProcess(AgentProcess[MarketLink]):
     _without_devices = ONLY_SHARES
 
     def __init__(self, link: MarketLink, *, dry_run: bool) -> None:
-        self._sessions, self._limits, self._community = OwnSessions(link.store), KnownLimits(), KnownFlow()
+        self._sessions = OwnSessions(link.store)
+        self._limits = KnownLimits()
+        self._community = KnownFlow()
         super().__init__(link, dry_run=dry_run)
         self._trading = OwnTrading(link)
         self._balance = BalanceLink(lambda report: link.utility.call(pairing.BALANCE, report, BalanceAnswer))
@@ -183,7 +185,8 @@ class HomeProcess(AgentProcess[MarketLink]):
         )
 
     async def _baseline(self, digest: str) -> Baseline | None:
-        asked, call = pairing.AskBaseline(digest=digest), self._link.utility.call
+        asked = pairing.AskBaseline(digest=digest)
+        call = self._link.utility.call
         return (await asyncio.to_thread(call, pairing.BASELINE, asked, pairing.OwnBaseline)).baseline
 
     async def _skip(self, ref: EventRef) -> None:

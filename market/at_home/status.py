@@ -102,7 +102,8 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 def status_of(folder: HomeFolder) -> HomeStatus:
     """Read an agent's status from its folder."""
-    settings, is_running = folder.settings(), folder.is_running()
+    settings = folder.settings()
+    is_running = folder.is_running()
     facts = folder.facts_for(settings)
     try:
         step = msgspec.json.decode(folder.status_file.read_bytes(), type=LastStep) if is_running else None

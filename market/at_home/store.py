@@ -62,7 +62,8 @@ class HomeStore:
     """
 
     def __init__(self, path: Path, known: Household) -> None:
-        self._path, self.known = path, known
+        self._path = path
+        self.known = known
         is_restored = _is_restored(path)
         path.touch(mode=0o600)  # it holds a session's private key
         HOME_STORE.open(path).close()

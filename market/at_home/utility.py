@@ -65,7 +65,9 @@ class PortalClient:
     """A client of the portal's API for agents; TLS trusts the system's roots, or those in the file `ca`."""
 
     def __init__(self, url: str, key: SigningKey, *, home: str = "", ca: Path | None = None) -> None:
-        self.url, self._key, self.home = url.rstrip("/"), key, home
+        self.url = url.rstrip("/")
+        self._key = key
+        self.home = home
         self._opener = OpenerDirector()  # which follows no redirect: a code goes to the named server alone
         self._opener.add_handler(ProxyHandler({} if is_loopback(url) else None))
         try:
@@ -85,7 +87,8 @@ class PortalClient:
         ------
         PortalAway, PortalRefuses
         """
-        body, at_s = msgspec.json.encode(record), int(time.time())
+        body = msgspec.json.encode(record)
+        at_s = int(time.time())
         headers = {
             "Content-Type": "application/json",
             pairing.HOME_HEADER: self.home,
@@ -95,7 +98,8 @@ class PortalClient:
         try:
             request = Request(self.url + path, body, headers)  # noqa: S310 - the opener knows only HTTP
             with closing(self._opener.open(request, timeout=timeout_s)) as answer:
-                status, data = answer.status, answer.read(MAX_ANSWER_BYTES)
+                status = answer.status
+                data = answer.read(MAX_ANSWER_BYTES)
         except (OSError, HTTPException, ValueError) as error:
             reason = error.reason if isinstance(error, URLError) else error
             raise PortalAway(f"the portal at {self.url} cannot be reached ({reason})") from None

@@ -223,7 +223,8 @@ def _add(archive: tarfile.TarFile, name: str, content: IO[bytes], *, size: int, 
 
 def _write(content: IO[bytes], path: Path, *, at_s: float) -> str:
     """Write a new file and return its SHA-256. Keep its mtime, because the inbox is read oldest first."""
-    digest, mode = hashlib.sha256(), files.PUBLIC if path.suffix == ".pem" else files.PRIVATE
+    digest = hashlib.sha256()
+    mode = files.PUBLIC if path.suffix == ".pem" else files.PRIVATE
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
         while chunk := content.read(CHUNK_BYTES):
             digest.update(chunk)

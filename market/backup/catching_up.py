@@ -224,7 +224,8 @@ async def _add_closed_homes(
     town: Town, records: Records, renewal: KeyRenewal, missed: Missed, heights: range
 ) -> None:
     """Add to `new_homes` the homes that joined and left after the backup, because their accounts remain."""
-    known, closed = {each.home for each in records.households()}, set[str]()
+    known = {each.home for each in records.households()}
+    closed = set[str]()
     with suppress(Refused):
         async for event in renewal.registrar.events(
             max(heights.start, 1), to_height=heights.stop, contract="registry", name="home_closed"
@@ -281,7 +282,8 @@ async def _forget_revoked_agents(town: Town, records: Records, renewal: KeyRenew
 async def _has_other_agent(town: Town, renewal: KeyRenewal, home: str) -> bool:
     """Tell whether a home has authorised agents, none of which is the agent that the utility hosts."""
     try:
-        client, hosted = renewal.registrar.acting_as(own := town.member(home)), town.agent(home)
+        client = renewal.registrar.acting_as(own := town.member(home))
+        hosted = town.agent(home)
         agents = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
     except (IdentityError, Refused):  # these homes are already reported because of their own keys
         return False
@@ -334,7 +336,8 @@ def _keep_prices(town: Town, day: date, period: Period) -> bool:
 
     Spot prices become provisional again, so the service asks their source once more.
     """
-    kept, stated = town.tariffs.of_day(day), None
+    kept = town.tariffs.of_day(day)
+    stated = None
     with suppress(TariffError):
         stated = town.stated_tariff()
     is_newest = day > max(town.tariffs.first_days(), default=date.min)

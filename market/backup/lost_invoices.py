@@ -80,7 +80,8 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     BackupError, BillingError : they are not held, or the number or the copy cannot be right; nothing changed
     """
     folder = town.invoices
-    gap, own = numbering.read_gap(folder), numbering.last_number(folder)
+    gap = numbering.read_gap(folder)
+    own = numbering.last_number(folder)
     if gap.held_since_s is None:
         raise BackupError(f"{town.path}: its invoices are not held; the next one has the number {own + 1}")
     found = [] if copy is None else _invoices_in(copy, town, after=own)
@@ -105,7 +106,8 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         gap = replace(gap, unbooked=tuple(sorted({*gap.unbooked, *paid_out})))
         numbering.write_gap(folder, gap)  # first: after a kill these invoices are no longer new
         _merge(copy, folder)
-    lost, months = range(known + 1, last_invoice + 1), tuple[str, ...]()
+    lost = range(known + 1, last_invoice + 1)
+    months = tuple[str, ...]()
     if lost:
         restored_on = local_time(gap.held_since_s or 0, town.settings.zone).date()
         months = tuple(sorted({*gap.months_in_doubt, *_months(restored_on)}))  # a clerk may run on any day
@@ -150,7 +152,8 @@ def _credits_cents(folder: Path) -> dict[str, int]:
 
 def _earnings_cents(folder: Path, copied: list[IssuedInvoice]) -> dict[str, int]:
     """Return the earnings that the next run would have paid, except those reported by an earlier restore."""
-    issued, lost = [*read_issued(folder, since=date.max), *copied], numbering.last_lost(folder)
+    issued = [*read_issued(folder, since=date.max), *copied]
+    lost = numbering.last_lost(folder)
     latest = {each.home: each.payment.credit_cents for each in issued if each.months and each.number > lost}
     return {home: cents for home, cents in sorted(latest.items()) if cents}
 
@@ -158,7 +161,8 @@ def _earnings_cents(folder: Path, copied: list[IssuedInvoice]) -> dict[str, int]
 def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
     """Yield the due times of invoice runs that were not complete when the backup was taken."""
     with closing(town.records()) as records:
-        last, waiting = records.last_entry(), records.entries(WAITS)
+        last = records.last_entry()
+        waiting = records.entries(WAITS)
         newest = records.last_of(Duty.INVOICES)
     if newest is not None and newest.outcome == INCOMPLETE:  # each morning's bills may have completed them
         yield newest.at_s

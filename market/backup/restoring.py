@@ -105,7 +105,8 @@ def restore(
             settings_edits.set_gateways(scratch / SETTINGS, wishes.gateways)
         if wishes.root is not None and facts.is_solo:
             raise BackupError("--authority: this market has its own ledger; leave the option out")
-        town, missed = Town(scratch), None
+        town = Town(scratch)
+        missed = None
         _require_possible(town, facts, wishes)
         _require_gone(town, facts)
         with closing(
@@ -257,7 +258,8 @@ def _end_access(town: Town) -> list[str]:
         return []
     now_s = int(time.time())  # links expire by the machine's clock
     with closing(Accounts(town.accounts_url)) as accounts:
-        ended, kept = accounts.withdraw_recovery_links(now_s=now_s), accounts.open_links(now_s=now_s)
+        ended = accounts.withdraw_recovery_links(now_s=now_s)
+        kept = accounts.open_links(now_s=now_s)
         for token in (tokens := accounts.tokens.all()):
             accounts.tokens.revoke(token)
     for_console = ", ".join(each.link_id for each in kept if not each.home)

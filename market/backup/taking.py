@@ -274,7 +274,8 @@ def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
     while time.monotonic() < until_s:
         _bring_up_to_date(town.path, copy, listed, copied)
         with databases.snapshots(town) as snapshots:
-            at_s, listed = int(time.time()), _list(town.path, apart, left_out)
+            at_s = int(time.time())
+            listed = _list(town.path, apart, left_out)
             if _coupled(listed) == _coupled(copied) and not _is_being_written(listed):
                 others = {name: it for name, it in copied.items() if not OF_RESIDENTS.fullmatch(name)}
                 newest = {name: it for name, it in listed.items() if OF_RESIDENTS.fullmatch(name)}
@@ -300,7 +301,8 @@ def _list(root: Path, apart: set[Path], left_out: set[str]) -> Listing:
     `left_out`.
     """
     found: Listing = {}
-    entries, used_bytes = Counter[str](), Counter[str]()
+    entries = Counter[str]()
+    used_bytes = Counter[str]()
     skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm")}
 
     def walk(folder: str, prefix: str, above: tuple[tuple[int, int], ...]) -> None:
@@ -410,7 +412,8 @@ def _facts_of(town: Town, copy: Path, made_at_s: int) -> MarketDescription:
     is_solo = not town.settings.ledger.gateways
     if is_solo:
         ledger = LedgerFolder(copy / "ledger")
-        genesis_hash, height = ledger.genesis().hash.hex(), height_of(ledger)
+        genesis_hash = ledger.genesis().hash.hex()
+        height = height_of(ledger)
     else:
         served = "SELECT ledger, height FROM generations WHERE is_served"
         genesis_hash, height = next(iter(databases.ask(copy / "views.db", served)), ("", 0))

@@ -77,7 +77,8 @@ def problems_of(
             found.append(str(error))
     # If the market cannot be opened, the checks above have already reported that.
     with suppress(WattloomError):
-        faults, pdfs = all_faults(Town(folder)), pdf_faults(Town(folder))
+        faults = all_faults(Town(folder))
+        pdfs = pdf_faults(Town(folder))
         note(faults | pdfs)
         found += faults.values()
         for sentence in _shortened(pdfs.values(), folder):

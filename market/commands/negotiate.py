@@ -236,7 +236,8 @@ def list_negotiations(
     The portal can show the output of --json.
     """
     kept = [Negotiations(NegotiationKey.load(home), home / "negotiations") for home in homes]
-    found, now_s = [both for each in kept for both in each.by_peer.items()], int(time.time())
+    found = [both for each in kept for both in each.by_peer.items()]
+    now_s = int(time.time())
     if as_json:  # without addresses, which would link a home to its keys
         listed = [{"side": each.side, "state": each.state(now_s), "terms": each.terms} for _, each in found]
         typer.echo(msgspec.json.encode(listed))
@@ -247,7 +248,8 @@ def list_negotiations(
 
 def _run(home: Path, via: str | None, act: Callable[[Negotiator], Awaitable[T]]) -> T:
     """Connect a home to the backbone, run `act` with its negotiator, and return the result."""
-    backbone, key = Backbone.load(home / BACKBONE_FILE), NegotiationKey.load(home)
+    backbone = Backbone.load(home / BACKBONE_FILE)
+    key = NegotiationKey.load(home)
 
     async def run() -> T:
         async with Negotiator(backbone, key, folder=home / "negotiations", via=via) as negotiator:

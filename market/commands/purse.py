@@ -281,7 +281,8 @@ def settle(
     passphrase_file: PassphraseFile = None,
 ) -> None:
     """Buyer or seller: pay for the energy that the buyer's meter has received."""
-    given, proof = _read(payment, Payment), _read(receipt, Spend)
+    given = _read(payment, Payment)
+    proof = _read(receipt, Spend)
     paid = _run(folder, passphrase_file, lambda home: home.settle(given, proof))
     typer.echo(f"{paid.amount_nano} nano paid for {paid.energy_wh} Wh to {paid.payee}")
 
@@ -381,7 +382,8 @@ def _run(folder: Path, passphrase_file: Path | None, act: Callable[[PurseOwner],
     """Open a wallet, connect to its ledger, run `act` with the wallet's owner, and return the result."""
     if not (folder / SETTINGS_FILE).exists():
         raise WalletUnusable(f"{folder}: is not a wallet; make one with `wattloom purse init`")
-    access, password = read_access(folder / SETTINGS_FILE, LedgerAccess), read_passphrase(passphrase_file)
+    access = read_access(folder / SETTINGS_FILE, LedgerAccess)
+    password = read_passphrase(passphrase_file)
     identity = access.identity(folder, password)
     organisation = parse(identity.certificate).organisation
 

@@ -91,7 +91,8 @@ def check(
     except Unclear as question:
         _show_question(question, file, draft, as_json=as_json)
         raise
-    homes, warnings = [_facts(home, found) for home in found.homes], _warnings(found)
+    homes = [_facts(home, found) for home in found.homes]
+    warnings = _warnings(found)
     if as_json:
         facts = {
             "file": str(file),
@@ -200,7 +201,8 @@ def _facts(home: MeteredHome, found: MeterFile) -> dict[str, Any]:
         None if series is None else round(float(np.nansum(series.values)), 3)
         for series in (home.load, home.pv)
     )
-    first, end = min(each.start_s for each in home.series), max(each.end_s for each in home.series)
+    first = min(each.start_s for each in home.series)
+    end = max(each.end_s for each in home.series)
     return {
         "home_id": home.home_id,
         "from": local_time(first, found.zone).isoformat(timespec="minutes"),
@@ -278,7 +280,8 @@ def _rows(home: MeteredHome, found: MeterFile, times: dict[int, str]) -> Iterato
     longest = max(home.series, key=lambda each: each.step_s)
     step_s = longest.step_s
     both = [series and in_steps(series, step_s, like_s=longest.start_s) for series in (home.load, home.pv)]
-    first, end = min(each.start_s for each in both if each), max(each.end_s for each in both if each)
+    first = min(each.start_s for each in both if each)
+    end = max(each.end_s for each in both if each)
     columns = [
         ["0"] * ((end - first) // step_s)
         if series is None

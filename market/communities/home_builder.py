@@ -156,10 +156,13 @@ class HomeBuilder:
         outdoor_c: FloatArray | None,
         wind_pu: FloatArray | None,
     ) -> None:
-        self.equipment, self.slots = equipment, calendar.day.size
-        self.slot_s, self.slot_h = slot_s, slot_s / 3600
+        self.equipment = equipment
+        self.slots = calendar.day.size
+        self.slot_s = slot_s
+        self.slot_h = slot_s / 3600
         self._hours = calendar.quarter // 4
-        self._outdoor_c, self._wind_pu = outdoor_c, wind_pu
+        self._outdoor_c = outdoor_c
+        self._wind_pu = wind_pu
         self._owners = {
             kind: owners(kind, getattr(equipment, kind).share, characters)
             for kind in ("heat_pump", "pv", "turbine", "battery", "flexible")
@@ -182,7 +185,8 @@ class HomeBuilder:
 
     def home(self, home_id: str, character: str, *, load_kwh: FloatArray, pv_kwh: FloatArray) -> Home:
         """Build a home from its load and generation, (T,) each; `character` seeds its devices' values."""
-        unit, flexible = self._heat_pump(character), self._flexible(character, load_kwh)
+        unit = self._heat_pump(character)
+        flexible = self._flexible(character, load_kwh)
         renewables = self._renewables(character, pv_kwh)
         must_run_kwh = load_kwh if flexible is None else load_kwh - np.asarray(flexible.preferred_kwh)
         devices = (MustRun(must_run_kwh), unit, *renewables, self._battery(character), flexible)

@@ -114,7 +114,8 @@ def read_homes(
     first = day or _first_day(found, days)
     _require_days(found, first, days)
     span = _Span(found, first, days)
-    measured, faults = list[MeasuredHome](), dict(found.faults)
+    measured = list[MeasuredHome]()
+    faults = dict(found.faults)
     for home in found.homes:
         if leave_out_gaps and not span.is_whole(home):
             problem, remedy = f"home {home.home_id} lacks values", "ask for its readings again"
@@ -147,7 +148,8 @@ def read_homes(
 
 def _on_grid(found: MeterFile, first: date, days: int) -> MeterFile:
     """Drop the homes whose intervals are not aligned with midnight; raise `DataError` if none remains."""
-    span, faults = _Span(found, first, days), dict(found.faults)
+    span = _Span(found, first, days)
+    faults = dict(found.faults)
     for home in found.homes:
         try:
             span.is_whole(home)
@@ -189,7 +191,8 @@ class _Span:
     """Cuts a file's series to a span of whole days, and counts the missing intervals that it fills."""
 
     def __init__(self, found: MeterFile, first: date, days: int) -> None:
-        self._found, self.filled = found, 0
+        self._found = found
+        self.filled = 0
         self.start_s, self.end_s = (
             day_start_s(first + timedelta(days=number), found.zone) for number in (0, days)
         )
@@ -236,7 +239,8 @@ class _Span:
         return series.between(self.start_s, self.end_s)
 
     def _in_slots(self, series: TimeSeries) -> FloatArray:
-        measured, energy_kwh = self._between(series), self.cut(series)
+        measured = self._between(series)
+        energy_kwh = self.cut(series)
         missing = np.flatnonzero(np.isnan(energy_kwh))
         if missing.size:
             when = local_time(self.start_s + int(missing[0]) * series.step_s, self._found.zone)
@@ -272,7 +276,8 @@ def read_weather(
     DataError : as `read_homes`; also when the file does not cover all of the slots
     """
     recording = record_file(file, answers, weather=True)
-    zone, end_s = zone_of(recording), slot_start_s + slots * slot_s
+    zone = zone_of(recording)
+    end_s = slot_start_s + slots * slot_s
     found: dict[Channel, FloatArray] = {}
     for raw in recording.series.values():
         if raw.channel in RANGES:
@@ -301,10 +306,8 @@ def _weather(recording: Recording, series: TimeSeries, start_s: int, end_s: int,
     low, high, remedy = RANGES[series.raw.channel]
     wrong = np.flatnonzero((values < low) | (values > high))
     if wrong.size:
-        line, problem = (
-            int(series.lines[places[wrong[0]]]),
-            f"{values[wrong[0]]:g} is outside {low:g} to {high:g}",
-        )
+        line = int(series.lines[places[wrong[0]]])
+        problem = f"{values[wrong[0]]:g} is outside {low:g} to {high:g}"
         raise recording.fail(line or None, series.raw.column, problem, remedy)
     return np.asarray(values.reshape(-1, slot_s // step_s).mean(axis=1))
 

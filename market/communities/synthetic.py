@@ -92,10 +92,8 @@ def synthetic_community(
 
 
 def _load_kwh(hour: SlotArray, slot_s: int, home: str) -> FloatArray:
-    size, shift = (
-        equipment.seeded_uniform(0.6, 1.4, home, "size"),
-        round(equipment.seeded_uniform(-2.5, 2.5, home, "shift")),
-    )
+    size = equipment.seeded_uniform(0.6, 1.4, home, "size")
+    shift = round(equipment.seeded_uniform(-2.5, 2.5, home, "shift"))
     noise = [
         math.exp(0.45 * equipment.seeded_normal(home, "load", t) - 0.45**2 / 2) for t in range(hour.size)
     ]
@@ -107,7 +105,8 @@ class _Sky:
 
     def __init__(self, seed: int, slot: SlotArray, slot_s: int) -> None:
         self.slot_h = slot_s / HOUR_S
-        self._seed, self._slot = seed, slot
+        self._seed = seed
+        self._slot = slot
         self.hour: SlotArray = slot * slot_s // HOUR_S
         """Whole hours since the first midnight."""
 

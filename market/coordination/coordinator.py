@@ -96,7 +96,9 @@ class Conversation:
     """
 
     def __init__(self, slots: int, homes: int, settings: CoordinationSettings) -> None:
-        self.slots, self.homes, self.settings = slots, homes, settings
+        self.slots = slots
+        self.homes = homes
+        self.settings = settings
         self.price = np.zeros(slots)
         self.rounds: list[Round] = []
         self._exchanges = self._starts = 0
@@ -179,7 +181,9 @@ def fall_back_to_admm(conversation: Conversation) -> Generator[Question, Totals,
 
 def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, CoordinationResult]:
     yield from conversation.start()
-    price, shift, relaxation = conversation.price, np.zeros(conversation.slots), 0.0
+    price = conversation.price
+    shift = np.zeros(conversation.slots)
+    relaxation = 0.0
     settings = conversation.settings
     for left in reversed(range(ADMM_MOST_ITERATIONS)):
         sums = yield from conversation.ask(
@@ -250,7 +254,8 @@ def _follow_the_path(conversation: Conversation) -> Steps[CoordinationResult | N
             switch = barrier * conversation.settings.later_switch
         if len(conversation.rounds) >= conversation.settings.most_rounds:
             return None
-        sums, kind = (yield from _step(conversation, sums, barrier)), QuestionKind.MOVE
+        sums = yield from _step(conversation, sums, barrier)
+        kind = QuestionKind.MOVE
 
 
 def _step(conversation: Conversation, sums: Parts, barrier: float) -> Steps[Parts]:
@@ -281,7 +286,8 @@ def _check(conversation: Conversation, trade: FloatArray) -> Steps[CoordinationR
             return conversation.outcome(price, rho=settings.rho, fell_back=False)
         if conversation.rounds[-1].imbalance_kwh > LOST_KWH:
             return None
-        trade, sensitivity = sums["trade"], from_upper_triangle(sums["sensitivity"], conversation.slots)
+        trade = sums["trade"]
+        sensitivity = from_upper_triangle(sums["sensitivity"], conversation.slots)
         pulled = sums["pulled"] - settings.rho * sensitivity @ trade / conversation.homes
         price = price + _divided(trade + pulled, sensitivity, CHECK_FLOOR)
     return None

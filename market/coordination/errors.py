@@ -86,7 +86,8 @@ class NotRepresentable(MaskingError):
         super().__init__(
             f"entry {entry} is {value:g}: only finite numbers below {limit:g} in size can be masked"
         )
-        self.entry, self.value = entry, value
+        self.entry = entry
+        self.value = value
 
 
 class RosterRefused(MaskingError):

@@ -42,7 +42,9 @@ class InteriorPoint:
         self.u = np.zeros_like(kkt.q)
         self.s = np.ones_like(kkt.d)
         self.y = np.ones_like(kkt.d)
-        self._gradient, self._inequality_residual, self._weights = self.u, self.s, self.y
+        self._gradient = self.u
+        self._inequality_residual = self.s
+        self._weights = self.y
         self._free = np.array([home.free[kkt.trade] for home in kkt.homes], dtype=np.float64)
         self._fixed_kwh = np.array([home.fixed[kkt.trade] for home in kkt.homes])
 

@@ -156,7 +156,9 @@ class Masker:
         self._take(left)
 
     def _take(self, roster: MaskingRoster) -> None:
-        self._roster, self._question, self._answered = roster, None, set()
+        self._roster = roster
+        self._question = None
+        self._answered = set()
         self._extend(b"roster", roster.hash)
 
     def bind(self, question: bytes) -> None:
@@ -181,8 +183,10 @@ class Masker:
         for party_id, secret in self._secrets.items():
             number_mask, vote_mask = self._stream(secret, len(numbers), len(votes))
             if party_id > self._party_id:
-                number_mask, vote_mask = negated(number_mask), ~vote_mask + np.uint64(1)
-            numbers, votes = added(numbers, number_mask), votes + vote_mask
+                number_mask = negated(number_mask)
+                vote_mask = ~vote_mask + np.uint64(1)
+            numbers = added(numbers, number_mask)
+            votes = votes + vote_mask
         self._answered.add(self._question)
         self._question = None
         return MaskedAnswer(numbers=numbers.astype("<u8").tobytes(), votes=votes.astype("<u8").tobytes())

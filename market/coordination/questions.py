@@ -219,7 +219,8 @@ def read_question(question: Question, slots: int) -> Parts:
     ------
     BadQuestion : it does not have as many numbers as its kind needs
     """
-    fields, size = question_fields(question.kind, slots), question.values.size
+    fields = question_fields(question.kind, slots)
+    size = question.values.size
     if size != sum(fields.values()):
         problem = f"({question.kind}) has {size} numbers, and {sum(fields.values())} for {slots} slots"
         raise BadQuestion(problem=f"{problem} are needed")

@@ -93,13 +93,15 @@ def stated_date_s(file: Path) -> int:
 
 def _draft_later_questions(recording: Recording) -> None:
     """Add the remaining questions to the draft layout, so that the user can answer them all at once."""
-    series, draft = [each for each in recording.series.values() if each.name], recording.findings.draft
+    series = [each for each in recording.series.values() if each.name]
+    draft = recording.findings.draft
     if any(each.unit is None for each in series):
         draft["unit"] = OPEN
     if recording.zone is None and any(each.offset_s is None for each in recording.extent):
         draft["time_zone"] = OPEN
     for each in series:  # a layout sums only the columns that it lists, so list the clear ones too
-        entries, text = draft.get("rows" if each.kind else "columns"), each.kind or each.column
+        entries = draft.get("rows" if each.kind else "columns")
+        text = each.kind or each.column
         is_plain = each.name and not each.name.net and read_name(text).channel is each.channel
         if isinstance(entries, dict) and is_plain and OPEN in entries.values():
             entries.setdefault(text, "use" if each.channel is Channel.LOAD else "generation")
@@ -114,7 +116,9 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     """Read all parts that have readings, which must share their time settings; report the other parts."""
     chosen, findings = recording.given.part, recording.findings
     readers = _Readers([], Mscons(recording), Deliveries(recording.file, findings, recording.leave_out))
-    names, reasons, clocks = list[str](), list[NoReadings](), dict[object, str]()
+    names = list[str]()
+    reasons = list[NoReadings]()
+    clocks = dict[object, str]()
     unwanted = list[str]()
     for part in parts:
         names.append(part.name)
@@ -239,7 +243,8 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, readers:
     if isinstance(content, str) or _is_plain(recording):
         content = read_part(readers.splits, part, zone=recording.zone)
     if content is None:
-        recording.zone, recording.label = recording.zone or readers.splits.zone, Label.START
+        recording.zone = recording.zone or readers.splits.zone
+        recording.label = Label.START
         return
     if isinstance(content, str):
         record_green_button(recording, content)

@@ -53,7 +53,8 @@ def read_days(
         answers = replace(answers, layouts=tuple(layouts))
         return read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
 
-    found, has_defaults = None, defaults != Answers()
+    found = None
+    has_defaults = defaults != Answers()
     with suppress(*((Unclear,) if has_defaults else ())):
         found = read(Answers())
     if found is None or (has_defaults and any(isinstance(each, Unclear) for each in found.faults.values())):
@@ -84,11 +85,13 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
         day_start_s(first + timedelta(days=number), zone) for number in range((last - first).days + 2)
     ]
     slots = (midnights[-1] - midnights[0]) // slot_s
-    net_kwh, quality = np.zeros(slots), np.full(slots, Quality.MEASURED, dtype=np.int64)
+    net_kwh = np.zeros(slots)
+    quality = np.full(slots, Quality.MEASURED, dtype=np.int64)
     for sign, series in ((1, home.load), (-1, home.pv)):
         if series is not None:
             energy_kwh, marks = _in_slots(file, series, midnights[0], midnights[-1], slot_s)
-            net_kwh, quality = net_kwh + sign * energy_kwh, np.minimum(quality, marks)
+            net_kwh = net_kwh + sign * energy_kwh
+            quality = np.minimum(quality, marks)
     net_wh = np.rint(np.where(quality == Quality.MISSING, 0.0, net_kwh) * WH_PER_KWH).astype(np.int64)
     for start_s, end_s in pairwise(midnights):
         places = slice((start_s - midnights[0]) // slot_s, (end_s - midnights[0]) // slot_s)

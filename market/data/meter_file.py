@@ -113,7 +113,8 @@ def read_meter_file(
     raw = _energy_of(recording)
     fixed = (Channel.RATING, Channel.CONNECTION)
     recording.series = {key: each for key, each in recording.series.items() if each.channel in fixed}
-    homes, every = list[MeteredHome](), list[TimeSeries]()
+    homes = list[MeteredHome]()
+    every = list[TimeSeries]()
     for home_id in sorted(raw):
         channels = raw.pop(home_id)  # its cells are freed once they are placed
         try:

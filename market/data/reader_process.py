@@ -223,7 +223,8 @@ def _receive(pipe: IO[bytes] | None) -> bytes | None:
 
 def serve() -> None:
     """Answer the requests on standard input."""
-    requests, answers = sys.stdin.buffer, os.fdopen(os.dup(1), "wb")
+    requests = sys.stdin.buffer
+    answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # a library that prints must not spoil an answer
     _limit(resource.RLIMIT_CORE, 0)
     for each in (signal.SIGALRM, signal.SIGXCPU, signal.SIGINT):

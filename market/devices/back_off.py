@@ -22,8 +22,13 @@ class BackOff:
         spared: int = 0,
         forgets_s: int = 86_400,
     ) -> None:
-        self._first_s, self._longest_s, self._spared, self._forgets_s = first_s, longest_s, spared, forgets_s
-        self._faults, self._until_s, self._reason = 0, 0, ""
+        self._first_s = first_s
+        self._longest_s = longest_s
+        self._spared = spared
+        self._forgets_s = forgets_s
+        self._faults = 0
+        self._until_s = 0
+        self._reason = ""
 
     def fail(self, at_s: int, reason: str) -> None:
         """Begin a pause, unless one is running."""

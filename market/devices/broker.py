@@ -47,7 +47,8 @@ class Broker:
         self, settings: BrokerSettings, folder: Path, *, home: str | None = None, own_topic: str = ""
     ) -> None:
         self.settings = settings
-        self._own_topic, self._own_level = own_topic, quote(home or "", safe="")
+        self._own_topic = own_topic
+        self._own_level = quote(home or "", safe="")
         port = settings.port or (8883 if settings.security == "tls" else 1883)
         self.name = f"the MQTT broker at {settings.host}:{port}"
         self.online_topic = f"{settings.prefix}/online" if home is None else self.topic(home, "online")
@@ -67,8 +68,10 @@ class Broker:
         if settings.user:
             password = read_secret(folder / settings.password_file, f"the MQTT password of {settings.user}")
             client.username_pw_set(settings.user, password)
-        client.on_connect, client.on_message = self._on_connect, self._on_message
-        client.on_connect_fail, client.on_disconnect = self._on_connect_fail, self._on_disconnect
+        client.on_connect = self._on_connect
+        client.on_message = self._on_message
+        client.on_connect_fail = self._on_connect_fail
+        client.on_disconnect = self._on_disconnect
         client.on_subscribe = self._on_subscribe
         client.suppress_exceptions = True  # no message may end the thread
         client.connect_timeout = TIMEOUT_S

@@ -22,8 +22,11 @@ class WriteBudget:
     """
 
     def __init__(self, per_day: int, left: float = math.inf, at_s: float = 0.0) -> None:
-        self.per_day, self._most = per_day, max(SAVED_SHARE * per_day, 2.0)
-        self.left, self.at_s, self.spent = min(left, self._most), at_s, 0
+        self.per_day = per_day
+        self._most = max(SAVED_SHARE * per_day, 2.0)
+        self.left = min(left, self._most)
+        self.at_s = at_s
+        self.spent = 0
 
     def left_at(self, at_s: float) -> float:
         """Return how many writes may be made now."""

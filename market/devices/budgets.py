@@ -27,7 +27,8 @@ class Budgets:
     """A budget for each device that has one. They run on real time, whatever the agent's `pace`."""
 
     def __init__(self, record: DeviceRecord | None, pace: float) -> None:
-        self._record, self._pace = record, pace
+        self._record = record
+        self._pace = pace
         self._budgets: dict[str, WriteBudget] = {}
 
     def afford(
@@ -42,7 +43,8 @@ class Budgets:
         at_s = now.at_s / self._pace
         for device, budget in self._each(at_s, traits):
             field = SET_POINT_OF[device]
-            new, old = getattr(wanted, field), getattr(in_force, field, None)
+            new = getattr(wanted, field)
+            old = getattr(in_force, field, None)
             if new is None or (device == CAR and old is not None and new < old - NOISE_W):
                 continue  # the grid operator's limit may ask for less, and a car has few steps down
             scale, normal = _scale_and_normal(device, now, household)
@@ -82,7 +84,8 @@ def _scale_and_normal(device: str, now: Telemetry, household: Household) -> tupl
     if device == CAR and household.car is not None:
         return 1_000 * household.car.power_kw, math.inf
     if device == BATTERY and (battery := household.battery) is not None:
-        rated_w, spare_w = 1_000 * battery.power_kw, (now.battery_w or 0.0) - now.grid_w
+        rated_w = 1_000 * battery.power_kw
+        spare_w = (now.battery_w or 0.0) - now.grid_w
         share = (now.stored_wh or 0.0) / (1_000 * battery.capacity_kwh)
         if spare_w < 0 and share < battery.reserve_share + NEAR_RESERVE_SHARE:
             return rated_w, math.inf

@@ -68,8 +68,10 @@ class DeviceCheck:
     """Runs the device check in a thread, for a page to start and poll; `report` is None until it starts."""
 
     def __init__(self, devices: Guard, now_s: Callable[[], int] = lambda: int(time.time())) -> None:
-        self._devices, self._now_s = devices, now_s
-        self._lock, self._stop = threading.Lock(), threading.Event()
+        self._devices = devices
+        self._now_s = now_s
+        self._lock = threading.Lock()
+        self._stop = threading.Event()
         self._thread: threading.Thread | None = None
         self.report: CheckReport | None = None
 
@@ -77,7 +79,8 @@ class DeviceCheck:
         """Start a check, unless one is running."""
         with self._lock:
             if self._thread is None or not self._thread.is_alive():
-                self.report, self._stop = CheckReport(), threading.Event()
+                self.report = CheckReport()
+                self._stop = threading.Event()
                 self._thread = threading.Thread(target=self._run, name="check", daemon=True)
                 self._thread.start()
 
@@ -112,7 +115,10 @@ class _CheckRun:
         tell: Callable[[CheckReport], None],
         stop: threading.Event,
     ) -> None:
-        self._guard, self._now_s, self._tell, self._stop = guard, now_s, tell, stop
+        self._guard = guard
+        self._now_s = now_s
+        self._tell = tell
+        self._stop = stop
         self._before, _ = guard.try_out(None, None, now_s())
         self._in_normal_mode = self._before
         steered = {each: guard.traits[each] for each in guard.devices() if guard.traits[each].is_steered}
@@ -205,8 +211,10 @@ class _CheckRun:
     def _try(self, device: str, action: CheckAction, value: float | None) -> CheckStep:
         """Apply a set point until several readings confirm that the device follows it, or time runs out."""
         self._show(doing=(device, action))
-        traits, began_s = self._guard.traits[device], self._real_s()
-        step, agreeing = CheckStep(device=device, action=action, verdict="failed", asked=value), 0
+        traits = self._guard.traits[device]
+        began_s = self._real_s()
+        step = CheckStep(device=device, action=action, verdict="failed", asked=value)
+        agreeing = 0
         least_s = self._thermostat_s() if device == HEAT_PUMP and value is not None else 0
         while True:
             try:

@@ -93,7 +93,8 @@ class Evcc:
     """A client of evcc. It follows no redirect and uses no proxy; each fault is a `LinkDown`."""
 
     def __init__(self, settings: EvccSettings, folder: Path) -> None:
-        self._url, self._tls = settings.url.rstrip("/"), None
+        self._url = settings.url.rstrip("/")
+        self._tls = None
         if urlsplit(settings.url).scheme == "https":
             self._tls = tls_context(folder / settings.ca if settings.ca else None)
 
@@ -152,11 +153,17 @@ class EvccDevices:
         pace: float = 1.0,
         record: DeviceRecord | None = None,
     ) -> None:
-        self._api, self._household, self._pace, self._record = api, household, pace, record
+        self._api = api
+        self._household = household
+        self._pace = pace
+        self._record = record
         self._own_modes = () if record is None else record.evcc_modes()
-        self._at_s, self._applied_mode = 0, "unknown"
+        self._at_s = 0
+        self._applied_mode = "unknown"
         self._free_since_s: int | None = None
-        self._mode, self._until_s, self._cycle_s = "unknown", 0, 30.0
+        self._mode = "unknown"
+        self._until_s = 0
+        self._cycle_s = 30.0
         self._grid: tuple[int, float] | None = None
 
     def traits(self) -> Mapping[str, DeviceTraits]:
@@ -212,7 +219,8 @@ class EvccDevices:
         if power_w is None or power_w < 0:
             self.release()
             return
-        self._mode, self._until_s = "charge" if power_w else "hold", set_points.until_s
+        self._mode = "charge" if power_w else "hold"
+        self._until_s = set_points.until_s
         if not self._send(self._api.bare_state()):  # the last mode may have lapsed since the reading
             self._mode = "unknown"
             raise DeviceFaults({BATTERY: NO_CONTROL})

@@ -68,7 +68,8 @@ class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
     is_cooling: bool = False
 
     def __str__(self) -> str:
-        points, parts = self.set_points or SetPoints(until_s=0), list[str]()
+        points = self.set_points or SetPoints(until_s=0)
+        parts = list[str]()
         for device, power_w in ((BATTERY, points.battery_w), (CAR, points.car_w)):
             if power_w is not None:
                 does = (
@@ -111,14 +112,21 @@ class Guard:
         pace: float = 1.0,
         record: DeviceRecord | None = None,
     ) -> None:
-        self.link, self.household = link, household
-        self._zone, self._dry_run, self._car_wh, self.pace = zone, dry_run, car_wh, pace
+        self.link = link
+        self.household = household
+        self._zone = zone
+        self._dry_run = dry_run
+        self._car_wh = car_wh
+        self.pace = pace
         self._timeout_s = round(timeout_s * pace)
-        self._plausibility, self._obedience = Plausibility(pace), Obedience(pace)
-        self._record, self._budgets = record, Budgets(record, pace)
+        self._plausibility = Plausibility(pace)
+        self._obedience = Obedience(pace)
+        self._record = record
+        self._budgets = Budgets(record, pace)
         self._unseen = UnseenDischarge(None if dry_run else record, pace)
         self._others = OtherBatteries(pace)
-        self._compressor, self._is_cooling = Compressor(), False
+        self._compressor = Compressor()
+        self._is_cooling = False
         self._now: Telemetry | None = None
         self._in_force: SetPoints | None = None
         self._release_due_s: int | None = 0
@@ -128,7 +136,9 @@ class Guard:
         self._fault = ""
         self._at_s = 0
         self._car_seen_s: int | None = None
-        self._lock, self._is_checking, self._is_closed = threading.RLock(), False, False
+        self._lock = threading.RLock()
+        self._is_checking = False
+        self._is_closed = False
         self.traits = dict.fromkeys(SET_POINT_OF, DeviceTraits())
         self.status = GuardStatus(dry_run=dry_run)
 
@@ -284,7 +294,8 @@ class Guard:
             return None
         wanted = replace(wanted, until_s=min(wanted.until_s, now.at_s + self._timeout_s))
         for device, field in SET_POINT_OF.items():
-            new, old = getattr(wanted, field), getattr(self._in_force, field, None)
+            new = getattr(wanted, field)
+            old = getattr(self._in_force, field, None)
             if self._is_left_alone(device, now) or self._is_left_out(device) or self._is_in_vain(device, new):
                 wanted = replace(wanted, **{field: None})
             elif new and old is not None and abs(new - old) < DEAD_BAND[device]:
@@ -379,7 +390,9 @@ class Guard:
         return is_paused or not self.traits[device].is_steered or self._awaits_check(device)
 
     def _is_unchecked(self, device: str) -> bool:
-        traits, record, name = self.traits[device], self._record, self._checked_as(device)
+        traits = self.traits[device]
+        record = self._record
+        name = self._checked_as(device)
         return record is not None and traits.is_steered and not record.has_passed(name, traits)
 
     def _checked_as(self, device: str) -> str:

@@ -15,7 +15,8 @@ class MqttHouses:
     """Connects hosted homes to their devices over one MQTT broker; file paths are relative to `folder`."""
 
     def __init__(self, settings: BrokerSettings, folder: Path, zone: tzinfo) -> None:
-        self._broker, self._zone = Broker(settings, folder), zone
+        self._broker = Broker(settings, folder)
+        self._zone = zone
 
     def devices(self, home: Household, state: DeviceState, _at_s: int, /) -> Guard | None:
         """Return a home's devices behind a safety guard; None if the home has nothing to steer."""

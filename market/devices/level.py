@@ -31,7 +31,8 @@ class UnseenDischarge:
     """
 
     def __init__(self, record: DeviceRecord | None, pace: float) -> None:
-        self._record, self._pace = record, pace
+        self._record = record
+        self._pace = pace
         self._last: Telemetry | None = None
         self.counted_wh = self._measured_wh = self._unwatched_wh = self._frozen_wh = 0.0
 

@@ -66,7 +66,8 @@ def _battery_w(
     may_feed_w: float,
     lag_s: float,
 ) -> float | None:
-    battery, power_w = household.battery, _number(wanted.battery_w)
+    battery = household.battery
+    power_w = _number(wanted.battery_w)
     if battery is None or power_w is None or now.stored_wh is None or now.battery_w is None:
         return None
     rated_w, capacity_wh = 1_000 * battery.power_kw, 1_000 * battery.capacity_kwh
@@ -85,7 +86,8 @@ def _battery_w(
 def _car_w(
     wanted: SetPoints, now: Telemetry, household: Household, *, zone: tzinfo, car_wh: float, free_w: float
 ) -> float | None:
-    car, power_w = household.car, _number(wanted.car_w)
+    car = household.car
+    power_w = _number(wanted.car_w)
     if car is None or power_w is None or not now.car_is_plugged_in or now.car_w is None:
         return None
     rated_w = 1_000 * car.power_kw
@@ -119,7 +121,8 @@ def _normal_car_w(now: Telemetry, household: Household) -> float:
 
 
 def _heat_pump_c(wanted: SetPoints, now: Telemetry, household: Household, *, free_w: float) -> float | None:
-    pump, target_c = household.heat_pump, _number(wanted.heat_pump_c)
+    pump = household.heat_pump
+    target_c = _number(wanted.heat_pump_c)
     if pump is None or target_c is None or now.indoor_c is None:
         return None
     if (band := pump.band(is_cooling=now.is_cooling)) is None:

@@ -70,7 +70,9 @@ class MqttDevices:
     """
 
     def __init__(self, broker: Broker, home: str, *, pace: float = 1.0) -> None:
-        self._broker, self._home, self._pace = broker, home, pace
+        self._broker = broker
+        self._home = home
+        self._pace = pace
         self._topic = broker.topic(home, "telemetry")
         self._lock = threading.Lock()
         self._values: dict[str, tuple[float, Any]] = {}
@@ -116,7 +118,8 @@ class MqttDevices:
             since = f"in {FRESH_S} s" if "grid_w" in self._values else "yet"
             silence = f"no grid_w has come on {self._topic} {since}; publish it at least once a minute"
             raise DeviceError(mistakes[0] if mistakes else silence)
-        by_hand, self._is_cooling = values.get("by_hand", ()), bool(values.get("is_cooling"))
+        by_hand = values.get("by_hand", ())
+        self._is_cooling = bool(values.get("is_cooling"))
         if "is_cooling" in stale:  # a target for the wrong mode would make it run all the time
             values.pop("indoor_c", None)
         return Telemetry(
@@ -176,14 +179,16 @@ class MqttDevices:
         return COOLING if device == HEAT_PUMP and self._is_cooling else device
 
     def _agrees(self, device: str, shown: float | None) -> bool:
-        sent, (_, rounding) = self._sent.get(device), READ_BACK[device]
+        sent = self._sent.get(device)
+        _, rounding = READ_BACK[device]
         return sent is shown if sent is None or shown is None else bool(abs(sent - shown) <= rounding)
 
     def _read_back_faults(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> dict[str, str]:
         """Return an error for each device that has reported a wrong set point for over `READ_BACK_S`."""
         faults = {}
         for device, (field, _) in READ_BACK.items():
-            sent, kind = self._sent.get(device), HEAT_PUMP if device == COOLING else device
+            sent = self._sent.get(device)
+            kind = HEAT_PUMP if device == COOLING else device
             shown = values.get(field, None if device == COOLING else sent)  # cooling must be read back
             if self._agrees(device, shown) or kind in by_hand:
                 self._differs_since.pop(device, None)

@@ -72,7 +72,8 @@ class Obedience:
     """
 
     def __init__(self, pace: float = 1.0) -> None:
-        self._pace, self._doubts = pace, Doubts(pace)
+        self._pace = pace
+        self._doubts = Doubts(pace)
         self._history: dict[str, list[tuple[float, float | None]]] = {
             device: [(-math.inf, None)] for device in (BATTERY, CAR)
         }
@@ -94,7 +95,8 @@ class Obedience:
         self, now: Telemetry, household: Household, traits: Mapping[str, DeviceTraits]
     ) -> dict[str, str]:
         """Return an error message for each device that has missed its set points for too long."""
-        faults, self.differing = self._judge_idle_car(now, traits[CAR]), {}
+        faults = self._judge_idle_car(now, traits[CAR])
+        self.differing = {}
         for device in self._history:
             power_w = getattr(now, SET_POINT_OF[device])
             recent_w = self._recent_set_points(device, now, traits[device])

@@ -46,7 +46,9 @@ class HomeDevices(Guard):
         car_wh: float = 0.0,
         pace: float = 1.0,
     ) -> None:
-        self._settings, self._folder, self.household = settings, folder, household
+        self._settings = settings
+        self._folder = folder
+        self.household = household
         link: Devices | None = None
         record = DeviceRecord(folder)
         if settings.link == HOME_ASSISTANT and (named := settings.home_assistant) is not None:

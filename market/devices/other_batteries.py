@@ -51,7 +51,8 @@ class OtherBatteries:
 
     def limited(self, wanted: SetPoints, now: Telemetry) -> SetPoints:
         """Return set points at which no energy flows from one battery into another."""
-        power_w, need_w = wanted.battery_w or 0.0, _need_w(now)
+        power_w = wanted.battery_w or 0.0
+        need_w = _need_w(now)
         would_supply = 0 <= now.at_s - self._supplied_s < NAMED_PAUSE_S or self.notes(now.at_s)
         if would_supply and power_w > max(-need_w, 0.0):
             # In normal mode a battery stores spare sun, and takes nothing from the grid.

@@ -58,7 +58,8 @@ class Plausibility:
     """
 
     def __init__(self, pace: float = 1.0) -> None:
-        self._pace, self._lasts = pace, Doubts(pace).lasts
+        self._pace = pace
+        self._lasts = Doubts(pace).lasts
         self._level: tuple[int, float] | None = None
         self._unseen_wh = 0.0
 

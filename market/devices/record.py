@@ -43,11 +43,13 @@ class DeviceRecord:
     """The file `devices.json`. If it is damaged, no check counts as passed and the budgets start empty."""
 
     def __init__(self, folder: Path) -> None:
-        self._file, self._is_damaged = folder / RECORD_FILE, False
+        self._file = folder / RECORD_FILE
+        self._is_damaged = False
         try:
             self._known = msgspec.json.decode(self._file.read_bytes(), type=_Remembered)
         except (OSError, msgspec.DecodeError, UnicodeError) as error:
-            self._known, self._is_damaged = _Remembered(), not isinstance(error, FileNotFoundError)
+            self._known = _Remembered()
+            self._is_damaged = not isinstance(error, FileNotFoundError)
 
     def has_passed(self, device: str, traits: DeviceTraits) -> bool:
         """Tell whether a device has passed the check with its present set-up."""

@@ -52,7 +52,8 @@ def whole_hours(slots: Iterable[SettledSlot], slot_s: int) -> dict[int, list[Set
 
 def record_statistics(api: HomeAssistant, slots: Iterable[SettledSlot], *, slot_s: int, currency: str) -> int:
     """Write settled slots to Home Assistant's hourly statistics; return how many hours have changed."""
-    hours, changed = whole_hours(slots, slot_s), set[int]()
+    hours = whole_hours(slots, slot_s)
+    changed = set[int]()
     if not hours:
         return 0
     with api.commands() as ask:
@@ -73,7 +74,8 @@ def record_statistics(api: HomeAssistant, slots: Iterable[SettledSlot], *, slot_
 
 
 def _store(ask: Callable[..., Any], metadata: dict[str, Any], values: dict[int, float]) -> set[int]:
-    statistic_id, first_s = metadata["statistic_id"], min(values)
+    statistic_id = metadata["statistic_id"]
+    first_s = min(values)
     stored = _rows(ask, statistic_id, first_s, "hour")
     if stored:
         value, total = stored[min(stored)]

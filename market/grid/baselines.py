@@ -163,7 +163,8 @@ def make_baseline(
 
 
 def _with_habit(made: Baseline, workday_wh: list[int], weekend_wh: list[int], day_wh: int) -> Baseline:
-    workday, weekend = replace(made.workday, habit_wh=workday_wh), replace(made.weekend, habit_wh=weekend_wh)
+    workday = replace(made.workday, habit_wh=workday_wh)
+    weekend = replace(made.weekend, habit_wh=weekend_wh)
     return replace(made, workday=workday, weekend=weekend, habit_day_wh=day_wh)
 
 

@@ -51,7 +51,8 @@ def figures_of(limits: DayLimits, slots: range, zone: tzinfo, *, from_s: int = 0
     """Return each group's figures on a day; problems of slots that are over at `from_s` are left out."""
     found = []
     for group in limits.groups:
-        plan, rows = group.plan, _slots(group, slots)
+        plan = group.plan
+        rows = _slots(group, slots)
         ahead = [each for each in rows if each.start_s + slots.step > from_s]
         day = local_time(slots.start, zone).date()
         problems = list(_shortfalls(ahead, slots.step, zone))

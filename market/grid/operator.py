@@ -56,7 +56,8 @@ class GridError(WattloomError):
 
 def explain(refusal: Refused) -> str:
     """Return a refusal in a grid operator's terms, with the remedy."""
-    details, key = refusal.details, str(refusal.details.get("key", ""))
+    details = refusal.details
+    key = str(refusal.details.get("key", ""))
     if refusal.code == UnknownFunction.code:
         return "this ledger has rules 1, which know no services; its members must vote for rules 2"
     if refusal.code == Archived.code:

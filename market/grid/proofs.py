@@ -78,7 +78,8 @@ def _below_wh(
     usual draw would be too strict: half of all evenings lie above it, and by more than the rest lie below it.
     Treating that as load taken over from a neighbour would reduce honest homes' pay.
     """
-    below_wh, calls = Counter[str](), delivery.slots_of(event)
+    below_wh = Counter[str]()
+    calls = delivery.slots_of(event)
     usual = {
         home: baseline.usual_wh(event, zone, len(metered_wh))
         for home, (baseline, metered_wh) in measured.items()

@@ -147,5 +147,6 @@ def _is_weather(rises: Collection[Rise]) -> bool:
 def _median_and_fence(shares: Iterable[Fraction]) -> tuple[Fraction, Fraction]:
     ranked = sorted(shares)
     quarter = (len(ranked) - 1) // 4
-    lower, upper = ranked[quarter], ranked[-1 - max(quarter, 1)]  # never the highest, which may be a partner
+    lower = ranked[quarter]
+    upper = ranked[-1 - max(quarter, 1)]  # never the highest, which may be a partner
     return median_low(ranked), upper + FENCE * (upper - lower)

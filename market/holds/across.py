@@ -83,8 +83,11 @@ class Agreements:
         trades: DeclaredTrades,
         sign: Callable[[bytes], bytes],
     ) -> None:
-        self._chain_id, self._organisation = chain_id, organisation
-        self._ledger, self._trades, self._sign = ledger, trades, sign
+        self._chain_id = chain_id
+        self._organisation = organisation
+        self._ledger = ledger
+        self._trades = trades
+        self._sign = sign
         self._billable = BillableSales(organisation, ledger)
 
     async def declare(self, trade: PrivateTrade) -> None:
@@ -175,7 +178,8 @@ class Agreements:
 
     async def _seller(self, trade: PrivateTrade) -> Home | None:
         """Return the selling home, even if it has moved out, or None if the ledger never knew it."""
-        named, client = HomeId(party_id=trade.party_id), self._ledger.client
+        named = HomeId(party_id=trade.party_id)
+        client = self._ledger.client
         try:
             return await client.evaluate("registry:read_home", named, whole(Home))
         except Refused as refusal:

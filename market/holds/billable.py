@@ -55,7 +55,8 @@ class BillableSales:
     """Checks on the ledger whether a home's sale can be billed. Each method may raise `ClientError`."""
 
     def __init__(self, organisation: str, ledger: LedgerViews) -> None:
-        self._organisation, self._ledger = organisation, ledger
+        self._organisation = organisation
+        self._ledger = ledger
         self._times: list[range] = []
         self._read_s: int | None = None
 
@@ -67,7 +68,8 @@ class BillableSales:
             asked = PageOfPeriods(organisation=self._organisation, bookmark=since)
             listed = list_all_async(self._ledger.client, "metering:list_periods", asked, Period)
             periods = [each async for each in listed]
-            self._times, self._read_s = list(filter(None, unbillable_times(periods, now_s))), now_s
+            self._times = list(filter(None, unbillable_times(periods, now_s)))
+            self._read_s = now_s
         return not any(sale.starts_at_s < each.stop and sale.ends_at_s > each.start for each in self._times)
 
     async def may_owe_wh(self) -> int | None:
@@ -84,7 +86,8 @@ class BillableSales:
         """Tell whether the selling home is registered, or was registered until delivery ended."""
         if not sale.party_id:  # the home has been erased
             return False
-        named, client = HomeId(party_id=sale.party_id), self._ledger.client
+        named = HomeId(party_id=sale.party_id)
+        client = self._ledger.client
         try:
             await client.evaluate("registry:read_home", named, Home)
         except Refused as refusal:

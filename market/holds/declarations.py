@@ -139,7 +139,8 @@ def _term_of(purse: str, said: Declaration) -> int:
 
     A seller's purse may be from an earlier term than the buyer's purse, or from the next term.
     """
-    term, organisation = said.commitment.term, organisation_of(purse)
+    term = said.commitment.term
+    organisation = organisation_of(purse)
     terms = range(term + 1, max(term - OLDEST_TERMS, 0), -1) if said.side is TradeSide.SOLD else ()
     return next((each for each in terms if purse_id(organisation, said.public_key, term=each) == purse), term)
 

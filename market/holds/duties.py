@@ -70,8 +70,13 @@ class Duties:
         signed: SignedOrders,
         withdrawals: Withdrawals,
     ) -> None:
-        self._folder, self._ledger, self._client, self._tree = folder, ledger, ledger.client, tree
-        self._trades, self._agreements, self._signed = trades, agreements, signed
+        self._folder = folder
+        self._ledger = ledger
+        self._client = ledger.client
+        self._tree = tree
+        self._trades = trades
+        self._agreements = agreements
+        self._signed = signed
         self._withdrawals = withdrawals
         self._sales: dict[str, dict[str, int]] = {}  # by purse and commitment: what was paid, nano
         self._organisation = folder.registration().organisation

@@ -117,7 +117,8 @@ class HoldFolder:
         url = self.settings.database
         if url.startswith("sqlite:///") and not url.startswith("sqlite:////"):
             url = f"sqlite:///{self.path.resolve() / url.removeprefix('sqlite:///')}"
-        database, mark = HoldDatabase(url), self.path / HAS_DATABASE
+        database = HoldDatabase(url)
+        mark = self.path / HAS_DATABASE
         if mark.exists() and database.is_empty():
             database.close()
             remedy = (

@@ -81,7 +81,9 @@ class PurseOwner:
         now_s: Callable[[], float] | None = None,
     ) -> None:
         self.wallet: Final = wallet
-        self.client, self.chain_id, self._identity = client, chain_id, identity
+        self.client = client
+        self.chain_id = chain_id
+        self._identity = identity
         self.now_s: Final = now_s or (lambda: time.time())
         if isinstance(identity, AgentIdentity):
             self._party_id = identity.party_id
@@ -297,7 +299,8 @@ class PurseOwner:
 
     async def exit(self, held: Held, way: Exit) -> Paid:
         """Submit a certified withdrawal to the ledger; a repeat pays nothing twice."""
-        nodes, commitment = await self.nodes(held.commitment.term), held.commitment
+        nodes = await self.nodes(held.commitment.term)
+        commitment = held.commitment
         try:
             return await nodes.relay("withdraw", Withdraw(held=held, exit=way), Paid)
         except NodeRefused as refusal:

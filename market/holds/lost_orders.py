@@ -52,7 +52,9 @@ class SignedOrders:
     """A node's copy of the orders that its organisation has signed; each step is safe to repeat."""
 
     def __init__(self, database: HoldDatabase, ledger: LedgerViews, organisation: str) -> None:
-        self._database, self._ledger, self._organisation = database, ledger, organisation
+        self._database = database
+        self._ledger = ledger
+        self._organisation = organisation
         self._lost: list[RestoreOrder] = []
         self._refused_s: dict[str, float] = {}  # by order
         self._holders: dict[str, str | None] = {}  # by purse that cannot pay
@@ -74,7 +76,8 @@ class SignedOrders:
 
     async def compare(self) -> None:
         """Find the stored orders that are missing or unsigned on the ledger, and note them as lost."""
-        stored, signed = await asyncio.to_thread(self._read), set[str]()
+        stored = await asyncio.to_thread(self._read)
+        signed = set[str]()
         for term in {each.order.term for each in stored}:
             asked = PageOfOrders(organisation=self._organisation, term=term)
             listed = list_all_async(self._ledger.client, "escrow:list_orders", asked, Ordered)
@@ -103,7 +106,8 @@ class SignedOrders:
     async def _put_back(self, lost: RestoreOrder) -> bool:
         if await self._is_signed(lost):  # another process was first, or the wallet has ordered again
             return True
-        order_id, now_s = purpose_of(lost.order), self._ledger.clock.contracts_s()
+        order_id = purpose_of(lost.order)
+        now_s = self._ledger.clock.contracts_s()
         if now_s < self._refused_s.get(order_id, 0) + AFTER_REFUSAL_S:
             return False
         try:

@@ -29,7 +29,9 @@ class Withdrawals:
     """A hold node's copy of the withdrawals that it has relayed. Each step is safe to repeat."""
 
     def __init__(self, database: HoldDatabase, ledger: LedgerViews, organisation: str) -> None:
-        self._database, self._ledger, self._organisation = database, ledger, organisation
+        self._database = database
+        self._ledger = ledger
+        self._organisation = organisation
         self._lost: list[Withdraw | Reclaim] = []
         self._refused_s: dict[tuple[str, int, int], float] = {}
 
@@ -56,7 +58,9 @@ class Withdrawals:
     async def _repeat(self, lost: Withdraw | Reclaim) -> bool:
         if await self._is_done(lost):
             return True
-        client, now_s, place = self._ledger.client, self._ledger.clock.contracts_s(), _place(lost)
+        client = self._ledger.client
+        now_s = self._ledger.clock.contracts_s()
+        place = _place(lost)
         if now_s < self._refused_s.get(place, 0) + AFTER_REFUSAL_S:
             return False
         try:
@@ -89,7 +93,8 @@ class Withdrawals:
         return free_nano((it.commitment for it in held if it.commitment != own), view) >= own.amount_nano
 
     def _add(self, done: Withdraw | Reclaim) -> None:
-        (purse, _, number), now_s = _place(done), int(self._ledger.clock.contracts_s())
+        purse, _, number = _place(done)
+        now_s = int(self._ledger.clock.contracts_s())
         same = (withdrawals.c.purse == purse) & (withdrawals.c.number == number)
         with self._database.writing() as connection:
             connection.execute(delete(withdrawals).where(same | (withdrawals.c.made_at_s < now_s - KEPT_S)))

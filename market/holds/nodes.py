@@ -44,7 +44,8 @@ class NodeConnection:
 
     def __init__(self, node: HoldNode) -> None:
         self.name = node.organisation
-        self._node, self._key = node, VerifyingKey(node.public_key)
+        self._node = node
+        self._key = VerifyingKey(node.public_key)
         self._channel: grpc.aio.Channel | None = None
         self._turn = asyncio.Lock()
 
@@ -59,7 +60,8 @@ class NodeConnection:
                 raise
             raise NodeSilent(f"{self.name}: the connection was closed after another call failed") from None
         except grpc.aio.AioRpcError as error:
-            sentence, code = f"{self.name}: {error.details()}", reason_of(error)
+            sentence = f"{self.name}: {error.details()}"
+            code = reason_of(error)
             if code and error.code() not in AGAIN:
                 raise NodeRefused(code, sentence) from error
             if not code:
@@ -93,7 +95,8 @@ class HoldNodes:
     """Connections to all hold nodes of one term. Use them on one event loop, and close them at the end."""
 
     def __init__(self, chain_id: str, term: Term) -> None:
-        self._chain_id, self.term = chain_id, term
+        self._chain_id = chain_id
+        self.term = term
         self._nodes = [NodeConnection(node) for node in term.nodes]
         self._late: set[asyncio.Task[Vote]] = set()
 
@@ -162,10 +165,8 @@ class HoldNodes:
 
     def _spoiled(self, wanted: Held, conflict: bytes) -> HoldError:
         """Return `PurseSpoiled` if `conflict` proves that the number was signed twice, else `NodeRefused`."""
-        mine, lie = (
-            wanted.commitment,
-            NodeRefused("NO_CONFLICT", "a hold node claims a conflict without proof"),
-        )
+        mine = wanted.commitment
+        lie = NodeRefused("NO_CONFLICT", "a hold node claims a conflict without proof")
         try:
             other = decode(conflict, SignedCommitment)
             verify_commitment(

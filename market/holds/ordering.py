@@ -70,7 +70,8 @@ async def _pay_again(home: PurseOwner, order_id: str, purse: str) -> None:
 
 async def renew_purse(home: PurseOwner, purse: str, amount_nano: int, count: int = 1) -> None:
     """Move a purse's money into new purses that cannot be linked to it. This works after its term, too."""
-    old, newest = home.wallet.purse(purse), await home.nodes()
+    old = home.wallet.purse(purse)
+    newest = await home.nodes()
     series = await home.series(newest.term.number, amount_nano)
     way = Exit(order=(order := home.wallet.order(series, count, paid_by=purse)))
     if home.now_s() > (await home.nodes(old.place.term)).term.ends_at_s:

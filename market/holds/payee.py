@@ -56,7 +56,8 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
         if not view.purse.filled and view.balance_nano < commitment.amount_nano:
             raise PaymentRefused("the ledger does not know the purse, and its opening is missing")
     else:
-        amount_nano, issuer = held.opening.amount_nano, organisation_of(commitment.purse)
+        amount_nano = held.opening.amount_nano
+        issuer = organisation_of(commitment.purse)
         try:
             series = await home.series(commitment.term, amount_nano, issuer)
         except Refused as refusal:

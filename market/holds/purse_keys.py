@@ -43,7 +43,9 @@ class PurseKeys:
     """
 
     def __init__(self, secret: bytes, *, chain_id: str, organisation: str) -> None:
-        self._secret, self._chain_id, self._organisation = secret, chain_id, organisation
+        self._secret = secret
+        self._chain_id = chain_id
+        self._organisation = organisation
 
     def signer(self, place: PursePlace) -> OpenSslSigner:
         """Return a purse's key."""

@@ -73,7 +73,8 @@ async def _require_money(chain_id: str, ledger: LedgerViews, request: Reclaim) -
 
 
 async def _require_new_offer(chain_id: str, ledger: LedgerViews, request: PublishOffer) -> None:
-    offer, offer_id = request.offer, purpose_of(request.offer)
+    offer = request.offer
+    offer_id = purpose_of(request.offer)
     view = await ledger.ask(offer.purse, offer.term)
     offers.verify_offer(chain_id, request, await ledger.term(offer.term), at_s=view.block_time_s)
     if not view.purse.filled:

@@ -42,7 +42,8 @@ class HoldTree:
 
     def __init__(self, database: HoldDatabase) -> None:
         self._database = database
-        self._lock, self._tree = Lock(), LogTree()
+        self._lock = Lock()
+        self._tree = LogTree()
         self._recorded = 0
 
     def grow(self) -> HoldRoot | None:
@@ -64,14 +65,16 @@ class HoldTree:
             if size <= self._tree.size and self._tree.root(size).hex() == root.root:
                 self._recorded = size
             else:  # another process has forgotten a term
-                self._tree, self._recorded = LogTree(), 0
+                self._tree = LogTree()
+                self._recorded = 0
 
     def forget(self, *, first_term: int) -> None:
         """Forget the commitments of earlier terms, which are over; the next root covers the others."""
         with self._lock, self._database.writing() as connection:
             if connection.execute(_FORGET, {"first_term": first_term}).rowcount:
                 connection.execute(_NUMBER_ANEW)
-                self._tree, self._recorded = LogTree(), 0
+                self._tree = LogTree()
+                self._recorded = 0
 
     def prove(self, commitment: Commitment) -> tuple[int, int, list[bytes]]:
         """Return a commitment's leaf index, the tree size and its inclusion path. May raise `NotRecorded`."""

@@ -109,7 +109,10 @@ class Holder:
         sign: Callable[[bytes], bytes],
         report: Callable[[ReportConflict], None] = lambda _: None,
     ) -> None:
-        self._chain_id, self._books, self._sign, self._report = chain_id, books, sign, report
+        self._chain_id = chain_id
+        self._books = books
+        self._sign = sign
+        self._report = report
 
     def hold(self, wanted: Held, before: Sequence[Held], *, term: Term, view: PurseView) -> bytes:
         """Check a commitment, store it durably, and return the node's signature over it.
@@ -162,7 +165,8 @@ class Holder:
 
     def _learn(self, book: CommitmentBook, certificate: Held, known: Mapping[int, BookEntry]) -> BookEntry:
         """Keep a certificate that was verified, unless it is known."""
-        commitment, name = certificate.commitment, commitment_id(self._chain_id, certificate.commitment)
+        commitment = certificate.commitment
+        name = commitment_id(self._chain_id, certificate.commitment)
         before = known.get(commitment.number)
         if before is None:
             book.add(certificate, name)

@@ -60,8 +60,10 @@ class HoldServer:
         client: AsyncClient | None = None,
         clock: LedgerTime = REAL_TIME,
     ) -> None:
-        settings, key = folder.settings, folder.key()
-        self._folder, self._ends_s = folder, parse(folder.member().certificate).not_after_s
+        settings = folder.settings
+        key = folder.key()
+        self._folder = folder
+        self._ends_s = parse(folder.member().certificate).not_after_s
         self._database = folder.database()
         self._ledger = LedgerViews(settings.chain_id, client or folder.connect(), clock)
         tree = HoldTree(self._database)
@@ -147,7 +149,8 @@ async def serve_holds(
     ServerNotStarted, DatabaseUnusable, KeyFileError
     """
     server = HoldServer(folder, address=address, metrics_port=metrics_port)
-    loop, stop_requested = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    stop_requested = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop_requested.set)
     await server.start()

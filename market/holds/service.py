@@ -88,9 +88,14 @@ class HoldService:
         report: Callable[[ReportConflict], None],
         withdrawals: Withdrawals,
     ) -> None:
-        self._chain_id, self._books, self._tree = chain_id, books, tree
-        self._agreements, self._authority = agreements, authority
-        self._ledger, self._limiter, self._withdrawals = ledger, limiter, withdrawals
+        self._chain_id = chain_id
+        self._books = books
+        self._tree = tree
+        self._agreements = agreements
+        self._authority = authority
+        self._ledger = ledger
+        self._limiter = limiter
+        self._withdrawals = withdrawals
         self._holder = Holder(chain_id, books, sign, report)
         self.registry: Final = CollectorRegistry()
         self.calls: Final = Counter(
@@ -103,7 +108,8 @@ class HoldService:
     async def Hold(self, request: wire.HoldRequest) -> wire.HoldResponse:  # noqa: N802 - the method's name
         """Sign a commitment if the signing rule in `rule.py` allows it."""
         self._limiter.require()
-        wanted, before = decode(request.held, Held), [decode(each, Held) for each in request.before]
+        wanted = decode(request.held, Held)
+        before = [decode(each, Held) for each in request.before]
         try:
             return wire.HoldResponse(signature=await self._hold(wanted, before))
         except Lacking as lacking:
@@ -176,7 +182,8 @@ class HoldService:
     async def Announce(self, request: wire.AnnounceRequest) -> wire.AnnounceResponse:  # noqa: N802
         """Store a seller's declaration before the payment, so that its buyer can rely on it."""
         self._limiter.require()
-        said, held = decode(request.declaration, Declaration), decode(request.held, Held)
+        said = decode(request.declaration, Declaration)
+        held = decode(request.held, Held)
         commitment, deal = said.commitment, said.deal
         if said.side is not TradeSide.SOLD or held.commitment != commitment:
             raise DeclarationRefused(
@@ -221,7 +228,8 @@ class HoldService:
         Other certificates are accepted even if they are not active, because the utility signs for a home that
         has left or that keeps its key in a browser.
         """
-        name, stated = client_id(certificate), describe(certificate).membership
+        name = client_id(certificate)
+        stated = describe(certificate).membership
         if stated is None or stated.attributes != IN_BROWSER:
             # This party has no active key, so only a revocation counts.
             party_id = f"{organisation_of(party_id)}.{name}"

@@ -31,7 +31,8 @@ class NodeTls:
 
     def __init__(self, key: SigningKey) -> None:
         self._key = key
-        self._renew_at_s, self._pair = 0.0, (b"", b"")
+        self._renew_at_s = 0.0
+        self._pair = (b"", b"")
 
     def pair(self) -> tuple[bytes, bytes]:
         """Return private key and certificate, PEM."""
@@ -40,7 +41,8 @@ class NodeTls:
         return self._pair
 
     def _issue(self) -> tuple[bytes, bytes]:
-        tls, start_s = SigningKey.generate(), int(time.time()) - certificates.BACKDATE_S
+        tls = SigningKey.generate()
+        start_s = int(time.time()) - certificates.BACKDATE_S
         names = x509.SubjectAlternativeName([x509.DNSName(NAME)])
         certificate = certificates.issue_certificate(
             certificates.distinguished_name(NAME),

@@ -94,7 +94,8 @@ class Wallet:
     """
 
     def __init__(self, folder: Path, *, chain_id: str, organisation: str) -> None:
-        self._chain_id, self._organisation = chain_id, organisation
+        self._chain_id = chain_id
+        self._organisation = organisation
         if not (folder / STATE_FILE).exists():
             raise WalletUnusable(f"{folder}: is not a wallet; make one with `wattloom purse init`")
         secret = bytes.fromhex(files.read_private(folder / SECRET_FILE).decode())
@@ -232,7 +233,8 @@ class Wallet:
         NoPurse : there is none of this name, or it has too little, or has made all its commitments
         NotHeld : its last commitment has no certificate yet: complete that one first
         """
-        purse, before = self.purse(name), self.promises(name)
+        purse = self.purse(name)
+        before = self.promises(name)
         if before and not before[-1].held.votes:
             raise NotHeld(f"commitment {len(before)} of {name} is not held yet: complete it first")
         if len(before) == MAX_NUMBER:

@@ -40,8 +40,12 @@ class BadHome(HomesError):
         slot: int | None = None,
     ) -> None:
         super().__init__(field, problem, remedy)
-        self.field, self.problem, self.remedy = field, problem, remedy
-        self.home, self.device, self.slot = home, device, slot
+        self.field = field
+        self.problem = problem
+        self.remedy = remedy
+        self.home = home
+        self.device = device
+        self.slot = slot
 
     def __str__(self) -> str:
         """Return one sentence: home and device where known, field, problem, remedy."""
@@ -77,8 +81,12 @@ class SolveFailed(HomesError):
     ) -> None:
         because = f"; {reason}" if reason else ""
         super().__init__(f"{engine} could not solve {subject}: {status}{because}")
-        self.engine, self.status, self.subject = engine, status, subject
-        self.home, self.device, self.slot = home, device, slot
+        self.engine = engine
+        self.status = status
+        self.subject = subject
+        self.home = home
+        self.device = device
+        self.slot = slot
 
 
 FloatArray = npt.NDArray[np.float64]

@@ -33,7 +33,8 @@ class CommunitySolver:
 
     def __init__(self, solvers: Sequence[HomeSolver], *, uses_batches: bool = True) -> None:
         self.homes = tuple(solver.home for solver in solvers)
-        self._solvers, self._uses_batches = tuple(solvers), uses_batches
+        self._solvers = tuple(solvers)
+        self._uses_batches = uses_batches
 
     @cached_property
     def _batch(self) -> "ExchangeBatch":
@@ -64,7 +65,8 @@ class CommunitySolver:
         ------
         SolveFailed : no solver proved a home's optimum; names the home and, without any plan, the reason
         """
-        trades, proven = np.zeros(self.shape), np.zeros(len(self.homes), dtype=np.bool_)
+        trades = np.zeros(self.shape)
+        proven = np.zeros(len(self.homes), dtype=np.bool_)
         if self._uses_batches:
             trades, proven = self._batch.solve(prices_per_kwh, anchors_kwh, rho)
         own_prices = np.broadcast_to(prices_per_kwh, anchors_kwh.shape)
@@ -164,7 +166,8 @@ def compile_solvers() -> None:
     """
     from market.homes.batch.batches import KktBatch  # as in `CommunitySolver._batch`
 
-    tariff, load = SlotTariff(energy_price_per_kwh=0.2, peak_price_per_kw=1.0), MustRun(np.ones(1))
+    tariff = SlotTariff(energy_price_per_kwh=0.2, peak_price_per_kw=1.0)
+    load = MustRun(np.ones(1))
     homes = 2  # one home and several homes compile separately
     solvers = [HomeSolver(Home(f"home{number}", 1, 3600, tariff, (load,))) for number in range(homes)]
     solvers[0].solve_exchange(np.zeros(1), np.zeros(1), 0.1)
@@ -173,7 +176,8 @@ def compile_solvers() -> None:
     community.sensitivity()
     for count in (1, homes):
         kkt = KktBatch([solver.standard for solver in solvers[:count]])
-        u, y = np.zeros((count, kkt.n + kkt.p)), np.ones((count, kkt.k))
+        u = np.zeros((count, kkt.n + kkt.p))
+        y = np.ones((count, kkt.k))
         kkt.factor(y)
         kkt.solve(kkt.gradient(u, y))
         kkt.inequality_residual(u)

@@ -70,7 +70,9 @@ class FlowSolver:
     """
 
     def __init__(self, homes: Sequence[Home], *, uses_batches: bool = True) -> None:
-        self.homes, self._slots, self._uses_batches = tuple(homes), homes[0].slots, uses_batches
+        self.homes = tuple(homes)
+        self._slots = homes[0].slots
+        self._uses_batches = uses_batches
         self._solvers = [HomeSolver(replace(home, envelope=home.envelope or Envelope())) for home in homes]
 
     @cached_property
@@ -86,7 +88,8 @@ class FlowSolver:
         Raises `SolveFailed` if a home has no plan at all.
         """
         nothing = np.zeros((len(self.homes), self._slots))
-        plans, proven = [np.zeros(0)] * len(self.homes), np.zeros(len(self.homes), dtype=np.bool_)
+        plans = [np.zeros(0)] * len(self.homes)
+        proven = np.zeros(len(self.homes), dtype=np.bool_)
         if self._uses_batches:
             from market.homes.batch.batches import optima  # as in `_batch`
 
@@ -103,12 +106,14 @@ class FlowSolver:
 
         Raises `SolveFailed` if no solver proves a home's optimum.
         """
-        found, proven = np.zeros(anchors_kwh.shape), np.zeros(len(self.homes), dtype=np.bool_)
+        found = np.zeros(anchors_kwh.shape)
+        proven = np.zeros(len(self.homes), dtype=np.bool_)
         if self._uses_batches:
             found, proven = self._batch.solve(prices_per_kwh, anchors_kwh, rho)
         for row in np.flatnonzero(~proven):
             solver = self._solvers[row]
-            coupled, (weights, linear) = _coupled(solver), np.zeros((2, solver.program.c.size))
+            coupled = _coupled(solver)
+            weights, linear = np.zeros((2, solver.program.c.size))
             weights[coupled], linear[coupled] = rho, prices_per_kwh[row] - rho * anchors_kwh[row]
             engine = set_up_piqp(solver.program, extra_weights=weights, extra_linear=linear)
             found[row] = _solved(engine, subject=f"home {solver.home.home_id}").x[coupled]
@@ -130,12 +135,15 @@ class FlowSolver:
         self, limits: Sequence[SharedLimit], penalty_per_kwh: float
     ) -> tuple[JointPlan, list[FloatArray]]:
         """Return the joint plan, and each home's variables."""
-        programs, slots = [each.program for each in self._solvers], self._slots
+        programs = [each.program for each in self._solvers]
+        slots = self._slots
         starts = np.cumsum([0, *(each.c.size for each in programs)])
         columns = np.array(
             [start + _coupled(each) for start, each in zip(starts, self._solvers, strict=False)]
         )
-        trades, flows, size = columns[:, :slots], columns[:, slots:], int(starts[-1])
+        trades = columns[:, :slots]
+        flows = columns[:, slots:]
+        size = int(starts[-1])
         sums = sp.vstack(
             [sp.csr_matrix((0, size)), *(_sum_of(flows[list(each.rows)], size) for each in limits)]
         )
@@ -177,7 +185,8 @@ def fits_piqp(program: QuadraticProgram) -> bool:
     overflows. A home's peak has an entry for each slot. It skips rows above ten times the size's root.
     """
     rows = sp.csr_matrix(sp.vstack([program.A, program.G]))
-    size, entries = sum(rows.shape), np.r_[np.diff(rows.indptr), np.bincount(rows.indices)]
+    size = sum(rows.shape)
+    entries = np.r_[np.diff(rows.indptr), np.bincount(rows.indices)]
     return bool(int(entries[entries <= 10 * np.sqrt(size)].max(initial=0)) * size < 2**31)
 
 
@@ -196,7 +205,8 @@ def _sum_of(columns: npt.NDArray[np.int64], size: int) -> sp.csr_matrix:
 def _least_trade(solver: HomeSolver) -> FloatArray:
     """Return a home's optimal variables without trade, except purchases beyond its connection limit."""
     program = solver.program
-    lower, dear = program.lower.copy(), np.zeros(program.c.size)
+    lower = program.lower.copy()
+    dear = np.zeros(program.c.size)
     lower[solver.trade], dear[solver.trade] = 0.0, 10 * np.abs(program.c).max()
     engine = set_up_piqp(replace(program, lower=lower), extra_linear=dear)
     return np.array(_solved(engine, subject=f"home {solver.home.home_id}").x)

@@ -30,7 +30,8 @@ def is_fixed(home: Home) -> bool:
 
     A peak at the meter is the same under every trade that the home can want.
     """
-    tariff, kinds = home.tariff, [type(each) for each in home.devices]
+    tariff = home.tariff
+    kinds = [type(each) for each in home.devices]
     return (
         kinds in ([MustRun], [MustRun, Renewable])
         and home.demand_response is None
@@ -71,8 +72,11 @@ class FixedHomes:
     def __init__(self, homes: Sequence[Home], slots: int) -> None:
         arrays = np.zeros((6, len(homes), slots))
         for row, home in enumerate(homes):
-            (load_kwh, sun_kwh), tariff, limit_kwh = load_and_sun_kwh(home), home.tariff, home.trade_limit_kwh
-            upper_kwh, lower_kwh = np.minimum(load_kwh, limit_kwh), np.full(slots, -limit_kwh)
+            load_kwh, sun_kwh = load_and_sun_kwh(home)
+            tariff = home.tariff
+            limit_kwh = home.trade_limit_kwh
+            upper_kwh = np.minimum(load_kwh, limit_kwh)
+            lower_kwh = np.full(slots, -limit_kwh)
             if not tariff.peak_at_meter:  # what it sells beyond its sun comes through its connection
                 lower_kwh = np.maximum(
                     lower_kwh, load_kwh - sun_kwh - tariff.grid_limit_kw * home.slot_s / 3600
@@ -108,13 +112,17 @@ class ManyHomes:
     def __init__(
         self, homes: Sequence[Home], *, failed: dict[str, str] | None = None, uses_batches: bool = True
     ) -> None:
-        self.homes, self._slots, self._failed = tuple(homes), homes[0].slots, failed
+        self.homes = tuple(homes)
+        self._slots = homes[0].slots
+        self._failed = failed
         self._trade_solver = partial(CommunitySolver.of, uses_batches=uses_batches)
         self._flow_solver = partial(FlowSolver, uses_batches=uses_batches)
         fixed = np.array([is_fixed(home) for home in homes])
-        self.fixed_rows, self.steered_rows = np.flatnonzero(fixed), np.flatnonzero(~fixed)
+        self.fixed_rows = np.flatnonzero(fixed)
+        self.steered_rows = np.flatnonzero(~fixed)
         self.fixed = FixedHomes([homes[row] for row in self.fixed_rows.tolist()], self._slots)
-        self._answering, self._held = self.steered_rows, np.zeros((len(homes), 2 * self._slots))
+        self._answering = self.steered_rows
+        self._held = np.zeros((len(homes), 2 * self._slots))
         self._is_settled = False
 
     def hold(self, trade_kwh: FloatArray, flow_kwh: FloatArray, *, but: int) -> None:
@@ -122,13 +130,16 @@ class ManyHomes:
 
         The fixed homes and `but` of the others, taken evenly, go on answering prices; with zero nobody does.
         """
-        self._held, self._is_settled = np.hstack([trade_kwh, flow_kwh]), not but
+        self._held = np.hstack([trade_kwh, flow_kwh])
+        self._is_settled = not but
         count = min(but, self.steered_rows.size)
         self._answering = self.steered_rows[np.arange(count) * self.steered_rows.size // max(count, 1)]
 
     def solve_exchange(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
         """Return trades (N, T) for prices (T,), as `CommunitySolver.solve_exchange` does."""
-        trades, fixed, rows = self._held[:, : self._slots].copy(), self.fixed_rows, self._answering
+        trades = self._held[:, : self._slots].copy()
+        fixed = self.fixed_rows
+        rows = self._answering
         if not self._is_settled:
             trades[fixed] = self.fixed.solve_exchange(prices_per_kwh, anchors_kwh[fixed], rho)
         if rows.size:
@@ -146,7 +157,9 @@ class ManyHomes:
 
     def solve_with_flows(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
         """Return trades and flows (N, 2 T), as `FlowSolver.solve_exchange` does."""
-        found, trade, rows = self._held.copy(), (self.fixed_rows, slice(self._slots)), self._answering
+        found = self._held.copy()
+        trade = (self.fixed_rows, slice(self._slots))
+        rows = self._answering
         if not self._is_settled:
             found[trade] = self.fixed.solve_exchange(prices_per_kwh[trade], anchors_kwh[trade], rho)
             found[self.fixed_rows, self._slots :] = self.fixed.flow_kwh

@@ -137,15 +137,16 @@ class HomeModel:
         """Return the solved variables as a `Schedule`; pass `home` if another home built the model."""
         home = home or self.home
         tariff, slots = home.tariff, home.slots
-        grid_kwh, fed_in_kwh = value_of(self.grid_kwh), value_of(self.fed_in_kwh)
-        trade_kwh, device_costs = value_of(self.trade_kwh), value_of(self.device_costs)
+        grid_kwh = value_of(self.grid_kwh)
+        fed_in_kwh = value_of(self.fed_in_kwh)
+        trade_kwh = value_of(self.trade_kwh)
+        device_costs = value_of(self.device_costs)
         peak_kw = max(0.0, float(tariff.peak_draw(grid_kwh, trade_kwh).max())) / home.setting.slot_h
         peak_cost = tariff.peak_price_per_kw * max(0.0, peak_kw - tariff.peak_so_far_kw)
-        energy_costs, incomes = (
-            tariff.energy_prices(slots) * grid_kwh
-            + tariff.neighbour_charges(slots) * np.maximum(trade_kwh, 0.0),
-            tariff.feed_in_prices(slots) * fed_in_kwh,
+        energy_costs = tariff.energy_prices(slots) * grid_kwh + tariff.neighbour_charges(slots) * np.maximum(
+            trade_kwh, 0.0
         )
+        incomes = tariff.feed_in_prices(slots) * fed_in_kwh
         service_incomes = {name: value_of(income) for name, income in self.service_incomes.items()}
         service_costs = -sum(service_incomes.values(), start=np.zeros(slots))
         slot_costs = energy_costs - incomes + device_costs + service_costs

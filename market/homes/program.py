@@ -114,7 +114,8 @@ class CompiledModel:
             numbers[at] = data[part][name]
         values = self._affine @ numbers
         *entries, c, b, h, limits = (values[first:end] for first, end in pairwise(self._ends))
-        lower, upper = np.full(c.size, -np.inf), np.full(c.size, np.inf)
+        lower = np.full(c.size, -np.inf)
+        upper = np.full(c.size, np.inf)
         np.maximum.at(lower, self._bounded[self._from_below], limits[self._from_below])
         np.minimum.at(upper, self._bounded[~self._from_below], limits[~self._from_below])
         matrices = dict(zip("PAG", map(_filled, self._patterns, entries), strict=True))

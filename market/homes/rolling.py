@@ -76,7 +76,8 @@ def roll(forecast: Forecast, coordinate: Coordinate, *, steps: int, turns: int) 
     BadHome : a forecast does not continue the homes before it
     SolveFailed : a horizon has no plan
     """
-    homes, warm = tuple(forecast(0)), None
+    homes = tuple(forecast(0))
+    warm = None
     for turn in range(turns):
         plan = coordinate(homes, warm)
         yield RollingStep(turn * steps, steps, homes, plan)

@@ -44,11 +44,16 @@ def plan_in_shards(
     """
     if usual_kwh is None:
         usual_kwh = np.array([np.subtract(*load_and_sun_kwh(home)) for home in homes.homes])
-    trade_kwh, room, pools = np.zeros_like(usual_kwh), _Room(homes, limits, usual_kwh), _Pools(homes)
-    shards, prices, failure = _dealt(homes, room, shard), [], None
+    trade_kwh = np.zeros_like(usual_kwh)
+    room = _Room(homes, limits, usual_kwh)
+    pools = _Pools(homes)
+    shards = _dealt(homes, room, shard)
+    prices = []
+    failure = None
     for number, rows in enumerate(shards):
         check_stop()
-        steered, shares = [homes.homes[row] for row in rows], room.shares(rows)
+        steered = [homes.homes[row] for row in rows]
+        shares = room.shares(rows)
         solver = FlowSolver([*steered, *pools.share(1 / (len(shards) - number))])
         try:
             plan = solver.solve_together(shares, penalty_per_kwh=penalty_per_kwh)
@@ -72,7 +77,8 @@ class _Room:
     """Tracks the headroom under G grid limits; `flow_kwh` (N, T) has planned flows, or else usual ones."""
 
     def __init__(self, homes: ManyHomes, limits: Sequence[SharedLimit], usual_kwh: FloatArray) -> None:
-        self.flow_kwh, self._limits = usual_kwh.copy(), limits
+        self.flow_kwh = usual_kwh.copy()
+        self._limits = limits
         self.inside = np.zeros((len(limits), len(usual_kwh)), dtype=np.bool_)
         for number, limit in enumerate(limits):
             self.inside[number, list(limit.rows)] = True
@@ -85,7 +91,8 @@ class _Room:
         found = []
         for number, limit in enumerate(self._limits):
             own = np.flatnonzero(self.inside[number, rows])
-            usual_kwh, wide_kwh = self.flow_kwh[rows][own].sum(axis=0), np.full(limit.lower_kwh.size, np.inf)
+            usual_kwh = self.flow_kwh[rows][own].sum(axis=0)
+            wide_kwh = np.full(limit.lower_kwh.size, np.inf)
             lower_kwh, upper_kwh = (
                 usual_kwh + (bound - self._total_kwh[number]) * own.size / self._waiting[number]
                 if own.size
@@ -118,7 +125,8 @@ class _Pools:
     """The inflexible homes merged into two: one with all their demand, and one with all their surplus."""
 
     def __init__(self, homes: ManyHomes) -> None:
-        self._fixed, self._slot_s = homes.fixed, homes.homes[0].slot_s
+        self._fixed = homes.fixed
+        self._slot_s = homes.homes[0].slot_s
         wanted_kwh = np.clip(homes.fixed.flow_kwh, homes.fixed.lower_kwh, homes.fixed.upper_kwh)
         self._wanted_kwh = np.array([np.maximum(wanted_kwh, 0.0), np.maximum(-wanted_kwh, 0.0)])
         self._left_kwh = self._offered_kwh = self._wanted_kwh.sum(axis=1)
@@ -135,7 +143,8 @@ class _Pools:
         if not len(self._fixed.flow_kwh):
             return []
         self._offered_kwh = need_kwh, spare_kwh = part * self._left_kwh
-        limit_kwh, slots = max(float(self._offered_kwh.max()), 1.0), need_kwh.size
+        limit_kwh = max(float(self._offered_kwh.max()), 1.0)
+        slots = need_kwh.size
         limit_kw = 2 * limit_kwh * 3600 / self._slot_s
         buying = SlotTariff(self._buying[0], 0.0, None, limit_kw, neighbour_charge_per_kwh=self._buying[1])
         selling = SlotTariff(self._selling[0], 0.0, self._selling[1], limit_kw)

@@ -86,7 +86,8 @@ def _contradiction(homes: Sequence[HomeModel]) -> Diagnosis | None:
     for stated in homes:
         for device, part in stated.parts.items():
             if not _solves(cp.Constant(0.0), part.constraints):
-                home, slot = stated.home.home_id, _violated(part, stated.home.slots)
+                home = stated.home.home_id
+                slot = _violated(part, stated.home.slots)
                 where = "" if slot is None else f" in slot {slot}"
                 reason = f"home {home}: device {device} cannot keep its own constraints{where}"
                 return Diagnosis(home, device, slot, reason)
@@ -104,8 +105,10 @@ def _violated(part: DeviceModel, slots: int) -> int | None:
 
 def _imbalance(slot: int, stated: HomeModel) -> Diagnosis:
     """Diagnose a slot: a surplus, which the trade causes, or a shortage and the device that needs most."""
-    home, gap_kwh = stated.home.home_id, float(value_of(stated.balance)[slot])
-    trade_kwh, grid_kwh = float(value_of(stated.trade_kwh)[slot]), float(value_of(stated.grid_kwh)[slot])
+    home = stated.home.home_id
+    gap_kwh = float(value_of(stated.balance)[slot])
+    trade_kwh = float(value_of(stated.trade_kwh)[slot])
+    grid_kwh = float(value_of(stated.grid_kwh)[slot])
     if gap_kwh > 0:
         reason = (
             f"home {home} has {gap_kwh:.4g} kWh too much in slot {slot}, with a trade of {trade_kwh:.4g} kWh"
@@ -157,7 +160,8 @@ class HomeSolver:
         self.home = home
         self._data = data_of(home)
         self._compiled = compiled_model(home, self._data)
-        self.program, self.trade = self._compiled.program(self._data), self._compiled.trade
+        self.program = self._compiled.program(self._data)
+        self.trade = self._compiled.trade
         self.flow = self._compiled.flow
 
     @cached_property
@@ -205,7 +209,8 @@ class HomeSolver:
 
         Source: Schwan, Jiang, Kuhn, Jones: PIQP, IEEE CDC 2023; Goulart and Chen: Clarabel, 2024.
         """
-        weights, linear = np.zeros(self.program.c.size), np.zeros(self.program.c.size)
+        weights = np.zeros(self.program.c.size)
+        linear = np.zeros(self.program.c.size)
         weights[self.trade], linear[self.trade] = rho, price_per_kwh - rho * anchor_kwh
         solver = set_up_piqp(self.program, extra_weights=weights, extra_linear=linear)
         if solver.solve() == piqp.PIQP_SOLVED:
@@ -231,7 +236,8 @@ class HomeSolver:
         rho : $/kWh^2, above 0, the penalty of one pair
         """
         wanted = pair_hat_kwh + dual_per_kwh / rho
-        anchor, partners = wanted.sum(axis=0), len(wanted)
+        anchor = wanted.sum(axis=0)
+        partners = len(wanted)
         net = self.solve_exchange(price_per_kwh, anchor, rho / partners)
         return np.asarray(wanted + (net - anchor) / partners)
 
@@ -260,7 +266,8 @@ class HomeSolver:
 
     def keeping(self, trade_kwh: FloatArray) -> StandardForm:
         """Return the home's programme with its trade (T,) fixed, in the batch solver's standard form."""
-        lower, upper = self.program.lower.copy(), self.program.upper.copy()
+        lower = self.program.lower.copy()
+        upper = self.program.upper.copy()
         lower[self.trade] = upper[self.trade] = trade_kwh
         return standardise(replace(self.program, lower=lower, upper=upper), self.trade)
 

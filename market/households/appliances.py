@@ -138,7 +138,8 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def fault(self) -> str:
         """A sentence if the run needs the family's attention; otherwise empty."""
-        name, cause = self.appliance.kind.label, f" ({self.problem})" if self.problem else ""
+        name = self.appliance.kind.label
+        cause = f" ({self.problem})" if self.problem else ""
         if self.stage is RunStage.UNKNOWN:
             return (
                 f"It is unknown whether the {name} has started{cause}. The start is not repeated; check it."

@@ -110,7 +110,8 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     def departures(self, outlook: Outlook) -> Ints:
         """Return the car's next departure after each slot, (T,) Unix seconds; 0 if it is away in the slot."""
-        starts, zone = np.array(outlook.starts), outlook.zone
+        starts = np.array(outlook.starts)
+        zone = outlook.zone
         first, last = (local_time(outlook.starts[at], zone).date() for at in (0, -1))
         days = [first + timedelta(days=more) for more in range(-2, (last - first).days + 2)]
         times = [self.leaves if day.weekday() < SATURDAY else self.leaves_at_weekends for day in days]
@@ -127,7 +128,8 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
         A car that is home early stays. One that is late is expected in the next slot.
         """
-        found, starts = self.departures(outlook), outlook.starts
+        found = self.departures(outlook)
+        starts = outlook.starts
         is_here = state.car_is_plugged_in
         if is_here is None and wish is not None and wish.at_once and wish.holds(starts.start):
             is_here = True
@@ -156,9 +158,11 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         """
         starts, slot_s, taken_kwh = outlook.starts, outlook.starts.step, state.car_wh / WH_PER_KWH
         leaves_s = self.expected_departures(outlook, state, wish)
-        is_home, next_ends_s = leaves_s > 0, np.array(starts) + 2 * slot_s
+        is_home = leaves_s > 0
+        next_ends_s = np.array(starts) + 2 * slot_s
         most_kwh = np.where(is_home, np.clip(free_kwh, 0.0, self.power_kw * slot_s / 3600), 0.0)
-        due_kwh, need_kwh = np.where(is_home & (leaves_s < next_ends_s), self.need_kwh, 0.0), self.need_kwh
+        due_kwh = np.where(is_home & (leaves_s < next_ends_s), self.need_kwh, 0.0)
+        need_kwh = self.need_kwh
         if wish is not None and (wished := _wished(wish, starts, leaves_s)).size:
             wish_kwh = wish.need_wh / WH_PER_KWH
             need_kwh = max(need_kwh, wish_kwh)

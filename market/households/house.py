@@ -66,7 +66,9 @@ class HouseModel(msgspec.Struct, frozen=True, kw_only=True):
         all_kw_per_k = 1 / self.resistance_k_per_kw + self.wall_kw_per_k
         kept = np.exp(-slot_h * all_kw_per_k / self.capacity_kwh_per_k)
         wall_kept = np.exp(-slot_h / self.wall_lag_h)
-        room_c, wall_c, found = past_c[:, -1], self.wall_c(past_c, slot_h), []
+        room_c = past_c[:, -1]
+        wall_c = self.wall_c(past_c, slot_h)
+        found = []
         for given_kw in (heat_kw + outdoor_c / self.resistance_k_per_kw).T:
             room_c = kept * room_c + (1 - kept) * (given_kw + self.wall_kw_per_k * wall_c) / all_kw_per_k
             wall_c = wall_kept * wall_c + (1 - wall_kept) * room_c

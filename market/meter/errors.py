@@ -26,7 +26,8 @@ class NoKeyLeft(MeterError):
     def __init__(self, *, epoch: int, discarded: int) -> None:
         why = f"; {discarded} trees were discarded after a restored backup" if discarded else ""
         super().__init__(f"epoch {epoch}: no one-time key is left{why}: ask for more trees in the next epoch")
-        self.epoch, self.discarded = epoch, discarded
+        self.epoch = epoch
+        self.discarded = discarded
 
 
 class NotReceived(MeterError):
@@ -54,7 +55,9 @@ class AlreadyReceipted(MeterError):
         super().__init__(
             f"{subject} has a receipt over {energy_wh} Wh for {contract}; there is one for each subject"
         )
-        self.subject, self.energy_wh, self.contract = subject, energy_wh, contract
+        self.subject = subject
+        self.energy_wh = energy_wh
+        self.contract = contract
 
 
 class NotVouched(MeterError):

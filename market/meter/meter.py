@@ -202,7 +202,8 @@ class Meter:
         ------
         AlreadyRead : a slot has another reading
         """
-        energy, salt = tuple(net_wh), secrets.token_hex(receipts.SECRET_BYTES)
+        energy = tuple(net_wh)
+        salt = secrets.token_hex(receipts.SECRET_BYTES)
         self._store.keep_reading(slot_start_s, slot_s, energy)
         digest = receipts.reading_digest(energy, salt)
         signed = receipts.reading_statement(
@@ -284,7 +285,8 @@ class Meter:
         AlreadyReceipted, NotReceived, NoKeyLeft : see `MeterStore.use_key`
         """
         use = self._store.use_key(epoch, subject, energy_wh, contract, received=received)
-        tree, key = Tree(_public_keys(use.tree)), self._signer(use.tree.salt, use.place)
+        tree = Tree(_public_keys(use.tree))
+        key = self._signer(use.tree.salt, use.place)
         signed = receipts.receipt_statement(
             self.chain_id, contract=contract, root=tree.root, subject=subject, energy_wh=energy_wh
         )

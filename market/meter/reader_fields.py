@@ -50,11 +50,13 @@ class ReaderFields:
     """Converts the messages of one reader. It remembers the last registers, to notice one that goes blank."""
 
     def __init__(self, settings: ReaderSettings) -> None:
-        self._settings, self._last = settings, dict[str, Decimal]()
+        self._settings = settings
+        self._last = dict[str, Decimal]()
 
     def registers(self, payload: bytes) -> RegisterMessage:
         """Return a message's registers in Wh. May raise `MeterError` or `msgspec.DecodeError`."""
-        settings, fields = self._settings, dict(_flattened(msgspec.json.decode(payload, type=dict[str, Any])))
+        settings = self._settings
+        fields = dict(_flattened(msgspec.json.decode(payload, type=dict[str, Any])))
         values = {name: _number(fields, name) for name in settings.import_fields + settings.export_fields}
         at_s = _time_s(fields, settings.time_field) if settings.time_field else 0.0
         # Readers publish 0 for a register that they have not read. In a sum, that would look like a reset.

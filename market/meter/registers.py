@@ -70,10 +70,8 @@ class SlotCounter(msgspec.Struct, kw_only=True):
             return
         wh_per_s = (_net_wh(new) - _net_wh(last)) / (new.at_s - last.at_s)
         for end_s in range(calendar.start_of(int(last.at_s)) + slot_s, start_s + 1, slot_s):
-            before_wh, self.at_start_wh = (
-                self.at_start_wh,
-                round(_net_wh(new) - wh_per_s * (new.at_s - end_s)),
-            )
+            before_wh = self.at_start_wh
+            self.at_start_wh = round(_net_wh(new) - wh_per_s * (new.at_s - end_s))
             if before_wh is not None:
                 yield end_s - slot_s, self.at_start_wh - before_wh
 

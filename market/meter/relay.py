@@ -37,7 +37,8 @@ class Relay:
     """Submits an outbox's files to a ledger, as a member with the role relayer."""
 
     def __init__(self, outbox: Path, client: Client) -> None:
-        self._outbox, self._client = outbox, client
+        self._outbox = outbox
+        self._client = client
         self._refused: dict[str, str] = {}
         self._early = 0
 

@@ -53,8 +53,10 @@ class OpenEpoch:
     """The current state of an epoch that has not ended; the meters of one process share this object."""
 
     def __init__(self, epoch: Epoch, client: Client) -> None:
-        self.epoch, self._client = epoch, client
-        self._reading, self._roots = threading.Lock(), list[frozenset[str]]()
+        self.epoch = epoch
+        self._client = client
+        self._reading = threading.Lock()
+        self._roots = list[frozenset[str]]()
 
     def published(self) -> frozenset[str]:
         """Return all published tree roots, because querying only its own would identify a meter."""
@@ -83,7 +85,8 @@ class RunningMeter:
     """Performs the routine work of the meter in a folder. Only one thread may use it at a time."""
 
     def __init__(self, folder: Path, *, password: str | None = None) -> None:
-        self.folder, self._password = folder, password
+        self.folder = folder
+        self._password = password
         self._identity = MeterIdentity.load(folder, password=password)
         self.lfdi: Final = self._identity.lfdi
         self._asked: set[int] = set()
@@ -139,7 +142,9 @@ class RunningMeter:
         ------
         NotAnswered, Refused : of the identity service; the day is kept for the next attempt
         """
-        folder, taken, tried = self.folder / SIGNED, 0, set[Path]()
+        folder = self.folder / SIGNED
+        taken = 0
+        tried = set[Path]()
         while file := min(set(folder.glob(f"*{WAITING}")) - tried, default=None):
             tried.add(file)
             try:

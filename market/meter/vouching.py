@@ -116,7 +116,9 @@ def ask_witnesses(
 
     The service refuses a question about another tree than before: the meter was restored since it asked.
     """
-    awaited, refused, unasked = 0, [], iter(questions)
+    awaited = 0
+    refused = []
+    unasked = iter(questions)
     while batch := list(islice(unasked, QUESTIONS_IN_A_CALL)):
         if (answers := _ask_together(batch, service)) is not None:
             awaited += len(batch) - meter.take_answers(zip(batch, answers, strict=True))
@@ -224,7 +226,9 @@ class WitnessMeter:
     """
 
     def __init__(self, folder: Path, lfdi: str, *, password: str | None = None) -> None:
-        self._folder, self._lfdi, self._password = folder, lfdi, password
+        self._folder = folder
+        self._lfdi = lfdi
+        self._password = password
         self._load_key = cache(partial(WitnessKey.load, password=password))  # checking one takes 50 ms
         path = folder / STATE_FILE
         path.touch(mode=0o600, exist_ok=True)

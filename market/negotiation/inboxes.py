@@ -78,7 +78,8 @@ class Inboxes:
     """The inboxes of one server, indexed by the SHA-256 of their keys."""
 
     def __init__(self, limits: Limits, clock: Clock = time.time) -> None:
-        self._limits, self._clock = limits, clock
+        self._limits = limits
+        self._clock = clock
         self._by_place: dict[bytes, Inbox] = {}
         self._addresses: Counter[str] = Counter()
         self._swept_at = 0.0

@@ -44,7 +44,8 @@ class Mailbox:
             raise BadAddress(
                 f"{via[:80]}: is not a server of this backbone; choose from {', '.join(backbone.addresses)}"
             )
-        self._backbone, self._key = backbone, key
+        self._backbone = backbone
+        self._key = key
         others = [name for name in backbone.addresses if name != via]
         self._route = [*([via] if via else []), *random.sample(others, len(others))]
         self._stubs: dict[str, Any] = {}  # gRPC's type hints treat async stubs as synchronous

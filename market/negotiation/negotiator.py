@@ -37,7 +37,8 @@ class Negotiations:
     """
 
     def __init__(self, key: NegotiationKey, folder: Path | None = None) -> None:
-        self._key, self._folder = key, folder
+        self._key = key
+        self._folder = folder
         self.by_peer: dict[str, Negotiation] = {}
         for path in sorted(folder.glob("*.json")) if folder else ():
             self.by_peer[path.stem] = self._load(path)
@@ -119,7 +120,8 @@ class Negotiator:
         clock: Clock = time.time,
     ) -> None:
         self.negotiations: Final = Negotiations(key, folder)
-        self._key, self._clock = key, clock
+        self._key = key
+        self._clock = clock
         self._mailbox = Mailbox(backbone, key, via=via)
 
     async def __aenter__(self) -> "Negotiator":

@@ -69,7 +69,9 @@ class BackboneServer:
         limits: Limits = DEFAULT_LIMITS,
         clock: Clock = time.time,
     ) -> None:
-        self._backbone, self._name, self._limits = backbone, name, limits
+        self._backbone = backbone
+        self._name = name
+        self._limits = limits
         self._inboxes = Inboxes(limits, clock)
         self._limiter = RateLimiter(per_second=limits.per_second, burst=limits.burst)
         self._channels: dict[str, grpc.aio.Channel] = {}

@@ -78,7 +78,9 @@ def join(
     ------
     BillingError : a home is unknown, or the customers' names differ and `anyway` is not set
     """
-    folder, customers, homes = town.invoices, customers_of(town, records).homes, list(dict.fromkeys(homes))
+    folder = town.invoices
+    customers = customers_of(town, records).homes
+    homes = list(dict.fromkeys(homes))
     if len(homes) < 2 - separate:
         raise BillingError("name the homes, such as home0001 home0002; at least two to join them")
     with writing(folder, patience_s=PATIENCE_S):
@@ -97,9 +99,11 @@ def join(
         terms = _regrouped(books.terms, tenancies, separate=separate)
         if save:
             write_terms(folder, terms)
-        before, books = books, Receivables(folder, terms=terms)
+        before = books
+        books = Receivables(folder, terms=terms)
     for home in sorted(concerned & customers.keys()) if save else ():
-        old, new = _joined_with(before, home), _joined_with(books, home)
+        old = _joined_with(before, home)
+        new = _joined_with(books, home)
         log_action(records, by or command_user(), ChangeSubject.ACCOUNT, home, old, new)
     return [balance_of(books, each) for each in sorted(set(map(books.account_of, concerned)))]
 

@@ -123,7 +123,8 @@ class BankDesk:
         async with self._books(will_write=book) as books:
             if not books.heads:
                 raise BillingError("there is no invoice yet that a statement could pay; write invoices first")
-            written, newest = customers_in_file(self.town), books.heads[max(books.heads)]
+            written = customers_in_file(self.town)
+            newest = books.heads[max(books.heads)]
             ibans = {each.utility.iban for each in books.heads.values()}
             ibans |= {written.utility.iban, qr_account(written.utility)} if written else set()
             delivery = _read_statements(
@@ -198,9 +199,11 @@ class BankDesk:
     async def arrears(self) -> tuple[Arrears, str]:
         """Return the arrears, and an error message if the ledger could not be asked for its payments."""
         try:
-            books, problem = await catch_up(self.folder, self.client, self.today, count=False), ""
+            books = await catch_up(self.folder, self.client, self.today, count=False)
+            problem = ""
         except (ClientError, WattloomError) as error:
-            books, problem = None, str(error)
+            books = None
+            problem = str(error)
         return find_arrears(books or Receivables(self.folder), self.today), problem
 
     @asynccontextmanager
@@ -290,7 +293,8 @@ async def catch_up(
 
 def _read_statements(files: list[tuple[str, bytes]], *, ibans: set[str], currency: str) -> Delivery:
     """Run `read_statements` in a separate process. May raise `BillingError`."""
-    names, size_bytes = ", ".join(name for name, _ in files), sum(len(data) for _, data in files)
+    names = ", ".join(name for name, _ in files)
+    size_bytes = sum(len(data) for _, data in files)
     read = partial(read_statements, files, ibans=ibans, currency=currency)
     try:
         return read_apart(Path(names), read, size_bytes=size_bytes)

@@ -103,7 +103,8 @@ async def write_ready(
     ------
     BillingError, ClientError : a restore holds the invoices, another writer is at work, or the ledger is down
     """
-    folder, customers = town.invoices, customers_of(town, records)
+    folder = town.invoices
+    customers = customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         follow_setting(folder, set_off=town.settings.accounts.set_off)
@@ -116,7 +117,8 @@ async def write_ready(
 
 def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
     """Release payments held because of a restore, a return or `mark-paid`. May raise `BillingError`."""
-    folder, chosen = town.invoices, set(numbers)
+    folder = town.invoices
+    chosen = set(numbers)
     with writing(folder, patience_s=PATIENCE_S), closing(town.records()) as records:
         require_resumed(folder)
         held = state_of(town, records, market_today(town, records)).waiting
@@ -130,7 +132,8 @@ async def renew(
     town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool, by: str = ""
 ) -> Renewed:
     """Preview or rewrite a bank file that was never sent, with new dates; raises as `write_ready`."""
-    folder, customers = town.invoices, customers_of(town, records)
+    folder = town.invoices
+    customers = customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         if write:  # `wattloom bill received` tells the ledger alone that the bank has collected

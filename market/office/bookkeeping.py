@@ -41,7 +41,8 @@ def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: boo
     ------
     BillingError : a file is damaged or missing, or a writer of the invoices is at work
     """
-    folder, (deposits, warnings) = town.invoices, stored_deposits(town)
+    folder = town.invoices
+    deposits, warnings = stored_deposits(town)
     require_whole(folder)  # without the newest journal file, all control sums would still be zero
     if not issued_numbers(folder):
         return replace(
@@ -49,7 +50,8 @@ def export_month(town: Town, endpoint: Endpoint, first: date, *, whole_year: boo
             warnings=warnings,
         )
     with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment
-        issued, books = read_issued(folder), Receivables(folder)
+        issued = read_issued(folder)
+        books = Receivables(folder)
         try:
             ledger, problems = as_bank(town, endpoint, lambda client: ask_ledger(issued, books, client))
         except ClientError as error:
@@ -62,7 +64,8 @@ async def ask_ledger(
     issued: Sequence[IssuedInvoice], books: Receivables, client: LedgerClient
 ) -> tuple[OnLedger, list[str]]:
     """Return the ledger's totals for all invoices, and a sentence for each difference from the books."""
-    debts, banked = await posting.debts_on_ledger(books, client), last_banked(books.folder)
+    debts = await posting.debts_on_ledger(books, client)
+    banked = last_banked(books.folder)
     payouts = {
         PaymentRef(party_id=each.party_id, reference=each.reference): each
         for each in issued

@@ -46,7 +46,8 @@ class CellProblem(WattloomError):
     """A cell's fault and its remedy; pages translate `sentence` before they fill in its values."""
 
     def __init__(self, sentence: str, column: str = "", **values: object) -> None:
-        self.sentence, self.column = sentence, column
+        self.sentence = sentence
+        self.column = column
         self.values = {name: _short(str(value)) for name, value in values.items()}
         super().__init__(": ".join(filter(None, (column, self.said(in_english)))))
 

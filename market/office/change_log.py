@@ -91,7 +91,8 @@ def log_homes(
     changes = {}
     for name in {**homes, **people}:
         old, new = people.get(name, (None, None))
-        before, after = cells_of(old), cells_of(new)
+        before = cells_of(old)
+        after = cells_of(new)
         if name in homes:
             before |= _home_texts(town, change.before.get(name))
             after |= _home_texts(town, homes[name])
@@ -101,7 +102,8 @@ def log_homes(
 
 def log_home(town: Town, records: Records, before: Household | None, after: Household) -> None:
     """Log a command's change of one home."""
-    old, new = _home_texts(town, before), _home_texts(town, after)
+    old = _home_texts(town, before)
+    new = _home_texts(town, after)
     if before is not None:
         old["agent_orders"], new["agent_orders"] = (
             "yes" if it.agent_orders else "no" for it in (before, after)
@@ -243,7 +245,8 @@ def log_renewal(records: Records, keys_end: str, authority: bytes | None, taken_
     """Log a command's renewal of all certificates, with the authority (DER) that it has named, if any."""
     texts = {"keys_end": keys_end, "authority": fingerprint(authority) if authority else ""}
     with records.transaction() as transaction:
-        log, by = transaction.log, command_user()
+        log = transaction.log
+        by = command_user()
         _log_whole(log, by, ChangeSubject.RENEWAL, {}, texts)
         for home in dict.fromkeys(taken_back):
             _log_whole(log, by, ChangeSubject.RENEWAL, {}, {"taken_back": "yes"}, home)
@@ -363,10 +366,12 @@ def _unseen_customers(town: Town, records: Records, log: ChangeLog) -> dict[Chan
 def _follow_customers(town: Town, records: Records, log: ChangeLog) -> None:
     if not (unseen := _unseen_customers(town, records, log)):
         return
-    by, seen = ChangeAuthor(ChangeWay.FILE, CUSTOMERS), log.seen(ChangeSubject.CUSTOMER)
+    by = ChangeAuthor(ChangeWay.FILE, CUSTOMERS)
+    seen = log.seen(ChangeSubject.CUSTOMER)
     if (utility := log.seen(ChangeSubject.UTILITY).get("")) is not None:  # else this is the first look
         _log_whole(log, by, ChangeSubject.UTILITY, utility, unseen[ChangeSubject.UTILITY].get("", utility))
-        stored, changes = records.customers(), dict[str, tuple[Texts, Texts]]()
+        stored = records.customers()
+        changes = dict[str, tuple[Texts, Texts]]()
         for home, after in unseen[ChangeSubject.CUSTOMER].items():
             before: Texts = seen.get(home, {})
             if home in stored:
@@ -416,7 +421,8 @@ def _unseen_sharing(town: Town, records: Records, log: ChangeLog) -> dict[str, T
 
 def _follow_sharing(town: Town, records: Records, log: ChangeLog, by: ChangeAuthor | None) -> None:
     """Log a changed sharing key as a tariff change. Without `by`, the author is an edit of the file."""
-    unseen, seen = _unseen_sharing(town, records, log), log.seen(ChangeSubject.SHARING)
+    unseen = _unseen_sharing(town, records, log)
+    seen = log.seen(ChangeSubject.SHARING)
     author = by or ChangeAuthor(ChangeWay.FILE, town.settings.sharing or SETTINGS)
     for home, after in unseen.items() if seen else ():
         _log_whole(log, author, ChangeSubject.TARIFF, seen.get(home, {}), after, home)

@@ -144,12 +144,14 @@ def mark_posted(records: Records, numbers: Collection[int], by: ChangeAuthor) ->
                 raise BillingError(f"notice {number}: waits for no letter; look at the list again")
             log.set_state(notice, NoticeState.POSTED)
             fields = (FieldChange("address", "", notice.address),)
-            subject, now_s = ChangeSubject.LETTER, int(time.time())
+            subject = ChangeSubject.LETTER
+            now_s = int(time.time())
             log.add([LoggedChange(at_s=now_s, by=by, subject=subject, home=notice.home, fields=fields)])
 
 
 def _words(town: Town, notice: ChangeNotice) -> tuple[str, str]:
-    sender, words = [town.settings.organisation], Wording(Language(notice.language), "")
+    sender = [town.settings.organisation]
+    words = Wording(Language(notice.language), "")
     with suppress(BillingError):  # a mistake in the file must not hold a warning up
         if written := customers_in_file(town):
             sender = [written.utility.name, *written.utility.address, written.utility.contact]

@@ -46,14 +46,17 @@ def list_changes(
     """Log any changes to the files, then return up to `most` rows of each list, for one home or all."""
     follow_files(town, records)
     try:
-        customers, problem = homes_customers(town, records), ""
+        customers = homes_customers(town, records)
+        problem = ""
     except BillingError as error:
-        customers, problem = records.customers(), str(error)
+        customers = records.customers()
+        problem = str(error)
     before = None if before is None else max(0, min(before, LAST_NUMBER))
     waiting = waiting_for_approval(town, records, customers)
     unapproved = [each for each in waiting if home in (None, each.home)][:most]
     with records.change_log() as log:
-        changes, notices = log.entries(home=home, before=before, most=most), log.notices()
+        changes = log.entries(home=home, before=before, most=most)
+        notices = log.notices()
         former = {each.home: _former_names(log, each.home, customers[each.home].name) for each in unapproved}
     return ChangesList(
         changes=changes,

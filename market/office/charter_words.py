@@ -205,5 +205,6 @@ def _cents(nano_per_wh: int) -> str:
 
 
 def _span(nano_per_wh: Sequence[int], gettext: Gettext) -> str:
-    lowest, highest = _cents(min(nano_per_wh)), _cents(max(nano_per_wh))
+    lowest = _cents(min(nano_per_wh))
+    highest = _cents(max(nano_per_wh))
     return lowest if lowest == highest else gettext("%(first)s to %(last)s", first=lowest, last=highest)

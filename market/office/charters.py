@@ -105,7 +105,8 @@ class OwnCharter(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_charters(client: Client, town: Town) -> list[OwnCharter]:
     """Return the charters that name this utility, the latest first. May raise `ClientError`."""
-    now_s, calendar = _ledger_time_s(client), town.settings.calendar
+    now_s = _ledger_time_s(client)
+    calendar = town.settings.calendar
     every = list(list_all(client, "metering:list_charters", PageOfCharters(), whole(SignedCharter)))
     own = [each for each in every if town.settings.organisation in each.charter.organisations]
     return [
@@ -202,7 +203,8 @@ def draft_charter(
     The price of energy is by default the one that the ledger's members have voted for. `most_kw` is by
     member, and its key "" applies to all others. Raises `CharterError` or `ClientError`.
     """
-    settings, limits_kw = town.settings, {"": DEFAULT_MOST_KW, **(most_kw or {})}
+    settings = town.settings
+    limits_kw = {"": DEFAULT_MOST_KW, **(most_kw or {})}
     today = settings.calendar.day(_ledger_time_s(client))
     members = sorted({settings.organisation, *partners})
     if not 2 <= len(members) <= MAX_MEMBERS or not all(re.fullmatch(NAME, each) for each in members):

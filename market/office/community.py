@@ -142,7 +142,8 @@ def _of_new_community(town: Town) -> dict[str, Any]:
 
 
 def _fields(cells: Cells) -> dict[str, Any]:
-    problems, fields = list[CellProblem](), dict[str, Any]()
+    problems = list[CellProblem]()
+    fields = dict[str, Any]()
     with noting(problems):
         typed = {name: cells[name] for name in LIKE_CUSTOMERS}
         party = customer_from(typed | {"address": typed["address"].replace("\r\n", "\n").strip()})

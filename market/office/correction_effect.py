@@ -55,7 +55,9 @@ def correction_effect(
     town: Town, records: Records, plan: CorrectionPlan, ledger: Callable[[], Endpoint], now_s: int
 ) -> CorrectionEffect:
     """Compute the corrected months before and after. May raise `BillingError` or `ClientError`."""
-    customers, first, last = customers_of(town, records), min(plan.tariffs), days_of(max(plan.tariffs))[-1]
+    customers = customers_of(town, records)
+    first = min(plan.tariffs)
+    last = days_of(max(plan.tariffs))[-1]
     weights = read_weights(town.invoices)
     split = {month: set(weights_in(weights, month)) for month in plan.tariffs}
     homes = sorted(
@@ -67,7 +69,8 @@ def correction_effect(
     )
     most = MOST_DAILY_MONTHS if town.mode.has_daily_bills else MOST_SPLIT_MONTHS
     sample = set(homes[:: -(-len(homes) * len(plan.tariffs) // most) or 1])
-    before, after = Counter[str](), Counter[str]()
+    before = Counter[str]()
+    after = Counter[str]()
     for first, tariff in plan.tariffs.items():
         if town.mode.has_daily_bills:
             billed = asyncio.run(
@@ -77,10 +80,8 @@ def correction_effect(
             months = [with_corrections(billed, each) for each in (earlier, [*earlier, plan.correction])]
         else:
             stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
-            values, tariffs = (
-                read_split_month(town, records, first, stays),
-                (tariff, plan.correction.applied_to(tariff)),
-            )
+            values = read_split_month(town, records, first, stays)
+            tariffs = (tariff, plan.correction.applied_to(tariff))
             months = [_priced(town, customers, each, values, sample) for each in tariffs]
         before.update(_totals(months[0], customers, sample))
         after.update(_totals(months[1], customers, sample))
@@ -112,7 +113,8 @@ def _priced(
     town: Town, customers: Customers, tariff: Tariff, values: SplitMonth, homes: Collection[str]
 ) -> Month:
     """Return a month of the official split under a tariff."""
-    by_home, pricing = defaultdict[str, list[OwnValues]](list), SplitPricing(town, customers, tariff, values)
+    by_home = defaultdict[str, list[OwnValues]](list)
+    pricing = SplitPricing(town, customers, tariff, values)
     for each in values.values:
         by_home[each.home].append(each)
     figures = dict[str, HomeMonth | list[str]]()
@@ -125,10 +127,12 @@ def _priced(
 
 def _totals(month: Month, customers: Customers, homes: Collection[str]) -> Mapping[str, int]:
     """Return the total of each home whose month is complete, with its shares of other meters."""
-    periods, totals = defaultdict[str, list[BilledPeriod]](list), {}
+    periods = defaultdict[str, list[BilledPeriod]](list)
+    totals = {}
     for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
         periods[each.statement.home].append(each)
-    shares, meters = FeeShares.of(month, customers.homes, {}), MeterShares()
+    shares = FeeShares.of(month, customers.homes, {})
+    meters = MeterShares()
     days = member_days(month, customers.homes, {}) if month.other_meters else {}
     for meter in sorted(month.other_meters):
         meters.split(

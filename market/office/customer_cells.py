@@ -48,7 +48,8 @@ def customer_from(
     BadCells : with a problem for each cell that cannot be used
     """
     fields: dict[str, Any] = asdict(before or Customer(name="", language=language))
-    known, problems = cells_of(before), list[CellProblem]()
+    known = cells_of(before)
+    problems = list[CellProblem]()
     for column, (field, read) in _FIELDS.items():
         if column in cells and cells[column] != known[column]:
             with noting(problems):
@@ -75,7 +76,8 @@ def cells_of(customer: Customer | None) -> dict[str, str]:
     """Return the cells from which `customer_from` makes the same customer; blank cells for None."""
     if customer is None:
         return dict.fromkeys(cells_of(Customer(name="")), "")
-    mandate, has_comma = customer.mandate, any("," in line for line in customer.address)
+    mandate = customer.mandate
+    has_comma = any("," in line for line in customer.address)
     return {
         "name": customer.name,
         "address": ("\n" if has_comma else ", ").join(customer.address),
@@ -111,7 +113,8 @@ def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, 
     """Return the address lines: the cell `address` split at line breaks or commas, then street and town."""
     if "address" not in cells and "street" not in cells:
         return before
-    whole, postcode = cells.get("address", ""), read_id(cells.get("postcode", ""), "postcode")
+    whole = cells.get("address", "")
+    postcode = read_id(cells.get("postcode", ""), "postcode")
     if country in FIVE_DIGITS and re.fullmatch(r"\d{4}", postcode):
         raise CellProblem(
             "%(text)s has lost its leading zero; format the column as text", "postcode", text=postcode

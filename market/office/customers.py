@@ -33,7 +33,8 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
         raise BillingError(
             f"{town.path / CUSTOMERS}: does not exist; write the utility's name, address and IBAN into it"
         )
-    stored, households = records.customers(), records.households()
+    stored = records.customers()
+    households = records.households()
     homes, in_file = written.homes | stored, {}
     for each in households:
         if customer := homes.get(each.home):

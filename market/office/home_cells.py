@@ -26,7 +26,8 @@ def household_from(
     BadCells : with a problem for each cell that cannot be used
     """
     fields: dict[str, Any] = {}
-    known, problems = home_cells(before) if before else {}, list[CellProblem]()
+    known = home_cells(before) if before else {}
+    problems = list[CellProblem]()
     readers: dict[str, Callable[[str, str], object]] = {
         "meter": read_id,
         "feed_in_meter": read_id,

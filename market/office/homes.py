@@ -83,14 +83,18 @@ def find_homes(
     except BillingError as error:
         problems.append(str(error))
         owed = None
-    words, read_s, found = _plain(search).split(), records.last_read_days(), []
-    points, ended_s = records.points(), records.last_read_days(before_s=town.settings.slots_of(today).start)
+    words = _plain(search).split()
+    read_s = records.last_read_days()
+    found = []
+    points = records.points()
+    ended_s = records.last_read_days(before_s=town.settings.slots_of(today).start)
     for stored in records.households():
         named = ", ".join(dict.fromkeys(point.point for point in points.get(stored.home, ())))
         each = replace(stored, meter=named) if named else stored
         customer = customers.get(each.home) or Customer(name="")
         if state in (None, state_of(each, today)) and (not search.strip() or _has(words, each, customer)):
-            day_s, until_s = read_s.get(each.home), ended_s.get(each.home)
+            day_s = read_s.get(each.home)
+            until_s = ended_s.get(each.home)
             found.append(
                 FoundHome(
                     household=each,

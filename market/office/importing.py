@@ -238,7 +238,10 @@ class _ImportPlan:
         self.customers_before: dict[str, Customer | None] = {}
         self._added: list[Household] = []
         self._changes: dict[str, dict[str, object]] = {}
-        self._records, self._table, self._today, self._say = records, table, today, say
+        self._records = records
+        self._table = table
+        self._today = today
+        self._say = say
         self._currency = ""
         with suppress(TariffError):
             self._currency = town.stated_tariff().currency
@@ -247,8 +250,10 @@ class _ImportPlan:
         )
         self.points: dict[str, list[MeteringPoint]] = {}
         self.point_changes: dict[str, Sequence[FieldChange]] = {}
-        self._points_before, self._members = records.points(), Members(table.rows, {}, {})
-        self._mode, self._language = town.mode, Language(town.settings.language)
+        self._points_before = records.points()
+        self._members = Members(table.rows, {}, {})
+        self._mode = town.mode
+        self._language = Language(town.settings.language)
         # A treasurer bills a quarter after it has ended, so a new member may have left already.
         self._unbilled_from = town.earliest_day(today) if town.mode.bills_days_on_request else None
         # An import cannot wait for approval, so it must keep billed prices where correcting them needs one.
@@ -263,7 +268,8 @@ class _ImportPlan:
         rows = [
             row._replace(cells=self._roster.with_meters_as_stored(row.cells)) for row in self._members.rows
         ]
-        self._rounded, self._lines = rounded_ids(rows), dict[str, int]()
+        self._rounded = rounded_ids(rows)
+        self._lines = dict[str, int]()
         self._doubted: set[str] = set()
         short = short_numbers(rows)
         for row in sorted(rows, key=lambda row: not row.cells.get("until")):  # move-outs free meters
@@ -307,7 +313,8 @@ class _ImportPlan:
 
     def _take(self, row: Row) -> _GoodRow:
         """Parse and check a row. May raise `CellProblem` or `BadCells`."""
-        roster, problems = self._roster, list[CellProblem]()
+        roster = self._roster
+        problems = list[CellProblem]()
         name = roster.home_of(row.cells)
         if name in self._lines:
             raise CellProblem(
@@ -315,7 +322,8 @@ class _ImportPlan:
                 "home" if row.cells.get("home") else "meter",
                 line=self._lines[name],
             )
-        before, customer_before = roster.homes.get(name), roster.customers.get(name)
+        before = roster.homes.get(name)
+        customer_before = roster.customers.get(name)
         known = (home_cells(before) if before else {}) | cells_of(customer_before)
         damage = {
             each: rounded(row.cells[each], each)
@@ -324,7 +332,9 @@ class _ImportPlan:
         }
         damage |= {each.column: each for each in row.damage}
         problems += [each for column, each in damage.items() if row.cells[column] != known.get(column)]
-        home, customer, points = before, customer_before, self._members.points.get(row.line)
+        home = before
+        customer = customer_before
+        points = self._members.points.get(row.line)
         changes = list(point_changes(self._points_before.get(name, ()), points)) if points is not None else []
         if changes:
             stored_points = self._points_before.get(name, ())

@@ -40,10 +40,8 @@ def sent_invoices(town: Town) -> list[Sent]:
     """Return all invoices, the newest first."""
     folder = town.invoices
     INVOICES_FOLDER.require(folder)
-    numbers, named = (
-        issued_numbers(folder),
-        ((PDF.fullmatch(each.name), each) for each in folder.glob("????-??/*")),
-    )
+    numbers = issued_numbers(folder)
+    named = ((PDF.fullmatch(each.name), each) for each in folder.glob("????-??/*"))
     found = (Sent(int(name["number"]), name["home"], file) for name, file in named if name)
     return sorted((each for each in found if each.number in numbers), reverse=True)
 
@@ -71,7 +69,8 @@ def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:
 
 def listed_of(issued: IssuedInvoice) -> Listed:
     """Return a document's summary."""
-    short, file = Document.of(issued), f"{issued.month}/{issued.home}-{issued.number}.pdf"
+    short = Document.of(issued)
+    file = f"{issued.month}/{issued.home}-{issued.number}.pdf"
     fields = {name: getattr(short, name) for name in short.__struct_fields__}
     return Listed(**fields, name=issued.customer.name, file=file)
 

@@ -24,7 +24,8 @@ def rows_by_point(
     for home, points in stored.items():
         for each in points:
             owners[each.point].append((home, each))
-    of_points, others = list[Row](), list[Row]()
+    of_points = list[Row]()
+    others = list[Row]()
     for row in table.rows:
         cells = {column: cell for column, cell in row.cells.items() if cell}  # a blank one changes nothing
         is_short = "until" in cells and "meter" in cells and not {"since", "direction"} <= cells.keys()

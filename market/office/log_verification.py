@@ -53,7 +53,8 @@ class HeadRecorder:
     """Records the log's head on the ledger at most once a day, and only if the log has changed."""
 
     def __init__(self, records: Records, organisation: str) -> None:
-        self._records, self._organisation = records, organisation
+        self._records = records
+        self._organisation = organisation
         self._recorded: LogHead | None = None
         self._due_s = 0
 
@@ -81,7 +82,9 @@ class HeadRecorder:
 
 def verify_log(records: Records, heads: Sequence[RecordedLogHead]) -> VerifiedLog:
     """Raise `LogTampered` for the first sign that an entry was changed, removed or inserted."""
-    digests, restores, marks = list[str](), list[LoggedChange](), _Marks()
+    digests = list[str]()
+    restores = list[LoggedChange]()
+    marks = _Marks()
     with records.change_log() as log:
         for row, entry in _chained(log.sealed_rows()):  # (1) each entry fits its hashes
             digests.append(row.seal.digest.hex())
@@ -89,7 +92,8 @@ def verify_log(records: Records, heads: Sequence[RecordedLogHead]) -> VerifiedLo
             if entry.subject is ChangeSubject.RESTORE:
                 restores.append(entry)
     marks.require_logged()  # (2) each erasure and each approval of an IBAN has its own entry
-    confirmed, lossy = None, set[int]()
+    confirmed = None
+    lossy = set[int]()
     for each in heads:  # (3) the chain has each head, unless a later restore went back before it
         head = each.head
         if digests[head.number - 1 : head.number] == [head.digest]:

@@ -55,7 +55,8 @@ def misnamed_homes(town: Town, records: Records, issued: Sequence[IssuedInvoice]
     by_home = defaultdict[str, list[IssuedInvoice]](list)
     for each in issued:
         by_home[each.home].append(each)
-    customers, misnamed = homes_customers(town, records) if issued else {}, []
+    customers = homes_customers(town, records) if issued else {}
+    misnamed = []
     for name, home in sorted(records.households_of(set(by_home)).items()):
         meters: list[MeterDays] = [(each, home.since, home.until) for each in home.meters]
         meters += [(each.meter, home.since, home.until) for each in home.former_meters]

@@ -49,7 +49,10 @@ def mail_from(cells: Cells, before: MailSettings | None) -> MailSettings | None:
     """
     if not (host := cells["mail_host"].strip().lower()):
         return None
-    problems, port, user, first_day = list[CellProblem](), cells["mail_port"].strip(), "", None
+    problems = list[CellProblem]()
+    port = cells["mail_port"].strip()
+    user = ""
+    first_day = None
     if len(host) > 253 or not HOST.fullmatch(host):
         problems.append(CellProblem("write only the server's name, such as smtp.example.org", "mail_host"))
     if not (re.fullmatch(r"[0-9]{1,5}", port) and 1 <= int(port) <= 65_535):
@@ -95,7 +98,8 @@ def save_mail(town: Town, records: Records, cells: Cells, password: str, by: Cha
     BadCells, CellProblem : name the cells that cannot be used
     SettingsError : `market.toml` has a mistake, or a layout that this function cannot change
     """
-    file, password = town.path / SETTINGS, _ascii(password.strip(), PASSWORD)
+    file = town.path / SETTINGS
+    password = _ascii(password.strip(), PASSWORD)
     with records.transaction() as transaction:  # its lock also keeps two clerks from writing at once
         before = town.mail
         after = mail_from(cells, before)
@@ -140,7 +144,9 @@ def _delete_password(town: Town, file: Path) -> None:
 
 def _with_mail(text: str, settings: MailSettings | None, file: Path) -> str:
     """Return the text of `market.toml` with another section [mail]; lines of comments stay."""
-    wanted, kept, is_mail = replace(parse_settings(text.encode(), file), mail=settings), [], False
+    wanted = replace(parse_settings(text.encode(), file), mail=settings)
+    kept = []
+    is_mail = False
     for line in text.rstrip().split("\n"):
         if line.lstrip().startswith("["):
             is_mail = re.match(r"\s*\[\s*mail\s*\]", line) is not None

@@ -88,13 +88,12 @@ class PostRoom:
 
     def chosen(self, documents: Sequence[str] = (), *, again: bool = False) -> list[Mailing]:
         """Return the named documents, or all pending ones. One that may have been sent requires `again`."""
-        known, folder = {each.document: each for each in mailings_of(self.town)}, self.town.invoices
+        known = {each.document: each for each in mailings_of(self.town)}
+        folder = self.town.invoices
         if not documents:
             return [each for each in known.values() if each.state is MailState.WAITING]
-        numbers, found = (
-            {"invoice": issued_numbers(folder), "reminder": reminders.reminder_numbers(folder)},
-            [],
-        )
+        numbers = {"invoice": issued_numbers(folder), "reminder": reminders.reminder_numbers(folder)}
+        found = []
         for name in dict.fromkeys(document_name(self.town, each) for each in documents):
             kind, number = outbox.split_name(name)
             if number not in numbers[kind]:
@@ -195,13 +194,15 @@ class PostRoom:
         reminder = reminders.read_reminder(folder, number) if kind == "reminder" else None
         [issued] = read_invoices(folder, [reminder.first_number if reminder else number])
         today = reminders.customer_today(customers, issued)
-        customer, address = today or issued.customer, today.email if today else ""
+        customer = today or issued.customer
+        address = today.email if today else ""
         words = Wording.of(issued.utility, (reminder or issued).customer.language, issued.invoice.currency)
         if reminder is None:
             from market.billing.pdf.invoice_sentences import title_of  # loads the PDF libraries
 
             pdf = folder / issued.month / f"{issued.home}-{number}.pdf"
-            title, payment = title_of(issued, words), payment_text(issued, words)
+            title = title_of(issued, words)
+            payment = payment_text(issued, words)
             printed = "_".join(printed_in(issued.printed_number))
             return _Letter(
                 issued.home, customer, address, title, words, pdf, payment=payment, printed=printed

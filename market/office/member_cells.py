@@ -111,7 +111,8 @@ def unknown_tariffs(tariff: Tariff, names: set[str]) -> Iterator[CellProblem]:
 
 
 def _choices(cells: Cells, column: str, before: Any) -> Any:  # noqa: ANN401 - choices, or UNSET
-    newest, of_since = before[-1] if before else None, f"{column}_since"
+    newest = before[-1] if before else None
+    of_since = f"{column}_since"
     known = newest.name if newest else ""
     name = read_text(cells[column], column, longest=60) if column in cells else known
     if column == "vat_treatment" and (name := name.casefold()) and name not in TREATMENTS:

@@ -104,7 +104,8 @@ def _is_header(cells: Sequence[str]) -> bool:
 
 def _members(rows: Sequence[tuple[int, _Cells]], notes: list[CellProblem]) -> list[tuple[int, _Cells]]:
     """Return the rows of metering points that have joined, each with its member's ID and first address."""
-    found, addresses = [], dict[str, _Cells]()
+    found = []
+    addresses = dict[str, _Cells]()
     for line, cells in rows:
         if (state := cells.get("state", "").upper()) in NOT_JOINED:
             notes.append(

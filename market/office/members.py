@@ -47,11 +47,14 @@ class Members(NamedTuple):
 
 def fold_members(rows: Sequence[Row], stored: Points, customers: Mapping[str, Customer]) -> Members:
     """Return the members of a table; one with a fault in any of its rows is left out."""
-    found, owners = Members([], {}, defaultdict(list)), defaultdict(list)
+    found = Members([], {}, defaultdict(list))
+    owners = defaultdict(list)
     groups = _by_member(rows, stored, customers)
     for home, own in groups:
-        points, problems = list(stored.get(home, ())), dict[int, list[CellProblem]]()
-        named, cells = list[MeteringPoint](), {"home": home}
+        points = list(stored.get(home, ()))
+        problems = dict[int, list[CellProblem]]()
+        named = list[MeteringPoint]()
+        cells = {"home": home}
         for row in own:
             with noting(problems.setdefault(row.line, [])):
                 if (
@@ -110,7 +113,8 @@ def point_changes(before: Sequence[MeteringPoint], after: Sequence[MeteringPoint
 
 def _told(point: MeteringPoint) -> str:
     price = "" if point.cents_per_kwh is None else f" {point.cents_per_kwh.normalize():f} ct/kWh"
-    days, tariff = f"{point.since}..{point.until or ''}", as_one_word(point.tariff)
+    days = f"{point.since}..{point.until or ''}"
+    tariff = as_one_word(point.tariff)
     return f"{point.point} {point.direction} {days}{price} {tariff}".strip()
 
 
@@ -120,7 +124,8 @@ def _by_member(
     """Return each member's name on the ledger, empty for a new one, with its rows."""
     by_point = {(each.key, each.since): home for home, points in stored.items() for each in points}
     by_person = {(each.name, each.address): home for home, each in customers.items()}
-    groups, homes = defaultdict[object, list[Row]](list), defaultdict[object, list[Row]](list)
+    groups = defaultdict[object, list[Row]](list)
+    homes = defaultdict[object, list[Row]](list)
     for row in rows:
         person = tuple(row.cells.get(each, "").casefold() for each in PERSON)
         groups[
@@ -190,7 +195,8 @@ def _with_point(
 
 
 def _read_point(cells: Cells) -> MeteringPoint:
-    point, price = ungrouped(cells.get("meter", "")).upper(), cells.get("cents_per_kwh", "")
+    point = ungrouped(cells.get("meter", "")).upper()
+    price = cells.get("cents_per_kwh", "")
     if not re.fullmatch(r"[A-Z0-9]{1,64}", point):
         raise CellProblem("write the metering point's letters and digits as the grid operator does", "meter")
     stated = cells.get("direction", "")

@@ -40,7 +40,8 @@ class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
 
 def meter_rows(town: Town, records: Records) -> list[MeterRow]:
     """Return all certified meters, the newest first."""
-    day, last_s = town.settings.calendar.day, records.last_signed_days()
+    day = town.settings.calendar.day
+    last_s = records.last_signed_days()
     homes = homes_of_meters(records.households(), day(market_now_s(town, records)))
 
     def row(each: CertifiedMeter) -> MeterRow:
@@ -77,7 +78,8 @@ def revoke_by_clerk(
     town: Town, records: Records, meter: CertifiedMeter, distrust_from: date | None, by: ChangeAuthor
 ) -> None:
     """Revoke a meter, and log that under its current or last home. May raise `MeterRefused`."""
-    now_s, homes = market_now_s(town, records), records.households()
+    now_s = market_now_s(town, records)
+    homes = records.households()
     present = homes_of_meters(homes, town.settings.calendar.day(now_s)).get(meter.meter)
     had = homes_by_meter(homes).get(meter.meter, [])
     owner = present or max(had, key=lambda each: each.until or date.max, default=None)

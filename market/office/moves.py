@@ -120,7 +120,8 @@ def move(
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
         homes = _moved(reported, town.settings.calendar, known)
-        earliest, opened = town.earliest_day(today), min(town.tariffs.first_days(), default=today)
+        earliest = town.earliest_day(today)
+        opened = min(town.tariffs.first_days(), default=today)
         for each in homes:
             if each.home not in known and max(each.since or date.min, opened) < earliest:
                 raise ChangeTooLate(home=each.home, earliest=earliest)
@@ -136,7 +137,8 @@ def require_invoiced(town: Town, before: Household | None, after: Household) -> 
     customer = written.homes.get(after.home) if written else None
     if customer is None or _is_taken_back(after):
         return
-    first, last = after.since or date.min, after.until or date.max
+    first = after.since or date.min
+    last = after.until or date.max
     if first < (customer.since or first) and (before is None or first < (before.since or date.min)):
         raise ChangeRefused(RefusalReason.DAYS_IN_FILE, home=after.home, field="since", day=customer.since)
     if last > (customer.until or last) and (before is None or last > (before.until or date.max)):
@@ -157,7 +159,8 @@ def change_meter(
     The same meter at another time corrects the time, and another meter at the same time corrects the ID. The
     old meter at that time takes the change back.
     """
-    meter, calendar = change.meter.strip(), town.settings.calendar
+    meter = change.meter.strip()
+    calendar = town.settings.calendar
     if len(meter) > LONGEST_METER or not meter.isprintable() or not (meter or change.feed_in):
         raise ChangeRefused(RefusalReason.NO_METER, most=LONGEST_METER)
     _require_plausible(change.at.date(), today)

@@ -45,7 +45,9 @@ def next_steps(town: Town, records: Records, today: date) -> NextSteps | None:
 def _progress(town: Town, records: Records, today: date) -> NextSteps:
     months = PERIOD_MONTHS[town.settings.day.invoice_period]
     end = months_later(today, -((today.month - 1) % months))
-    last_month, run, backup = months_later(end, -1), last_run(town), last_backup(town)
+    last_month = months_later(end, -1)
+    run = last_run(town)
+    backup = last_backup(town)
     has_values = town.mode.has_imported(town, records, last_month)
     is_invoiced = (
         has_values

@@ -56,7 +56,8 @@ def save_weights(
     if not town.mode.has_other_meters:
         raise BillingError("only a community that supplies its members in full can split a meter")
     with writing(town.invoices, patience_s=PATIENCE_S):
-        problems, weights = list[CellProblem](), Weights()
+        problems = list[CellProblem]()
+        weights = Weights()
         for home in (each.home for each in records.households() if each.home != meter.home):
             with noting(problems):
                 text = cells.get(weight_cell(home), "").strip()
@@ -83,12 +84,15 @@ def further_meters(
 
     `meters` are the homes that members pay for already.
     """
-    members, found, new = dict[tuple[str, str], list[Household]](), {}, {each.home for each in added}
+    members = dict[tuple[str, str], list[Household]]()
+    found = {}
+    new = {each.home for each in added}
     for home in sorted(homes.values(), key=lambda each: each.home in new):
         if home.home in meters or not (customer := customers.get(home.home)) or not customer.number:
             continue
         alike = members.setdefault((customer.number, customer.name.casefold()), [])
-        first, last = home.since or date.min, home.until or date.max
+        first = home.since or date.min
+        last = home.until or date.max
         member = next(
             (it for it in alike if (it.since or date.min) <= first and last <= (it.until or date.max)), None
         )

@@ -109,7 +109,8 @@ def plan_correction(town: Town, records: Records, cells: Cells, today: date) -> 
     final = last_final_day(town, records, today) or date.min
     typed = _read_correction(town, records, cells, today, final)
     correction = replace(typed, valid_until=min(typed.valid_until or final, final))
-    tariffs, wrong = dict[date, Tariff](), dict[Price, None]()
+    tariffs = dict[date, Tariff]()
+    wrong = dict[Price, None]()
     for month, tariff in _billed_tariffs(town, records, correction).items():
         days = [
             day
@@ -171,7 +172,10 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
     chosen = next((each for each in billed_prices(town, records) if each.choice == cells.get("price")), None)
     if chosen is None:
         raise BadCells([CellProblem("choose one of the prices", "price")])
-    problems, price, first, last = list[CellProblem](), None, None, None
+    problems = list[CellProblem]()
+    price = None
+    first = None
+    last = None
     with noting(problems):
         is_signed = chosen.key.field == PER_KWH
         price = read_price(cells.get("value", ""), "value", chosen.key, town.mode, is_signed=is_signed)
@@ -212,7 +216,8 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
 
 def _billed_tariffs(town: Town, records: Records, correction: PriceCorrection) -> dict[date, Tariff]:
     """Return the tariff of each billed month that a correction touches, with the earlier corrections."""
-    month, found = date.fromordinal(correction.first).replace(day=1), dict[date, Tariff]()
+    month = date.fromordinal(correction.first).replace(day=1)
+    found = dict[date, Tariff]()
     while correction.touches(month):
         if town.mode.has_daily_bills:
             found[month] = town.tariff(before=months_later(month, 1))
@@ -229,7 +234,8 @@ def _billed_tariffs(town: Town, records: Records, correction: PriceCorrection) -
 
 def _require_gain(town: Town, tariff: Tariff, inside: Price, days: list[date]) -> None:
     """Refuse a price for the community's own energy that leaves a home worse off than the tariff."""
-    key, slot_s = with_inside_price(SharingKey(), inside), town.settings.slot_s
+    key = with_inside_price(SharingKey(), inside)
+    slot_s = town.settings.slot_s
     with fitting_key("value"):
         for day in days:
             make_period(tariff, key, first=day, days=1, slot_s=slot_s, organisation="any")

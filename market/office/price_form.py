@@ -74,7 +74,8 @@ class PriceForm:
 
     def fields(self) -> list[PriceField]:
         """Return the usual prices, and then all others."""
-        tariff, found = self.stated.named(self.name), list[PriceField]()
+        tariff = self.stated.named(self.name)
+        found = list[PriceField]()
         prices = prices_on(tariff, min(self.shown, tariff.valid_until or date.max))
         for kind in self.kinds:
             if lines := self._usual_lines(kind):
@@ -97,12 +98,15 @@ class PriceForm:
         BadCells : with a problem for each cell that cannot be used
         TariffError : the prices do not fit together, or a usual cell cannot tell which price it means
         """
-        tariff, fields, days = self.stated.named(self.name), self.fields(), Validity(valid_from=first)
+        tariff = self.stated.named(self.name)
+        fields = self.fields()
+        days = Validity(valid_from=first)
         unclear = {each.cell for each in self.kinds} - {each.cell for each in fields}
         if not self.name and unclear.intersection(cells):
             raise TariffError(f"{tariff.name}: has more prices than the form; edit the tariff file")
         before = {part: list(getattr(tariff, part) or ()) for part in PRICE_FIELDS}
-        lists, problems = dict(before), list[CellProblem]()
+        lists = dict(before)
+        problems = list[CellProblem]()
         for each in (each for each in fields if each.cell in cells):
             is_same = cells[each.cell].strip().replace(",", ".") == str(each.price)
             if not is_same or (replaces_later and each.kind):

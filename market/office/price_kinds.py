@@ -22,7 +22,9 @@ class Limits(NamedTuple):
     units: tuple[str, ...]
 
 
-CENTS_PER_KWH, PERCENTAGE, VAT_RATE = Limits(200, 4, CENTS), Limits(100, 2, PERCENT), Limits(30, 3, PERCENT)
+CENTS_PER_KWH = Limits(200, 4, CENTS)
+PERCENTAGE = Limits(100, 2, PERCENT)
+VAT_RATE = Limits(30, 3, PERCENT)
 FEE: Final = Limits(1_000, 4, MONEY)
 
 

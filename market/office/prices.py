@@ -99,7 +99,8 @@ class PricePlan:
                 was, now = (next(price for last, price in it if end <= last) for it in (old[key], history))
                 if was != now and (was, now) != listed:
                     yield PriceChange(tariff="", key=key, first=first, before=was, after=now)
-                first, listed = min(end, date.max - timedelta(days=1)) + timedelta(days=1), (was, now)
+                first = min(end, date.max - timedelta(days=1)) + timedelta(days=1)
+                listed = (was, now)
 
     def _tariff_changes(self) -> Iterator[PriceChange]:
         before, after = self.before, self.tariff
@@ -172,7 +173,8 @@ def change_days(tariff: Tariff) -> list[date]:
 
 def treasurers_form(town: Town, records: Records, name: str = "") -> PriceForm:
     """Return the form with the newest prices of the main tariff or a further one. May raise `TariffError`."""
-    stated, free = town.stated_tariff(), first_free_day(town, records)
+    stated = town.stated_tariff()
+    free = first_free_day(town, records)
     histories = () if name else single_prices(stated, town.sharing_key()).values()
     ends = [last for history in histories for last, _ in history[:-1]]
     newest = max([change_days(stated.named(name))[-1], *(last + timedelta(days=1) for last in ends)])
@@ -221,7 +223,8 @@ def plan_text(town: Town, records: Records, text: str, *, key: SharingKey | None
     if settings.tariff in published_names():
         remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
         raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
-    tariff, key_before = parse_tariff(text.encode(), settings.tariff), town.sharing_key()
+    tariff = parse_tariff(text.encode(), settings.tariff)
+    key_before = town.sharing_key()
     if tariff.spot is not None:
         raise TariffError(f"{tariff.name}: this market has no spot prices; remove spot")
     town.require_usable(tariff)
@@ -300,8 +303,12 @@ def _free_day(cells: Cells, free: date) -> date:
 
 def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey]:
     """Return the main tariff and the key with the cells' prices and VAT, which replace all later ones."""
-    town, stated, problems = form.town, form.stated, list[CellProblem]()
-    first, key, tariff = form.shown, town.sharing_key(), stated
+    town = form.town
+    stated = form.stated
+    problems = list[CellProblem]()
+    first = form.shown
+    key = town.sharing_key()
+    tariff = stated
     cells = {**{each.cell: "" for each in form.fields() if each.kind and each.kind.is_required}, **cells}
     with noting(problems):
         first = _free_day(cells, form.free)
@@ -319,7 +326,8 @@ def _with_main_prices(form: PriceForm, cells: Cells) -> tuple[Tariff, SharingKey
         tariff = _with_vat(tariff, read_number(cells.get("vat_percent", ""), "vat_percent", VAT_RATE), days)
     if problems:
         raise BadCells(problems)
-    rows, inside = price_rows(tariff), key.inside_cents_per_kwh
+    rows = price_rows(tariff)
+    inside = key.inside_cents_per_kwh
     if rows and inside is not None and not rows[-1].feed_in_cents <= inside <= rows[-1].energy_cents:
         raise BadCells([CellProblem("must lie between the two prices of the grid", "inside_cents")])
     if town.mode.supplies_grid_energy:
@@ -339,7 +347,8 @@ def _with_vat(tariff: Tariff, percent: Decimal, days: Validity) -> Tariff:
 
 def _with_new_tariff(form: PriceForm, cells: Cells) -> Tariff:
     """Add a further tariff. Its prices hold on all days, so that members can have it from any month on."""
-    stated, problems = form.stated, list[CellProblem]()
+    stated = form.stated
+    problems = list[CellProblem]()
     with noting(problems):
         if not (name := read_text(cells["new_tariff"], "new_tariff", longest=60)):
             raise CellProblem("is blank; fill it in", "new_tariff")

@@ -92,7 +92,8 @@ async def write_reminders(
     from market.billing.letters.reminder_pdf import write_reminder  # loads slowly
 
     require_resumed(desk.folder)
-    customers, written = customers_of(desk.town, desk.records), []
+    customers = customers_of(desk.town, desk.records)
+    written = []
     with writing(desk.folder, patience_s=PATIENCE_S):
         books = Receivables(desk.folder)
         await posting.learn(books, desk.client, desk.today)  # the ledger may know of payments
@@ -125,7 +126,8 @@ def _with_fee(desk: BankDesk, reminder: Reminder) -> Reminder:
     """Charge a reminder's fee, unless an earlier run charged it and crashed before writing the reminder."""
     from market.billing.invoicing.documents import invoices_of  # loads slowly
 
-    sent, text = invoices_of(desk.folder, reminder.home), fee_text(reminder)
+    sent = invoices_of(desk.folder, reminder.home)
+    text = fee_text(reminder)
     charges = (e for e in sent if e.kind is DocumentKind.CHARGE and e.number not in cancelled(sent))
     charge = next((each for each in charges if each.invoice.charges[0].name == text), None)
     if charge is None:

@@ -31,10 +31,12 @@ class ImportRoster:
     """The stored homes and customers, with the changes of the rows accepted so far."""
 
     def __init__(self, town: Town, records: Records, today: date, *, named: set[str]) -> None:
-        self._town, self._today = town, today
+        self._town = town
+        self._today = today
         self.homes: Final = {each.home: each for each in records.households()}
         self.customers: Final = homes_customers(town, records)
-        self._has_run, self._read = records.last_entry() is not None, records.last_read_days()
+        self._has_run = records.last_entry() is not None
+        self._read = records.last_read_days()
         self._earliest = town.earliest_day(today)
         self._opened = min(town.tariffs.first_days(), default=date.max)
         self._by_meter: dict[str, set[str]] = defaultdict(set)
@@ -44,7 +46,8 @@ class ImportRoster:
             self.put(home, self.customers.get(home.home))
         self._padded = {each.lstrip("0"): each for each in self._by_meter if re.fullmatch(r"0\d+", each)}
         self._stored = ByMeter(dict.fromkeys(self._by_meter))
-        self._named, self._known = named, self.homes.keys() | self.customers.keys()
+        self._named = named
+        self._known = self.homes.keys() | self.customers.keys()
         used = named | self._known
         names = (f"home{number:04d}" for number in count(1))
         self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
@@ -196,7 +199,8 @@ class ImportRoster:
                 "the home has asked for erasure; leave its last day, %(day)s", "until", day=before.until
             )
         for column in ("since", "until") if before else ():
-            old, new = getattr(before, column), getattr(home, column)
+            old = getattr(before, column)
+            new = getattr(home, column)
             if old != new and self._is_past(column, old, new):
                 yield CellProblem(
                     "the home has %(day)s, and bills rest on it; enter a move",

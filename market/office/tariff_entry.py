@@ -89,7 +89,8 @@ def follow_tariff_file(town: Town, today: date) -> list[str]:
 
 def first_day(town: Town, tariff: Tariff, last_opened: date, today: date) -> date:
     """Return the first day of a tariff entered today; days already opened or invoiced are excluded."""
-    kept, since = town.tariffs.newest() or tariff, max(town.tariffs.first_days(), default=date.min)
+    kept = town.tariffs.newest() or tariff
+    since = max(town.tariffs.first_days(), default=date.min)
     latest = max(last_opened, since).toordinal()
     names_day = tariff.valid_from > kept.valid_from or tariff.lines_on(latest) == kept.lines_on(latest)
     run = last_run(town)

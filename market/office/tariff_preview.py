@@ -117,9 +117,11 @@ def enter_tariff(
     if town.settings.tariff in published_names():
         remedy = 'write tariff = "tariff.yaml", put the tariff into that file, and restart'
         raise TariffError(f"{SETTINGS}, tariff: names a published tariff, which cannot be edited; {remedy}")
-    tariff, file = parse_tariff(text, shown_as), town.path / town.settings.tariff
+    tariff = parse_tariff(text, shown_as)
+    file = town.path / town.settings.tariff
     follow_tariff_file(town, today)  # a change that has begun is not replaced
-    noted, kept = read_next(town), town.tariffs.newest()
+    noted = read_next(town)
+    kept = town.tariffs.newest()
     waiting = noted.waiting if noted else None
     if keeps_places:
         _require_same_places(town, tariff, shown_as)
@@ -164,7 +166,9 @@ def require_openable(town: Town, tariff: Tariff, *, today: date) -> None:
         coming week
     BillingError : the sharing key does not fit the prices
     """
-    settings, key, kept = town.settings, town.sharing_key(), town.tariffs.newest()
+    settings = town.settings
+    key = town.sharing_key()
+    kept = town.tariffs.newest()
     town.require_usable(tariff)
     town.tariffs.require_fit(tariff)
     first = today + timedelta(days=1 if kept is None else AHEAD + 1)
@@ -191,11 +195,15 @@ def _require_same_places(town: Town, tariff: Tariff, shown_as: str) -> None:
 def _changes(kept: Tariff | None, tariff: Tariff, first: date) -> Iterator[TermChange]:
     """Yield each difference between the two tariffs once, on the first day that has it."""
     days = {first.toordinal(), *tariff.changes(), *(kept.changes() if kept else ())}
-    listed, old_lines, new_lines = set(), _lines(kept) if kept else [], _lines(tariff)
+    listed = set()
+    old_lines = _lines(kept) if kept else []
+    new_lines = _lines(tariff)
     for day in sorted(day for day in days if first.toordinal() <= day < tariff.end):
-        old, new = _terms(kept, old_lines, day) if kept else {}, _terms(tariff, new_lines, day)
+        old = _terms(kept, old_lines, day) if kept else {}
+        new = _terms(tariff, new_lines, day)
         for what in {**old, **new}:
-            before, after = old.get(what, ""), new.get(what, "")
+            before = old.get(what, "")
+            after = new.get(what, "")
             if before != after and (what, before, after) not in listed:
                 listed.add((what, before, after))
                 yield TermChange(first=date.fromordinal(day), what=what, before=before, after=after)
@@ -244,9 +252,12 @@ def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> 
     settings, kept = town.settings, town.spot_prices
     start_s, end_s = (settings.slots_of(today - timedelta(days=back)).start for back in (RECENT_DAYS, 0))
     late = {day: came for day in kept.days(Stage.LATE) if (came := kept.read(day, Stage.LATE))}
-    prices, homes = MorePrices(kept, late=late), sorted(each.home for each in records.households())
-    old, new = town.tariff(before=today).with_spot(prices), tariff.with_spot(prices)
-    totals, days = [], set[date]()
+    prices = MorePrices(kept, late=late)
+    homes = sorted(each.home for each in records.households())
+    old = town.tariff(before=today).with_spot(prices)
+    new = tariff.with_spot(prices)
+    totals = []
+    days = set[date]()
     for home in homes[:: -(-len(homes) // MOST_HOMES) or 1]:
         found = {
             settings.calendar.day(each.slot_start_s): each

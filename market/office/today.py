@@ -23,5 +23,6 @@ def bank_today(town: Town, records: Records, clock: Callable[[], float]) -> date
 
 def market_now_s(town: Town, records: Records) -> int:
     """Return a Unix time that the ledger has already reached, for the start of new certificates' validity."""
-    last, now_s = records.last_entry(), int(time.time())
+    last = records.last_entry()
+    now_s = int(time.time())
     return now_s if last is None or not town.is_simulated else min(last.at_s, now_s)

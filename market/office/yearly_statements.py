@@ -34,7 +34,8 @@ def yearly_statements(
     from market.billing.pdf.yearly_pdf import draw_yearly_statement
 
     require_whole(town.invoices)
-    books, names = Receivables(town.invoices, home), set[str]()
+    books = Receivables(town.invoices, home)
+    names = set[str]()
     accounts = sorted(books.cases.keys() if home is None else books.cases.keys() & {books.account_of(home)})
     if not accounts:
         return

@@ -167,7 +167,8 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
     # Agents need JSON, because they would mistake an HTML error page for an incompatible release.
     if request.path.endswith(".json") or is_agents_fault:
         return jsonify(error=problem or HTTPStatus(code).phrase), code
-    is_password, is_private = isinstance(error, WrongPassword), isinstance(error, consent.NoConsent)
+    is_password = isinstance(error, WrongPassword)
+    is_private = isinstance(error, consent.NoConsent)
     need = error.need if isinstance(error, access.PermissionMissing) else None
     page = render_template(
         "error.html", code=code, is_password=is_password, is_private=is_private, need=need, problem=problem

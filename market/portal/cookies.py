@@ -46,10 +46,8 @@ class _SessionsOfPort(SecureCookieSessionInterface):
             response.delete_cookie(SESSION)
 
     def _plain_session(self, app: Flask, request: Request) -> dict[str, object]:
-        signer, max_age_s = (
-            self.get_signing_serializer(app),
-            int(app.permanent_session_lifetime.total_seconds()),
-        )
+        signer = self.get_signing_serializer(app)
+        max_age_s = int(app.permanent_session_lifetime.total_seconds())
         try:
             return dict(signer.loads(request.cookies.get(SESSION, ""), max_age=max_age_s)) if signer else {}
         except BadSignature:  # there is none, or it is another market's

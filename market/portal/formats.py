@@ -87,7 +87,8 @@ def rounded_parts(share: InvoiceShare | None, net_nano: int, services_nano: int)
     parts_nano = [net_nano, services_nano]
     if share is not None:
         parts_nano = [share.energy_nano, share.services_nano, share.fixed_nano, share.vat_nano]
-    total_cents, services_cents = _cents(sum(parts_nano)), _cents(parts_nano.pop(1))
+    total_cents = _cents(sum(parts_nano))
+    services_cents = _cents(parts_nano.pop(1))
     rest_cents, fraction_nano = divmod(sum(parts_nano), NANO_PER_CENT)
     if fraction_nano:
         rest_cents = total_cents - services_cents

@@ -62,7 +62,8 @@ def healthz() -> ResponseReturnValue:
 def _key_damaged(error: IdentityError) -> ResponseReturnValue:
     """Answer with status 503 if a key file is damaged, and record the home for the health checks."""
     log.error("a page lacks a key", reason=str(error))
-    town, account = the_portal().town, g.get("account")
+    town = the_portal().town
+    account = g.get("account")
     if account is not None and account.home and key_fault(town, account.home):
         note_key_fault(town, account.home)
     return current_app.handle_http_exception(ServiceUnavailable(retry_after=RETRY_S))
@@ -87,7 +88,8 @@ def _database_away(error: SQLAlchemyError) -> ResponseReturnValue:
     checks = [each for each in known if each.state is State.FAILING]
     if not is_staff:  # without the accounts anybody may be asking, and sentences name hosts and homes
         checks = [replace(each, sentence=AWAY) for each in checks if each.remedy == START_DATABASE]
-    status, headers = HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": str(RETRY_S)}
+    status = HTTPStatus.SERVICE_UNAVAILABLE
+    headers = {"Retry-After": str(RETRY_S)}
     if request.path.endswith(".json"):
         return jsonify(error=status.phrase, checks=msgspec.to_builtins(checks)), status, headers
     reason = reason_of(error) if is_staff else ""

@@ -31,7 +31,8 @@ def origin_of(url: str) -> str:
     )
     try:
         parts = urlsplit(url)
-        host, port = (parts.hostname or "").encode("idna").decode(), parts.port
+        host = (parts.hostname or "").encode("idna").decode()
+        port = parts.port
     except ValueError:
         raise ProxySettingError(wrong) from None
     is_host = re.fullmatch(r"[a-z0-9._-]+", host)  # Flask's `TRUSTED_HOSTS` takes no IPv6 address
@@ -63,7 +64,8 @@ def pin_origin(app: Flask, origin: str) -> None:
     Probes and proxies may ask by IP address. Other names stay as they are, and `TRUSTED_HOSTS` refuses them:
     a name is what another site could point at this server.
     """
-    public, inner = urlsplit(origin), app.wsgi_app
+    public = urlsplit(origin)
+    inner = app.wsgi_app
 
     def at_origin(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         asked = re.sub(r":\d+$", "", environ.get("HTTP_HOST", "localhost")).strip("[]").lower()

@@ -43,7 +43,8 @@ class ClauseTemplate(NamedTuple):
         first, *between, last = self.texts
         if not (clause.startswith(first) and clause.endswith(last)):
             return None
-        rest, values = clause[len(first) : len(clause) - len(last)], []
+        rest = clause[len(first) : len(clause) - len(last)]
+        values = []
         for text in between:
             value, _, rest = rest.partition(text)
             values.append(value)
@@ -68,7 +69,8 @@ def translate_message(message: str, to: str) -> str:
 @cache
 def clause_templates(of: str) -> dict[int, list[ClauseTemplate]]:
     """Return a language's templates by their number of colons, the most specific first."""
-    entries, found = dict[str, str](), dict[int, list[ClauseTemplate]]()
+    entries = dict[str, str]()
+    found = dict[int, list[ClauseTemplate]]()
     for file in filter(Path.exists, (PORTAL / "console" / f"checks.{of}.po", PORTAL / f"refusals.{of}.po")):
         entries |= read_entries(file)
     for english in sorted(entries, key=lambda each: -len(VALUE.sub("", each))):
@@ -80,7 +82,8 @@ def clause_templates(of: str) -> dict[int, list[ClauseTemplate]]:
 
 def _part(text: str, to: str) -> str:
     """Translate one semicolon-separated part of a message, such as `a.csv, line 3: is blank`."""
-    left, done = text.split(COLON), []
+    left = text.split(COLON)
+    done = []
     while left:
         for colons in clause_templates(to):
             if colons < len(left) and (found := _clause(COLON.join(left[: colons + 1]), to)):

@@ -67,7 +67,8 @@ class PortalServer:
     """
 
     def __init__(self, app: Flask, news: Callable[[], int]) -> None:
-        self._app, self._news = app, news
+        self._app = app
+        self._news = news
         self._threads = StoppableThreads(THREADS)
         # The Today page is CPU-bound. Threads would contend for the GIL, or wait behind ledger calls.
         self._today_thread = StoppableThreads(1)
@@ -90,7 +91,8 @@ class PortalServer:
             if await self._may_upload(scope):
                 town = cast("Portal", self._app.extensions[EXTENSION]).town
                 is_split = scope["path"] == READINGS and town.settings.is_official
-                longest, folder = LONGEST_SPLIT_UPLOAD if is_split else LONGEST_UPLOAD, str(town.path)
+                longest = LONGEST_SPLIT_UPLOAD if is_split else LONGEST_UPLOAD
+                folder = str(town.path)
             turns = self._turns_of(scope)
             await show_page(
                 self._app, threads, scope, receive, send, upload_bytes=longest, folder=folder, turns=turns

@@ -115,7 +115,8 @@ def send(transaction: SignedTransaction) -> None:
 
 def ticket_for(call: ContractCall, key: BrowserKey | None) -> Ticket:
     """Choose a call's nonce and expiry; with a browser's key, also build the bytes that it must sign."""
-    nonce, until_s = secrets.token_bytes(NONCE_BYTES), int(the_portal().ledger().clock()) + CONFIRM_WITHIN_S
+    nonce = secrets.token_bytes(NONCE_BYTES)
+    until_s = int(the_portal().ledger().clock()) + CONFIRM_WITHIN_S
     if key is None:
         return Ticket(nonce.hex(), until_s)
     body = _transaction(call, key, nonce, until_s).body
@@ -133,7 +134,8 @@ def ask_to_confirm(
 def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
     """Sign a call with the form's nonce and expiry; raise `FormRefused` if they are invalid or too old."""
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
-    until_s, now_s = request.form.get("valid_until_s", 0, type=int), the_portal().ledger().clock()
+    until_s = request.form.get("valid_until_s", 0, type=int)
+    now_s = the_portal().ledger().clock()
     if current_app.config.get(RENEWS_FORMS) and until_s <= now_s + PATIENCE_S:
         until_s += CONFIRM_WITHIN_S * (int(now_s + PATIENCE_S - until_s) // CONFIRM_WITHIN_S + 1)
     if len(nonce) != NONCE_BYTES or not now_s + PATIENCE_S < until_s <= now_s + MAX_VALIDITY_S:

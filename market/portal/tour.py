@@ -149,7 +149,8 @@ class TourPage(msgspec.Struct, frozen=True, kw_only=True):
 def tour() -> PageResponse[TourPage]:
     """Show the demo's progress and clock, how to sign in, and the tour."""
     demo = _the_demo()
-    state, is_local = demo.state, _is_local(demo.address)
+    state = demo.state
+    is_local = _is_local(demo.address)
     other_portal = demo.other_url if is_local else ""
     figures = TourPage(
         phase=state.phase,
@@ -183,7 +184,8 @@ class Banner(NamedTuple):
 @bp.app_template_global()
 def demo_banner() -> Banner:
     """Return the content of the banner, and remember the page if it is a stop of the tour."""
-    now_s, stops = int(the_portal().now_s()), _stops()
+    now_s = int(the_portal().now_s())
+    stops = _stops()
     if request.path in stops and session.get("tour") != request.path:
         session["tour"] = request.path
     following = dict(zip([None, *stops], stops.values(), strict=False))
@@ -203,7 +205,8 @@ def banner() -> str:
 @public
 def open_stop() -> ResponseReturnValue:
     """Open the tour's page `path`; on the demo's own machine, first sign in with the account for it."""
-    demo, stop = _the_demo(), _stops().get(request.args.get("path", "")) or abort(404)
+    demo = _the_demo()
+    stop = _stops().get(request.args.get("path", "")) or abort(404)
     if g.account and g.account.role is stop.role:
         return redirect(stop.path, code=303)
     for each in demo.sign_ins if _is_local(demo.address) else ():
@@ -231,7 +234,8 @@ def _the_demo() -> Demo:
 
 
 def _steps() -> list[TourStep]:
-    state, is_trusted = _the_demo().state, g.get("account") or _is_local(_the_demo().address)
+    state = _the_demo().state
+    is_trusted = g.get("account") or _is_local(_the_demo().address)
     return tour_steps(
         signed_day=state.signed_day,
         shared_day=state.shared_day,
@@ -256,7 +260,8 @@ def _may_skip() -> bool:
 def _next_duty(now_s: int) -> Event | None:
     """Return the next session or bill of a running demo, unless the demo would end with it."""
     events = agenda(the_portal().town.settings, after=(now_s, max(Duty)))
-    duty, state = next(each for each in events if each.duty in (Duty.SESSION, Duty.BILL)), _the_demo().state
+    duty = next(each for each in events if each.duty in (Duty.SESSION, Duty.BILL))
+    state = _the_demo().state
     return duty if state.phase is Phase.RUNNING and duty.at_s < state.ends_s else None
 
 

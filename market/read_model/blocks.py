@@ -87,7 +87,9 @@ class Reader:
 
     def __init__(self, endpoint: Endpoint, identity: Signer, *, patience_s: float) -> None:
         self.addresses: Final = endpoint.addresses
-        self._endpoint, self._identity, self._patience_s = endpoint, identity, patience_s
+        self._endpoint = endpoint
+        self._identity = identity
+        self._patience_s = patience_s
         self.client: Final = self.client_of(endpoint.addresses)
 
     def __enter__(self) -> Self:

@@ -49,7 +49,9 @@ class Packed(TypeDecorator[tuple[int, ...]]):
 
 metadata = MetaData(naming_convention=databases.NAMING)
 
-Party, Hash, Name = String(130), String(64), String(64)
+Party = String(130)
+Hash = String(64)
+Name = String(64)
 
 
 def _fact(name: str, *, nullable: bool = False) -> tuple[Column[int], Column[int], Column[str]]:

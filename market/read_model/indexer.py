@@ -179,9 +179,12 @@ def _parties(records: Iterable[bytes], events: Iterable[Event]) -> set[str]:
 def _add(connection: Connection, listed: Sequence[tuple[IndexEntry, set[str]]]) -> None:
     names = {name for each, terms in listed for name in (each.function, each.caller, each.refusal, *terms)}
     number = _numbers(connection, names)
-    entries, terms, quarters = [], [], dict[int, int]()
+    entries = []
+    terms = []
+    quarters = dict[int, int]()
     for each, found_by in listed:
-        tx_id, position = bytes.fromhex(each.tx_id), each.position
+        tx_id = bytes.fromhex(each.tx_id)
+        position = each.position
         entries.append(
             {
                 "position": position,
@@ -204,7 +207,8 @@ def _add(connection: Connection, listed: Sequence[tuple[IndexEntry, set[str]]]) 
 
 def _numbers(connection: Connection, names: Collection[str]) -> dict[str, int]:
     """Return the number of each name; new names get the next ones."""
-    found, wanted = dict[str, int](), iter(names)
+    found = dict[str, int]()
+    wanted = iter(names)
     while some := list(islice(wanted, _AT_ONCE)):
         rows = connection.execute(select(explorer_names).where(explorer_names.c.name.in_(some)))
         found |= {row.name: row.number for row in rows}

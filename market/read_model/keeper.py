@@ -91,7 +91,8 @@ class Keeper:
     async def caught_up(self) -> None:
         """Wait until readers see all events that the ledger has emitted so far."""
         await self.reached(0)
-        latest, first = (await self._client.describe()).height, self._served[1] + 1
+        latest = (await self._client.describe()).height
+        first = self._served[1] + 1
         if first <= latest:
             heights = [event.height async for event in self._client.events(first, to_height=latest)]
             await self.reached(max(heights, default=0))

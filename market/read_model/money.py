@@ -117,7 +117,9 @@ def _sum_up_excess(rows: Rows, movements: Iterable[Values]) -> tuple[list[Values
 
     A sum gets the time of the day's last individually listed small movement.
     """
-    listed, times, sums = list[Values](), dict[tuple[str, int], list[int]](), dict[tuple[Any, ...], Values]()
+    listed = list[Values]()
+    times = dict[tuple[str, int], list[int]]()
+    sums = dict[tuple[Any, ...], Values]()
     for each in movements:
         if each["kind"] not in MADE_BY_MEMBERS or abs(each["amount_nano"]) >= SMALL_NANO:
             listed.append(each)

@@ -152,7 +152,8 @@ class Search:
 
     def heights_with(self, contract: str, *, first: int, last: int, most: int) -> list[int]:
         """Return the newest blocks of a range that call a contract, or whose first timer event is its own."""
-        heights, end = list[int](), position_of(last + 1, None)
+        heights = list[int]()
+        end = position_of(last + 1, None)
         newest = select(_entries.position).where(_is_of(contract)).order_by(_entries.position.desc()).limit(1)
         newest = newest.where(_entries.position >= position_of(first, None))
         while len(heights) < most and (rows := self._database.rows(newest.where(_entries.position < end))):
@@ -210,7 +211,8 @@ class Search:
 
     def signers(self, client_ids: Collection[str]) -> dict[str, str]:
         """Return the party id for each of these client ids that the index knows."""
-        found, ids = dict[str, str](), iter(client_ids)
+        found = dict[str, str]()
+        ids = iter(client_ids)
         while some := list(islice(ids, _AT_ONCE)):
             found |= {row.client_id: row.party_id for row in self._database.rows(_SIGNERS, ids=some)}
         return found

@@ -66,7 +66,8 @@ class NewTrades:
 
     def add(self, source: TradeSource, trade: HomeTrade) -> None:
         """Add a home's trade."""
-        energy, paid = by_day(trade.slots, trade.energy_wh), by_day(trade.slots, trade.paid_nano)
+        energy = by_day(trade.slots, trade.energy_wh)
+        paid = by_day(trade.slots, trade.paid_nano)
         for day in energy:
             homes = self._added.setdefault((day, source), {})
             if trade.party_id not in homes:

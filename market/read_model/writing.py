@@ -56,7 +56,8 @@ class Writer:
         markets: Mapping[str, Market],
         market_id: str | None,
     ) -> None:
-        self.markets, self.market_id = markets, market_id
+        self.markets = markets
+        self.market_id = market_id
         self.rows = Rows(connection, generation)
         self.trades = NewTrades()
         self.organisation = organisation
@@ -179,7 +180,8 @@ def _session_steps(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
 
 def _sessions_settled(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     for event, listed in batch:
-        session, bills = event.read(Settled), [bill for bill in listed if writer.is_own(bill.party_id)]
+        session = event.read(Settled)
+        bills = [bill for bill in listed if writer.is_own(bill.party_id)]
         row = {
             "session_id": session.session_id,
             "phase": Phase.SETTLED.value,
@@ -218,7 +220,8 @@ def _orders(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
                 "price_nano_per_wh": order.price_nano_per_wh,
             }
         else:
-            order, terms = event.read(Committed), {"side": None, "energy_wh": 0, "price_nano_per_wh": 0}
+            order = event.read(Committed)
+            terms = {"side": None, "energy_wh": 0, "price_nano_per_wh": 0}
         if order.market_id in kept:
             rows[order.order_id] = _order_key(order) | terms
     writer.rows.put(tables.orders, list(rows.values()))
@@ -340,7 +343,8 @@ def _periods_cancelled(writer: Writer, batch: Sequence[EventWithRecords]) -> Non
 
 def _sums(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     for event, record in ((event, record) for event, found in batch for record in found):
-        stated, sums = event.read(Summed), read_result(record, Sums)
+        stated = event.read(Summed)
+        sums = read_result(record, Sums)
         if stated.organisation != writer.organisation:
             continue
         shared_nano_kwh = sum(sum(each.given_nano_kwh) for each in sums.rounds)

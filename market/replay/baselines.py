@@ -117,11 +117,10 @@ def like_groups(
 
     Where costs are linear, homes with nothing to steer are added up, and each group gets an equal part.
     """
-    [prices], slots = (
-        tariffs_of(tariff, [homes[0].household], homes[0].around.starts),
-        len(homes[0].around.starts),
-    )
-    buy, sell = prices.energy_prices(slots), prices.feed_in_prices(slots)
+    [prices] = tariffs_of(tariff, [homes[0].household], homes[0].around.starts)
+    slots = len(homes[0].around.starts)
+    buy = prices.energy_prices(slots)
+    sell = prices.feed_in_prices(slots)
     is_linear = not prices.peak_price_per_kw and bool(np.all((sell >= 0) & (sell <= buy)))
     fixed = [each for each in homes if is_linear and not each.household.is_flexible]
     dealt = sorted((each for each in homes if not is_linear or each.household.is_flexible), key=_kind)
@@ -131,7 +130,8 @@ def like_groups(
 
 
 def _kind(home: HomeScenario) -> tuple[list[bool], float, int]:
-    has, need_wh = home.household, int(np.sum(home.around.load_wh) - np.sum(home.around.sun_wh))
+    has = home.household
+    need_wh = int(np.sum(home.around.load_wh) - np.sum(home.around.sun_wh))
     return [each.is_in(has) for each in LOADS], has.battery.capacity_kwh if has.battery else 0.0, need_wh
 
 
@@ -185,11 +185,13 @@ def _with_battery_feed_in(home: Home) -> Home:
 
     Load and sun both grow by the battery's power, which leaves the balance as it is.
     """
-    buy, sell = home.tariff.energy_prices(home.slots), home.tariff.feed_in_prices(home.slots)
+    buy = home.tariff.energy_prices(home.slots)
+    sell = home.tariff.feed_in_prices(home.slots)
     battery = next((each for each in home.devices if isinstance(each, Battery)), None)
     if battery is None or sell.max() <= min(buy.min(), sell.min()):
         return home
-    most_kwh, devices = battery.power_kw * home.setting.slot_h, list(home.devices)
+    most_kwh = battery.power_kw * home.setting.slot_h
+    devices = list(home.devices)
     for at, each in enumerate(devices):
         if isinstance(each, MustRun):
             devices[at] = replace(each, load_kwh=each.load_kwh + most_kwh)

@@ -68,7 +68,8 @@ def write_customers(
 
 def _draw_logo(colour: str) -> bytes:
     """Return a PNG picture of two houses in front of the sun."""
-    picture, png = Image.new("RGB", (800, 520), "white"), io.BytesIO()
+    picture = Image.new("RGB", (800, 520), "white")
+    png = io.BytesIO()
     draw = ImageDraw.Draw(picture)
     draw.ellipse((240, 0, 600, 360), fill="#ffc04d")
     draw.polygon([(0, 520), (0, 300), (200, 120), (400, 300), (400, 520)], fill=colour)

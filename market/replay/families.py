@@ -54,7 +54,9 @@ class OrderingFamilies:
     """
 
     def __init__(self, market: Market, *, after_s: int) -> None:
-        self._market, self._ordered_s, self._looked_s = market, after_s, 0
+        self._market = market
+        self._ordered_s = after_s
+        self._looked_s = 0
         self._requesting: list[Household] = []
         self._sharing: dict[int, SharingEstimate] = {}
 
@@ -78,7 +80,8 @@ class OrderingFamilies:
             return
         starts = range(max(self._ordered_s, now_s) + slot_s, now_s + AHEAD_S + 1, slot_s)
         self._ordered_s, self._looked_s = now_s + AHEAD_S, now_s
-        homes, plans = [each for each in market.homes if each.is_hosted], market.records.plans()
+        homes = [each for each in market.homes if each.is_hosted]
+        plans = market.records.plans()
         self._sharing = {}
         with suppress(ClientError):  # the orders then fail too, and log that
             for day in {market.day(now_s + slot_s), market.day(now_s + AHEAD_S)}:
@@ -177,8 +180,10 @@ async def sell_in_private(
     The markets must have run until `at_s`, and the buyer must answer offers. `run_until` lets them go on to
     the end of the delivery. After a restart, this continues the same sale.
     """
-    market, desk = seller[0], desk_of(seller[0].town, seller[1])
-    slot_s, last = market.settings.slot_s, market.records.last_entry()
+    market = seller[0]
+    desk = desk_of(seller[0].town, seller[1])
+    slot_s = market.settings.slot_s
+    last = market.records.last_entry()
     # With too few certified meters to witness, the buyer's meter has no key for a receipt.
     if last is not None and last.at_s <= at_s and await HostedHome(*buyer).has_meter():
         starts = range(at_s + SALE_FROM_S, at_s + SALE_UNTIL_S, slot_s)
@@ -202,7 +207,8 @@ async def sell_in_private(
 def _matched_wh(seller: tuple[Market, str], buyer: tuple[Market, str], starts: Sequence[int]) -> list[int]:
     """Return for each slot the energy that the seller plans to feed in while the buyer plans to draw it."""
     (market, selling), (other, buying) = seller, buyer
-    sells, buys = market.records.plans().get(selling), other.records.plans().get(buying)
+    sells = market.records.plans().get(selling)
+    buys = other.records.plans().get(buying)
     return [min(-planned_wh(market, sells, each), planned_wh(other, buys, each)) for each in starts]
 
 

@@ -69,7 +69,8 @@ class GridScript:
         market.before_planning = act
 
     async def _do(self, market: Market, step: ScriptStep) -> None:
-        grid, action = market.utility.acting_as(market.town.grid_operator()), step.action
+        grid = market.utility.acting_as(market.town.grid_operator())
+        action = step.action
         match action:
             case OpenProgramme():
                 party_id = market.town.party(GRID_OPERATOR)

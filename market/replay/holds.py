@@ -55,7 +55,8 @@ def prepare_private_trades(towns: Sequence[Town], *, amounts_nano: Sequence[int]
     if all(map(offers_private_trades, towns)):
         return
     since_s = int(time.time()) - BACKDATE_S
-    authority, servers = TlsAuthority.create("backbone TLS", not_before_s=since_s), {RELAY: free_address()}
+    authority = TlsAuthority.create("backbone TLS", not_before_s=since_s)
+    servers = {RELAY: free_address()}
     authority.issue_server(not_before_s=since_s).save(towns[0].path / BACKBONE / RELAY)
     for town in towns:
         listed = yaml.safe_dump({"servers": servers}).encode()

@@ -34,7 +34,8 @@ class MeasuredHouses:
     """The `SimulatedHouses` of a replay."""
 
     def __init__(self, measured: MeasuredDays, outdoor_c: FloatArray | None = None) -> None:
-        self._outdoor_c, self._zone = outdoor_c, measured.zone
+        self._outdoor_c = outdoor_c
+        self._zone = measured.zone
         first_s, slot_s = measured.slot_start_s, measured.slot_s
         self._starts = range(first_s, first_s + measured.slots * slot_s, slot_s)
         self.ends_s = self._starts.stop
@@ -63,7 +64,8 @@ class MeasuredHouses:
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
         """Return each meter's energy in a slot; use less generation where no devices were run."""
-        place, found = self._starts.index(start_s), {}
+        place = self._starts.index(start_s)
+        found = {}
         for home in homes:
             devices = self._devices.get(home.home)
             if devices is not None and devices.counted_s == start_s:

@@ -87,8 +87,12 @@ class JumpingClock(LedgerClock):
 
     def __init__(self, clock: MarketClock, admin: AsyncClient, *, slot_s: int) -> None:
         super().__init__(clock)
-        self._admin, self._slot_s, self._slot_start_s = admin, slot_s, clock.start_s
-        self._jumps, self._markets, self._wanted_s = True, 0, list[int]()
+        self._admin = admin
+        self._slot_s = slot_s
+        self._slot_start_s = clock.start_s
+        self._jumps = True
+        self._markets = 0
+        self._wanted_s = list[int]()
         self._moved = asyncio.Condition()
         self.hurries_until_s = self._skips_to_s = 0
 

@@ -74,8 +74,11 @@ class _Home:
     """One home's own agent and store. It also serves as the `Memory` of its session participant."""
 
     def __init__(self, market: Market, houses: MeasuredHouses, name: str) -> None:
-        self._market, self._name, self._store = market, name, _store(_file(market.town, name))
-        self._client, self._party_id = market.agent(name), market.town.party(name)
+        self._market = market
+        self._name = name
+        self._store = _store(_file(market.town, name))
+        self._client = market.agent(name)
+        self._party_id = market.town.party(name)
         settings = market.settings
         self._ledger = OwnLedger(
             settings.calendar,
@@ -147,7 +150,9 @@ class _Street:
     """A `SimulatedHouses` that also advances the homes with their own agent, and reads their meters."""
 
     def __init__(self, houses: MeasuredHouses, homes: Mapping[str, _Home]) -> None:
-        self._houses, self._homes, self.ends_s = houses, homes, houses.ends_s
+        self._houses = houses
+        self._homes = homes
+        self.ends_s = houses.ends_s
 
     def devices(self, home: Household, state: DeviceState, at_s: int, /) -> Devices:
         return self._houses.devices(home, state, at_s)

@@ -77,9 +77,11 @@ async def _publish(market: Market, visitor: str, neighbours: Sequence[str], now_
 
 
 def _best_surplus(market: Market, visitor: str, neighbours: Sequence[str], now_s: int) -> _Surplus | None:
-    calendar, plan = market.settings.calendar, market.records.plans(visitor).get(visitor)
+    calendar = market.settings.calendar
+    plan = market.records.plans(visitor).get(visitor)
     present_s = calendar.start_of(now_s)
-    slots, found = range(present_s + LEAD_S, present_s + DAY_S, calendar.slot_s), []
+    slots = range(present_s + LEAD_S, present_s + DAY_S, calendar.slot_s)
+    found = []
     for home in (each for each in market.homes if each.home in neighbours and each.is_hosted):
         desk = desk_of(market.town, home.home)
         expected_wh = unsold_surplus_wh(

@@ -20,7 +20,8 @@ class QueryCache:
     """
 
     def __init__(self, client: LedgerClient, height: Callable[[], int]) -> None:
-        self._client, self._height = client, height
+        self._client = client
+        self._height = height
         self._kept_height = 0
         self._kept: dict[tuple[str, bytes, type], Any] = {}
 

@@ -145,7 +145,8 @@ LEAST_SAVING = 0.01
 
 async def result_of(market: Market, first: date, days: int) -> TownResult:
     """Read homes' bills of some days, and compute their baselines."""
-    ledger, months = StandaloneLedger(market.settings.calendar, market.tariff), []
+    ledger = StandaloneLedger(market.settings.calendar, market.tariff)
+    months = []
     for month in by_month(first, days):
         statements = market.records.statements(
             market.slots_of(month[0]).start, market.slots_of(month[-1]).stop
@@ -183,7 +184,8 @@ def month_result(
 
     The baselines begin with the devices as they were, so that none lacks the energy that batteries held.
     """
-    tariff, spans = ledger.tariff, [ledger.calendar.slots_of(day) for day in days]
+    tariff = ledger.tariff
+    spans = [ledger.calendar.slots_of(day) for day in days]
     slots = range(spans[0].start, spans[-1].stop, spans[0].step)
     bills: dict[str, dict[int, BilledPeriod]] = {each.home: {} for each in homes}
     for each in sorted(billed, key=lambda each: each.period.slot_start_s):

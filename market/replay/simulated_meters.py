@@ -27,7 +27,8 @@ def certify_homes(
 
     Towns on one ledger need the same `manufacturer`.
     """
-    maker, chains = manufacturer or example_manufacturer(now_s=now_s), {}
+    maker = manufacturer or example_manufacturer(now_s=now_s)
+    chains = {}
     trust_manufacturer(town, maker.chain[-1])
     with closing(town.records()) as records:
         for home in [each.home for each in records.households()] if names is None else names:

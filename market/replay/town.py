@@ -118,7 +118,8 @@ def open_town(
     houses = MeasuredHouses(whole, _outdoor_c(whole))
     traded = [first + timedelta(days=more) for more in range(days)]
     if (path / SETTINGS).exists():
-        town, stated = _reopen(path, whole), None
+        town = _reopen(path, whole)
+        stated = None
         with suppress(TariffError):  # the market keeps its old tariff then
             stated = town.stated_tariff()
         if stated is not None:

@@ -73,7 +73,8 @@ def open_utilities(
     def pick(number: int, homes: Sequence[MeasuredHome]) -> Sequence[MeasuredHome]:
         if not is_lopsided:
             return homes[number :: len(tariffs)]
-        by_sun, half = sorted(homes, key=lambda each: -each.pv_kwh.sum()), len(homes) // 2
+        by_sun = sorted(homes, key=lambda each: -each.pv_kwh.sum())
+        half = len(homes) // 2
         # A town's second customer pays by transfer, so it should be the one who has an invoice to pay.
         return by_sun[half:] if number else [by_sun[0], *reversed(by_sun[1:half])]
 
@@ -94,7 +95,8 @@ def open_utilities(
 
 def found_community(towns: Sequence[Town], first_day: date) -> None:
     """Let the utilities of a running network sign a charter, as their clerks would."""
-    names, charter = [each.settings.organisation for each in towns], None
+    names = [each.settings.organisation for each in towns]
+    charter = None
     for town in towns:
         endpoint = endpoint_of(town)
         with Client(
@@ -111,7 +113,8 @@ def certify_meters(homes: Mapping[Town, Sequence[str]], *, now_s: int) -> None:
 
     Witnesses are drawn among all meters, so each town's identity service is named to the others.
     """
-    manufacturer, addresses = example_manufacturer(now_s=now_s), {town: free_address() for town in homes}
+    manufacturer = example_manufacturer(now_s=now_s)
+    addresses = {town: free_address() for town in homes}
     for town, names in homes.items():
         certify_homes(town, names, now_s=now_s, manufacturer=manufacturer)
         peers = ", ".join(
@@ -227,7 +230,8 @@ async def serving_hold_nodes(together: Together, network: Path | None) -> AsyncI
 
 def _make_hold_node(path: Path, network: NetworkFolder, town: Town) -> HoldFolder:
     """Make the node of the member that `path` is named after; it reaches the ledger as `town` does."""
-    authority, ledger = Authority.load(network.organisation_path(path.name)), town.settings.ledger
+    authority = Authority.load(network.organisation_path(path.name))
+    ledger = town.settings.ledger
     since_s = parse(authority.certificate).not_before_s
     authority.issue_client("relay", role="relayer", not_before_s=since_s).save(path / "relay")
     settings = HoldSettings(

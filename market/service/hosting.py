@@ -102,10 +102,13 @@ class Hosting:
         limits: GridLimits | None = None,
     ) -> None:
         self.houses = houses
-        self._limits, self._limits_asked_s = limits, 0
+        self._limits = limits
+        self._limits_asked_s = 0
         self._tasks = tasks or Supervisor()
         self.balance = LiveBalance(store, self._tasks, ledger.calendar)
-        self._ledger, self._store, self._clock = ledger, store, clock
+        self._ledger = ledger
+        self._store = store
+        self._clock = clock
         self._agents: dict[str, Agent] = {}
         self._linked_as: dict[str, Household] = {}
         self._busy = asyncio.Lock()
@@ -185,7 +188,8 @@ class Hosting:
     async def _pass_limits(self, source: GridLimits, at_s: int) -> None:
         """Pass the current grid limits to the live balance. They are read once per slot, as for agents."""
         calendar = self._ledger.calendar
-        day, start_s = calendar.day(at_s), calendar.start_of(at_s)
+        day = calendar.day(at_s)
+        start_s = calendar.start_of(at_s)
         if start_s != self._limits_asked_s:
             self._limits_asked_s = start_s
             try:
@@ -242,10 +246,12 @@ class Hosting:
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
         """Store each simulated meter's reading of one slot; earlier slots without one are marked missing."""
         midnight, place = self._ledger.calendar.place(start_s)
-        measured, missing = int(Quality.MEASURED), int(Quality.MISSING)
+        measured = int(Quality.MEASURED)
+        missing = int(Quality.MISSING)
         for some in in_chunks(list(counted_wh)):
             found = self._store.readings(midnight, midnight + 1, source=Source.METER, homes=some)
-            known, days = found.get(midnight, {}), {}
+            known = found.get(midnight, {})
+            days = {}
             for home in some:
                 day = known.get(home) or Reading(net_wh=[])
                 days[home] = Reading(

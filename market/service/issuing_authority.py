@@ -108,7 +108,8 @@ async def recertify(town: Town, endpoint: Endpoint, root: Authority) -> dict[str
         homes = _homes(town)
         root = await _hand_over(town, renewal, homes)
     async with aclosing(KeyRenewal(town, endpoint, root.issue_market_authority())) as renewal:
-        by_name, turn = {each.home: each for each in homes}, asyncio.Semaphore(AT_ONCE)
+        by_name = {each.home: each for each in homes}
+        turn = asyncio.Semaphore(AT_ONCE)
 
         async def renew(name: str) -> tuple[str, NewKeys]:
             async with turn:

@@ -106,7 +106,8 @@ async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey
         draft = _draft(folder / NEXT)
         renewal.certify(town.member(name), SigningKey.generate()).save(draft)
         _keep(draft)
-    new, old_id = ClientIdentity.load(folder / NEXT), digests.client_id(load_pem(folder / "client.pem")[0])
+    new = ClientIdentity.load(folder / NEXT)
+    old_id = digests.client_id(load_pem(folder / "client.pem")[0])
     await _bind(town, renewal, name, new, {old_id})
     _install(new, folder)
     return ReplacedKey(old_id, new.client_id)
@@ -120,7 +121,8 @@ async def replace_grid_operator(town: Town, endpoint: Endpoint, name: str, new: 
     async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
         bound = await renewal.bound_to(name, new)
         used = await renewal.read(keys.client(bound), Client) if bound else None
-        client, party = renewal.registrar.acting_as(new), Party(party_id=town.party(name))
+        client = renewal.registrar.acting_as(new)
+        party = Party(party_id=town.party(name))
         if not (used.role == GRID_OPERATOR if used else old_ids or await _has_account(client, party)):
             raise RenewalRefused(
                 f"{name}: is no grid operator with a key; check --name, or leave --replace out"
@@ -162,7 +164,8 @@ async def _of_damaged_home(
     if not staged.exists() and _has_own_key(town, name):
         return
     new = ClientIdentity.load(staged) if staged.exists() else renewal.certify_home(name)
-    bound, old = await renewal.bound_to(name, new), _certificate_in(staged.parent)
+    bound = await renewal.bound_to(name, new)
+    old = _certificate_in(staged.parent)
     if bound == NO_CERTIFICATE:
         raise RenewalRefused(f"{name}: has left, so all its keys have ended already")
     if bound is not None and not take_back and not await _is_kept_here(renewal, staged.parent, bound):
@@ -191,7 +194,8 @@ async def _of_damaged_home(
 
 async def _is_kept_here(renewal: KeyRenewal, folder: Path, bound: str) -> bool:
     """Tell whether a home's active key is the one in its folder, judging by the readable files."""
-    old, found = _certificate_in(folder), await renewal.read(keys.client(bound), Client)
+    old = _certificate_in(folder)
+    found = await renewal.read(keys.client(bound), Client)
     if old and found is not None:
         return found.public_key == parse(old).spki
     return not (folder / f"{bound}.der").exists()
@@ -207,7 +211,8 @@ async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, ta
             f"{name}: has left, or keeps its own key in a browser, which alone can authorise an agent; let "
             "it give that key back, or end it with --take-back"
         )
-    folder, home = town.keys / name, town.member(name)
+    folder = town.keys / name
+    home = town.member(name)
     if not (folder / NEXT).exists():
         draft = _draft(folder / NEXT)
         SigningKey.generate().save(draft / "agent.key")
@@ -225,7 +230,8 @@ async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, ta
     may_act = new.client_id in live
     if old_id != new.client_id:
         if (known := live.get(old_id)) is not None and known.mandate is not None:
-            ledger, until_s = await client.describe(), known.not_after_s
+            ledger = await client.describe()
+            until_s = known.not_after_s
             until_s = until_s if ledger.market_clock is None else ledger.market_clock.market_s(until_s)
             if may_act := until_s > ledger.block_time_s + LAST_MOMENTS_S:
                 again = AgentKey(public_key=new.key.public_key.spki, mandate=known.mandate, until_s=until_s)

@@ -70,10 +70,12 @@ class LiveBalance:
     ) -> None:
         self.meter: Devices | None = None
         self.pauses: Sequence[range] = ()
-        self._records, self._balance = records, BalanceAggregator()
+        self._records = records
+        self._balance = BalanceAggregator()
         self._at_home: dict[str, Household] = {}
         self._groups: dict[str, int] = {}
-        self._may_have_rows, self._tasks = True, tasks or Supervisor()
+        self._may_have_rows = True
+        self._tasks = tasks or Supervisor()
         self._reading: Future[float] | None = None
         self._checks = TransformerChecks(records, calendar)
 

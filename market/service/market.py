@@ -163,7 +163,8 @@ class Market:
 
     async def trades(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
         """Return each home's firm trades in the slots of a day, (N, T) Wh; zero where no period is open."""
-        slots, homes = self.slots_of(day), self.homes if homes is None else homes
+        slots = self.slots_of(day)
+        homes = self.homes if homes is None else homes
         found = np.zeros((len(homes), len(slots)), dtype=np.int64)
         ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=slots.start)
         try:
@@ -183,17 +184,20 @@ class Market:
         A plan comes from the day's masked session, and binds nobody. Without one, or for a home with its own
         agent, it is zero.
         """
-        slots, key = self.slots_of(day), (day, self.records.sessions_kept)
+        slots = self.slots_of(day)
+        key = (day, self.records.sessions_kept)
         if key not in self._plans:  # each slot asks for today and tomorrow
             kept = {home: np.array(wh) for home, wh in self.records.day_plans(slots.start).items()}
             self._plans = dict([*self._plans.items(), (key, kept)][-2:])
-        plans, nothing = self._plans[key], np.zeros(len(slots), dtype=np.int64)
+        plans = self._plans[key]
+        nothing = np.zeros(len(slots), dtype=np.int64)
         rows = [plans.get(each.home, nothing) for each in (self.homes if homes is None else homes)]
         return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
 
     async def sharing_estimates(self, day: date) -> dict[int, SharingEstimate]:
         """Return what sharing would probably pay in each slot of a day; nothing if the day is not open."""
-        settings, now_s = self.settings, int(self.clock.seconds())
+        settings = self.settings
+        now_s = int(self.clock.seconds())
         return await read_estimates(self.reader, settings.organisation, settings.calendar, day, now_s=now_s)
 
     async def period(self, day: date, *, to_bill: bool = False) -> Period | None:
@@ -225,9 +229,11 @@ class HostedLedger:
 
     def __init__(self, market: Market) -> None:
         self._market = market
-        self.calendar, self.organisation = market.settings.calendar, market.settings.organisation
+        self.calendar = market.settings.calendar
+        self.organisation = market.settings.organisation
         self._prices: tuple[date | None, FloatArray | None] = None, None
-        self._limits, self._community = KnownLimits(), KnownFlow()
+        self._limits = KnownLimits()
+        self._community = KnownFlow()
         self._envelopes: dict[date, _KnownEnvelopes] = {}
         self.resale = market.settings.trading.battery_resale
 
@@ -268,9 +274,11 @@ class HostedLedger:
 
     async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
         """Return each home's share of the grid's limits on a day, (N, T)."""
-        market, slots = self._market, self.calendar.slots_of(day)
+        market = self._market
+        slots = self.calendar.slots_of(day)
         limits = await self.limits(day, ask=ask)
-        basis, known = (limits, market.records.sessions_kept), self._envelopes.get(day)
+        basis = (limits, market.records.sessions_kept)
+        known = self._envelopes.get(day)
         if known is None or known.basis != basis or any(each.home not in known.rows for each in homes):
             names = list(dict.fromkeys(each.home for each in (*market.homes, *homes)))
             planned = market.records.day_flows(slots.start) if limits.groups else {}
@@ -291,7 +299,8 @@ async def in_turns(
     generator, so that no further call is started after a failure.
     """
     results: list[T] = []
-    waiting, count = iter(calls), AT_FIRST
+    waiting = iter(calls)
+    count = AT_FIRST
     while some := list(islice(waiting, count)):
         began_s = seconds()
         results += await asyncio.gather(*some)

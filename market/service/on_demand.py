@@ -50,7 +50,8 @@ async def keep_billing(market: Market) -> None:
 
 async def answer_request(market: Market) -> None:
     """Share and bill the pending days, record what could not be done, and clear the request."""
-    folder, notes = market.town.path, list[str]()
+    folder = market.town.path
+    notes = list[str]()
     try:
         await _bill(market, notes)
     except (WattloomError, ClientError) as error:  # the remaining days go on waiting
@@ -60,7 +61,9 @@ async def answer_request(market: Market) -> None:
 
 
 async def _bill(market: Market, notes: list[str]) -> None:
-    town, records, today = market.town, market.records, market.day(int(market.clock.seconds()))
+    town = market.town
+    records = market.records
+    today = market.day(int(market.clock.seconds()))
     if not (days := waiting_days(town, records, today)):
         return
     due = records.due_days()
@@ -84,7 +87,8 @@ async def _bill(market: Market, notes: list[str]) -> None:
 
 def _note_corrected(market: Market, days: list[date]) -> None:
     """Mark these days' invoiced months, however old, to be checked again by later invoice runs."""
-    through, before = invoiced_through(market.town, market.records), read_rounds(market.town.path)
+    through = invoiced_through(market.town, market.records)
+    before = read_rounds(market.town.path)
     months = {first for day in days if (first := day.replace(day=1)) <= (through or date.min)}
     keep_rounds(market.town.path, replace(before, corrected=sorted({*before.corrected, *months})))
 
@@ -108,7 +112,9 @@ async def _pay_bill(market: Market, bill: HomePeriod) -> None:
 def _fix_prices(market: Market, days: list[date], today: date) -> None:
     """Add the tariff file to the tariff history for new days; raise if any day cannot be opened."""
     town, settings = market.town, market.settings
-    stated, key, before = town.stated_tariff(), town.sharing_key(), read_rounds(town.path)
+    stated = town.stated_tariff()
+    key = town.sharing_key()
+    before = read_rounds(town.path)
     if stated.spot is not None:
         raise BillingError(f"{stated.name}: a market that bills on demand has no spot prices; remove spot")
     for day in days:  # first, so that a mistake fixes no price

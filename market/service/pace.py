@@ -45,7 +45,8 @@ def judge_slots(taken_s: Collection[float], slot_s: int) -> Check:
 
 def judge_ticks(taken_s: Collection[float]) -> Check:
     """Return the check of the last ticks; it fails if the longest one lets set points expire."""
-    usual_s, longest_s = median_low(taken_s), max(taken_s)
+    usual_s = median_low(taken_s)
+    longest_s = max(taken_s)
     is_slow = usual_s > TICK_S or longest_s > HOLD_S / 2
     state = State.FAILING if longest_s > HOLD_S - TICK_S else State.WARNING if is_slow else State.OK
     return TICK_WORK.found(
@@ -66,7 +67,9 @@ class Stopwatch:
         rounds: int,
         seconds: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._tasks, self._judge, self._seconds = tasks, judge, seconds
+        self._tasks = tasks
+        self._judge = judge
+        self._seconds = seconds
         self._taken_s = deque[float](maxlen=rounds)
 
     @contextmanager

@@ -123,7 +123,8 @@ class HostedHome:
         return await (await self._meter()).sign(subject, most_wh, delivery)
 
     async def _meter(self) -> MeterReceipts:
-        market, household = self.market, self.market.records.household(self.home)
+        market = self.market
+        household = self.market.records.household(self.home)
         folder = None if household is None else await market.meters.reach(household)
         return MeterReceipts(folder, market.utility, market.clock.seconds())
 
@@ -205,7 +206,8 @@ class HostedTraders:
         """
         market, desk = self._market, self._traders[home].desk
         now_s = int(market.clock.seconds())
-        household, today = market.records.household(home), market.day(now_s)
+        household = market.records.household(home)
+        today = market.day(now_s)
         has_left = household is None or (household.until or today) < today
         if has_left or not (household and household.is_hosted):
             desk.end_code()

@@ -93,7 +93,9 @@ class KeyRenewal:
         self, town: Town, endpoint: Endpoint, authority: Authority, *, stores_authority: bool = True
     ) -> None:
         self._stores_authority = stores_authority
-        self._town, self._clock, self.authority = town, endpoint.clock, authority
+        self._town = town
+        self._clock = endpoint.clock
+        self.authority = authority
         self.registrar: Final = endpoint.client(self._clerk("registrar"))
 
     async def aclose(self) -> None:
@@ -152,7 +154,8 @@ class KeyRenewal:
         self, names: Iterable[str], homes: Iterable[Household], *, take_back: Collection[str] = ()
     ) -> dict[str, RenewalResult]:
         """Renew officers' and homes' certificates; those in `take_back` even if they use another key."""
-        by_name, turn = {each.home: each for each in homes}, asyncio.Semaphore(AT_ONCE)
+        by_name = {each.home: each for each in homes}
+        turn = asyncio.Semaphore(AT_ONCE)
 
         async def renew(name: str) -> tuple[str, RenewalResult]:
             async with turn:
@@ -172,7 +175,8 @@ class KeyRenewal:
         return await _is_accepted(self.registrar, own)
 
     async def _renew(self, name: str, home: Household | None, *, take_back: bool) -> RenewalResult:
-        folder, old = self._town.keys / name, self._town.member(name)
+        folder = self._town.keys / name
+        old = self._town.member(name)
         if take_back:
             (folder / PAIRING).unlink(missing_ok=True)  # or its key could still fetch a mandate
         for pending in folder.glob(f"{PENDING}*.pem"):
@@ -211,7 +215,8 @@ class KeyRenewal:
         await submit_once(self.registrar, "registry:replace_client", binding)
         if home is not None:
             former = pending.stem.removeprefix(PENDING)
-            client, own = self.registrar.acting_as(new), _agent_of(self._town, home)
+            client = self.registrar.acting_as(new)
+            own = _agent_of(self._town, home)
             await bring_agents(client, former, own=own, keeps_others=keeps_others)
         pending.replace(pending.with_name("client.pem"))
         files.sync_folder(pending.parent)
@@ -322,7 +327,9 @@ async def finish_return(town: Town, registrar: AsyncClient, home: Household) -> 
     The ledger takes a home back with its former certificate. If that certificate is revoked or belongs to a
     key in a browser, nothing is changed. This is safe to repeat.
     """
-    party_id, new, agent = town.party(home.home), town.member(home.home), _agent_of(town, home)
+    party_id = town.party(home.home)
+    new = town.member(home.home)
+    agent = _agent_of(town, home)
     former = await _read(town, registrar, keys.former_home(party_id), FormerHome)
     if former is None or not former.client_id or former.client_id == new.client_id:
         return

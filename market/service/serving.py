@@ -67,7 +67,8 @@ async def serve_market(
     collect_garbage_rarely()
     if town.settings.has_agenda:  # its solvers take 130 MB, and the extra `billing` lacks them
         from market.service.run import AGENDA, run
-    tasks, registry = Supervisor(), CollectorRegistry()
+    tasks = Supervisor()
+    registry = CollectorRegistry()
     ProcessCollector(registry=registry)
     async with AsyncExitStack() as stack:
         records = stack.enter_context(closing(town.records()))

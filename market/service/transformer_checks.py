@@ -57,7 +57,8 @@ class TransformerChecks:
     """
 
     def __init__(self, records: Records, calendar: SlotCalendar | None) -> None:
-        self._records, self._calendar = records, calendar
+        self._records = records
+        self._calendar = calendar
         self._homes: Sequence[Household] = ()
         self._shown_w: float | None = None
         self._shown_since_s = self._compared_s = 0

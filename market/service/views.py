@@ -43,7 +43,8 @@ async def keeping_views(market: "Market") -> AsyncIterator["Keeper"]:
     """Keep the read model and the validators of proofs up to date for as long as the context lasts."""
     from market.read_model.keeper import Keeper  # commands that only read the views do not load it
 
-    database, tasks = ViewDatabase(market.town.views_url), market.tasks
+    database = ViewDatabase(market.town.views_url)
+    tasks = market.tasks
     archive = WithArchive(market.utility, market.records)
     keeper = Keeper(
         market.utility,

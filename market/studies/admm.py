@@ -115,7 +115,8 @@ def iterations(
 
 
 def _exchange(solver: CommunitySolver, terms: Terms, start_kwh: FloatArray) -> Iterator[Iterate]:
-    mu, anchors = terms.start_prices(), admm.balance_exchange(_as_submitted(solver, start_kwh))
+    mu = terms.start_prices()
+    anchors = admm.balance_exchange(_as_submitted(solver, start_kwh))
     for number in count(1):
         rho_nano = terms.rho_at(number)
         held = np.array(anchors, dtype=np.float64) / NANO
@@ -165,7 +166,8 @@ def _best_pairs(
         return np.array(flat, dtype=np.float64).reshape(homes, homes - 1, slots) / scale
 
     wanted = rows(p_hat, -1, NANO) + rows(multipliers, 1, PICO) / rho
-    anchors, partners = wanted.sum(axis=1), homes - 1
+    anchors = wanted.sum(axis=1)
+    partners = homes - 1
     net = solver.solve_exchange(from_pico(terms.start_prices()), anchors, rho / partners)
     return np.asarray(wanted + ((net - anchors) / partners)[:, None, :])
 

@@ -37,12 +37,14 @@ class CentralProgram:
 
     def __init__(self, homes: Sequence[Home]) -> None:
         solvers = [HomeSolver(home) for home in homes]
-        programs, trades = [s.program for s in solvers], [s.trade for s in solvers]
+        programs = [s.program for s in solvers]
+        trades = [s.trade for s in solvers]
         self._quadratic = sp.triu(sp.block_diag([p.P for p in programs]), format="csc")
         self._linear = np.concatenate([p.c for p in programs])
         lower, upper = (np.concatenate([getattr(p, side) for p in programs]) for side in ("lower", "upper"))
         unit = sp.identity(self._linear.size, format="csr")
-        below, above = np.isfinite(lower), np.isfinite(upper)
+        below = np.isfinite(lower)
+        above = np.isfinite(upper)
         clearing = sp.hstack([_selection(p, trade) for p, trade in zip(programs, trades, strict=True)])
         equal = sp.vstack([sp.block_diag([p.A for p in programs]), clearing])
         at_most = sp.vstack([sp.block_diag([p.G for p in programs]), unit[above], -unit[below]])

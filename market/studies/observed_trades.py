@@ -33,7 +33,8 @@ def by_records(side: TradeParties, purses: Ints) -> Floats:
 
 def link_payers(market: VillageMarket) -> Ints:
     """Return a cluster index for each trade; trades linked by a common purse or tree share one."""
-    purse, tree = market.payers.purse, market.village.tree + market.payers.purse.max() + 1
+    purse = market.payers.purse
+    tree = market.village.tree + market.payers.purse.max() + 1
     edges = coo_array((np.ones(len(purse)), (purse, tree)), shape=(tree.max() + 1, tree.max() + 1))
     linked: Ints = np.unique(connected_components(edges, directed=False)[1][purse], return_inverse=True)[1]
     return linked

@@ -59,9 +59,12 @@ def first_usable(case: BenchmarkCase, points: Sequence[TimedRound]) -> Target:
 
     The last round must meet the target. The seconds include one repair: each home's plan at a fixed trade.
     """
-    low, high, repair_s = 0, len(points), 0.0
+    low = 0
+    high = len(points)
+    repair_s = 0.0
     while high - low > 1:
-        middle, started = (low + high) // 2, time.perf_counter()
+        middle = (low + high) // 2
+        started = time.perf_counter()
         good = share_lost(case, points[middle - 1]) <= SURPLUS_TARGET
         repair_s = time.perf_counter() - started
         low, high = (low, middle) if good else (middle, high)
@@ -177,10 +180,12 @@ def measure_second_order(case: BenchmarkCase, *, report_step: ReportStep) -> Mea
     """
     started = time.perf_counter()
     homes = Homes(case.community.homes)
-    set_up_s, watch = time.perf_counter() - started, _RoundRecorder(report_step)
+    set_up_s = time.perf_counter() - started
+    watch = _RoundRecorder(report_step)
     outcome = run_in_process(homes, observe=watch).outcome
     report_step("looking for the first round that repair makes good enough")
-    lost_at_end, rounds = share_lost(case, watch.points[-1]), len(watch.points)
+    lost_at_end = share_lost(case, watch.points[-1])
+    rounds = len(watch.points)
     down, up, vetoes = (count * BYTES_PER_NUMBER for count in watch.numbers(homes.slots))
     masked = (up * MASKED_BYTES_PER_NUMBER + vetoes * MASKED_BYTES_PER_VETO) // BYTES_PER_NUMBER
     return Measurement(
@@ -283,7 +288,8 @@ def simulate(
     ] = None,
 ) -> None:
     """Simulate communities of several sizes, to measure how coordination scales."""
-    numbers, found = whole_numbers("--homes", homes, low=MIN_HOMES, high=MAX_HOMES), list[Measurement]()
+    numbers = whole_numbers("--homes", homes, low=MIN_HOMES, high=MAX_HOMES)
+    found = list[Measurement]()
     if json_file is not None:
         require_file("--json", json_file)
     with progress_of("loading compiled code") as report_step:

@@ -229,7 +229,8 @@ def times_of(rates: Sequence[Rate], calendar: Calendar) -> list[Bools]:
 def sum_of_rates(groups: Iterable[Sequence[Rate]], calendar: Calendar) -> Ints:
     """Return the total price of all groups of rates in each slot, (T,), nano per Wh."""
     total = np.zeros(calendar.day.size, dtype=np.int64)
-    first, last = int(calendar.day.min(initial=2**31)), int(calendar.day.max(initial=0))
+    first = int(calendar.day.min(initial=2**31))
+    last = int(calendar.day.max(initial=0))
     for group in groups:
         rates = [rate for rate in group if rate.first <= last and first < rate.end]
         for rate, due in zip(rates, times_of(rates, calendar), strict=True):

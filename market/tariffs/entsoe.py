@@ -82,7 +82,8 @@ def _read_document(root: Element, currency: str, sequence: int) -> PriceSeries:
 
 def _blocks(series: Element, currency: str) -> Iterator[tuple[int, int, int, int]]:
     """Yield resolution, start, end and price of each point of a time series."""
-    money, unit = _text(series, "currency_Unit.name"), _text(series, "price_Measure_Unit.name")
+    money = _text(series, "currency_Unit.name")
+    unit = _text(series, "price_Measure_Unit.name")
     curve = _text(series, "curveType", "A01")
     if money != currency or unit not in UNITS:
         raise ValueError(f"has prices in {money[:9]} per {unit[:9]}, and the tariff needs {currency} per MWH")
@@ -105,7 +106,8 @@ def _points(period: Element, unit: int, positions: int) -> dict[int, int]:
     """Return a period's prices by their position, in order."""
     found: dict[int, int] = {}
     for point in period.iterfind("{*}Point"):
-        place, amount = _text(point, "position"), _text(point, "price.amount")
+        place = _text(point, "position")
+        amount = _text(point, "price.amount")
         position = int(place) if re.fullmatch("[0-9]{1,6}", place) else 0
         if not 1 <= position <= positions or position in found:
             raise ValueError(f"has the position {place[:9]!r} twice, or outside 1 to {positions}")

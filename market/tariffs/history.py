@@ -125,7 +125,8 @@ def _joined(oldest: Tariff, later: Sequence[tuple[Tariff, date]]) -> Tariff:
     for tariff, first in later:
         last = min(first.toordinal(), newest.end) - 1
         lines = {part: _join(own, getattr(tariff, part) or (), last, first) for part, own in lines.items()}
-        newest, spot = tariff, tariff.spot or spot
+        newest = tariff
+        spot = tariff.spot or spot
     stated = {part: own for part, own in lines.items() if own or part in LINES}
     return replace(newest, valid_from=oldest.valid_from, spot=spot, **stated)
 
@@ -138,7 +139,8 @@ def _join(
     A line that stays the same stays one line, or invoices would show it twice.
     """
     ending = [replace(line, valid_until=first - DAY) for line in earlier if line.covers(last)]
-    alike, coming = defaultdict[Validity, list[int]](list), []
+    alike = defaultdict[Validity, list[int]](list)
+    coming = []
     for at, line in enumerate(ending):
         alike[line.undated()].append(at)
     for line in later:

@@ -201,7 +201,8 @@ def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Invoic
 def invoice_of(tariff: Tariff, charges: Sequence[InvoiceLine], income: Sequence[InvoiceLine]) -> Invoice:
     """Round lines with and without VAT to cents, and add them up."""
     net_nano, income_nano = (sum(line.amount_nano for line in lines) for lines in (charges, income))
-    net_cents, income_cents = to_cents(net_nano), to_cents(income_nano)
+    net_cents = to_cents(net_nano)
+    income_cents = to_cents(income_nano)
     return Invoice(
         currency=tariff.currency,
         charges=_in_cents(charges, net_cents),
@@ -217,7 +218,8 @@ def with_charges(invoice: Invoice, lines: Sequence[InvoiceLine]) -> Invoice:
     """Return an invoice with further charges, rounded as in `invoice_of`."""
     charges = [*invoice.charges, *lines]
     net_nano = sum(line.amount_nano for line in charges)
-    net_cents, vat_cents = to_cents(net_nano), to_cents(Fraction(invoice.vat_percent) * net_nano / 100)
+    net_cents = to_cents(net_nano)
+    vat_cents = to_cents(Fraction(invoice.vat_percent) * net_nano / 100)
     return replace(invoice, charges=_in_cents(charges, net_cents), net_cents=net_cents, vat_cents=vat_cents)
 
 

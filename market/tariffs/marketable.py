@@ -114,7 +114,8 @@ def _weeks(tariff: Tariff) -> Iterator[tuple[date, SlotPrices]]:
     totals = np.zeros((len(_PAID_ON), *_WEEKS), dtype=np.int64)
     groups: list[tuple[Sequence[Rate], EnergyFrom | None]] = [(tariff.feed_in, None)]
     groups += [(rates, rates[0].energy_from) for rates in by_name(tariff.charges)]
-    priced, changing = list[list[tuple[range, Bools, int]]](), defaultdict[int, list[int]](list)
+    priced = list[list[tuple[range, Bools, int]]]()
+    changing = defaultdict[int, list[int]](list)
     for at, (rates, _) in enumerate(groups):
         windows_last = sorted(rates, key=lambda rate: bool(rate.part_of_week))
         priced.append([(range(it.first, it.end), it.week(), int(it.prices(slot)[0])) for it in windows_last])

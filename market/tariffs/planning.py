@@ -29,7 +29,8 @@ def lay_over(
     ------
     TariffError : peaks of the utility's energy and of all energy are charged together
     """
-    prices, first_day = tariff.prices_at(calendar), int(calendar.day[0])
+    prices = tariff.prices_at(calendar)
+    first_day = int(calendar.day[0])
     peaks = [peak for peak in tariff.peak if peak.covers(first_day)]
     if len({peak.energy_from for peak in peaks}) > 1:
         remedy = "write the same energy_from for all of them"

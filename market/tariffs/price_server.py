@@ -97,7 +97,8 @@ def takes_ranges(url: str) -> bool:
 
 def fill_in(url: str, first: date, last: date, zone: tzinfo, token: str) -> str:
     """Return the URL that asks for the local days from `first` to `last`."""
-    url, values = _LAST_DAY.sub(rf"\g<1>{last}", url), {"day": str(first), "token": token}
+    url = _LAST_DAY.sub(rf"\g<1>{last}", url)
+    values = {"day": str(first), "token": token}
     for bound, at_s in (("start", quarters_of(first, zone).start), ("end", quarters_of(last, zone).stop)):
         values |= {bound: f"{local_time(at_s, UTC):%Y%m%d%H%M}", f"{bound}_ms": str(1_000 * at_s)}
     for key, value in values.items():
@@ -153,7 +154,8 @@ def _http_date(text: str) -> datetime | None:
 
 def _body(answer: HTTPResponse, most_bytes: int, timeout_s: float) -> bytes:
     """Read a complete response, or raise an error: a truncated one may end in the middle of a price."""
-    body, until_s = bytearray(), time.monotonic() + timeout_s
+    body = bytearray()
+    until_s = time.monotonic() + timeout_s
     while part := answer.read1(65_536):
         body += part
         if len(body) > most_bytes:

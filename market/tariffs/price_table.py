@@ -62,10 +62,12 @@ def read_table(file: Path, lines: Sequence[Line], wanted: Wanted) -> PriceSeries
 
 class _Table:
     def __init__(self, file: Path, lines: Sequence[Line], wanted: Wanted) -> None:
-        self._file, self._wanted = file, wanted
+        self._file = file
+        self._wanted = wanted
         self._doubt = ""  # why a time without an offset cannot be read
         place, first, self._names = _find_header(file, lines)
-        self._titles, self._line = lines[:place], lines[place][0]
+        self._titles = lines[:place]
+        self._line = lines[place][0]
         self._price, self._unit = self._price_column()
         heads = [cells for _, cells in lines[place:first]]  # they recur where files were joined
         self._rows = self._of_auction(self._whole([line for line in lines[first:] if line[1] not in heads]))
@@ -212,7 +214,8 @@ class _Table:
     ) -> Iterator[tuple[Moment, int | None, int | None]]:
         """Yield start, stated length and price of each row."""
         for line, cells in self._rows:
-            column, texts = columns.start[-1], [cells[at] for at in times.places]
+            column = columns.start[-1]
+            texts = [cells[at] for at in times.places]
             try:
                 start = times.start(texts)
                 if self._doubt and start.offset_s is None:

@@ -73,12 +73,15 @@ class PriceSource:
         self, spot: Spot, folder: Path, *, zone: tzinfo, currency: str, servers: PriceServers | None = None
     ) -> None:
         self._spot, *others = spot.sources()
-        self._folder, self._zone, self._servers = folder, zone, servers or PriceServers()
+        self._folder = folder
+        self._zone = zone
+        self._servers = servers or PriceServers()
         self.second = (
             PriceSource(others[0], folder, zone=zone, currency=currency, servers=servers) if others else None
         )
         self._announced: set[date] = set()
-        self._wanted, self._series = Wanted(zone, currency, spot.sequence), PriceSeries()
+        self._wanted = Wanted(zone, currency, spot.sequence)
+        self._series = PriceSeries()
 
     @property
     def name(self) -> str:
@@ -125,7 +128,8 @@ class PriceSource:
             return self.second.bidding_zone(day)
         if self.is_url:
             return bidding_zone_in(self._spot.prices)
-        path, start_s = self._folder / self._spot.prices, quarters_of(day, self._zone).start
+        path = self._folder / self._spot.prices
+        start_s = quarters_of(day, self._zone).start
         for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
             is_read = file == path or (file.suffix.lower() in SUFFIXES and file.is_file())
             if is_read and start_s in _read_file(file, _stamp(file), self._wanted).series:
@@ -157,7 +161,8 @@ class PriceSource:
         return self._read_files(None, self._wanted)
 
     def _read_files(self, quarters: range | None, wanted: Wanted) -> LoadedPrices:
-        path, whole = self._folder / self._spot.prices, LoadedPrices({}, [], [])
+        path = self._folder / self._spot.prices
+        whole = LoadedPrices({}, [], [])
         for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
             is_no_file = file.exists() and not file.is_file()  # reading a pipe could wait for ever
             if file != path and (file.suffix.lower() not in SUFFIXES or is_no_file):
@@ -282,7 +287,8 @@ def _read(file: Path, body: bytes | None, wanted: Wanted) -> LoadedPrices:
 
 def _read_parts(file: Path, content: Opener | None, wanted: Wanted, most_bytes: int) -> LoadedPrices:
     """Read each member of a zip file, each sheet of a workbook, or the file itself."""
-    found, count = LoadedPrices({}, [], []), 0
+    found = LoadedPrices({}, [], [])
+    count = 0
     try:
         with reading(file):
             if content is None and file.stat().st_size > most_bytes:

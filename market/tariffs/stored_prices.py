@@ -63,7 +63,8 @@ class StoredPrices:
     """A folder of daily spot prices, usable as `SpotPrices`; a damaged file raises `TariffError`."""
 
     def __init__(self, path: Path, zone: tzinfo) -> None:
-        self.path, self._zone = path, zone
+        self.path = path
+        self._zone = zone
         self._final: dict[date, DayPrices] = {}
 
     def of_day(self, day: date) -> Ints | None:

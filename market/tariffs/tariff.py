@@ -219,7 +219,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         """Return the prices of slots within the tariff's time."""
         if self.spot is not None and calendar.spot is None:
             calendar = replace(calendar, spot=np.full_like(calendar.day, self.spot.fallback_nano_per_wh))
-        groups, calendar = by_name(self.charges), self._with_grid_prices(calendar)
+        groups = by_name(self.charges)
+        calendar = self._with_grid_prices(calendar)
         utility, neighbours = (
             sum_of_rates([rates for rates in groups if rates[0].energy_from in sources], calendar)
             for sources in ((EnergyFrom.UTILITY, EnergyFrom.ANY), (EnergyFrom.NEIGHBOURS, EnergyFrom.ANY))
@@ -228,7 +229,8 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
 
     def require_same_past(self, earlier: "Tariff", *, until: date) -> None:
         """Raise `TariffError` if a day before `until` would be billed otherwise than by an earlier tariff."""
-        first, end = max(self.first, earlier.first), min(self.end, earlier.end, until.toordinal())
+        first = max(self.first, earlier.first)
+        end = min(self.end, earlier.end, until.toordinal())
         for day in sorted({first, *self.changes(), *earlier.changes()}):
             if first <= day < end and self.lines_on(day) != earlier.lines_on(day):
                 remedy = "leave the old lines, and give new ones a valid_from that is still to come"
@@ -261,15 +263,14 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         """Add the slots' spot prices: those that are billed, or those that plans assume."""
         if self.spot is None:
             return found
-        starts, known = np.asarray(starts_s), self.spot_prices
+        starts = np.asarray(starts_s)
+        known = self.spot_prices
         slot_s = int(np.diff(starts).min(initial=3_600)) if starts.size > 1 else 0
         spot = np.full_like(found.day, self.spot.fallback_nano_per_wh)
         for day in map(date.fromordinal, np.unique(found.day).tolist()):
             if known is not None and self.follows_spot(day):
-                prices, slots = (
-                    known.of_day(day) if exact else known.expected(day),
-                    found.day == day.toordinal(),
-                )
+                prices = known.of_day(day) if exact else known.expected(day)
+                slots = found.day == day.toordinal()
                 if prices is not None:
                     spot[slots] = in_slots(prices, starts[slots] - day_start_s(day, self.zone), slot_s)
         return replace(found, spot=spot)
@@ -342,9 +343,11 @@ def _overlaps(rates: Sequence[Rate], within: Validity) -> Iterator[tuple[int, in
     all its tariffs. A line is therefore compared only with the lines that are valid on its first day, and
     each comparison takes only a few integer operations.
     """
-    kinds, earlier = dict[Rate, int](), list[tuple[int, int, int, int]]()
+    kinds = dict[Rate, int]()
+    earlier = list[tuple[int, int, int, int]]()
     for at, rate in sorted(enumerate(rates), key=lambda each: each[1].first) if len(rates) > 1 else ():
-        first, end = max(within.first, rate.first), min(within.end, rate.end)
+        first = max(within.first, rate.first)
+        end = min(within.end, rate.end)
         if first >= end:
             continue
         kind = kinds.setdefault(_terms(rate), len(kinds) + 1) if rate.part_of_week else 0

@@ -137,7 +137,8 @@ def first_time(week: Bools) -> str:
 
 @cache
 def _week(months: str | None, days: str | None, hours: str | None) -> Bools:
-    month, weekday = np.ones(12, dtype=bool), np.ones(7, dtype=bool)
+    month = np.ones(12, dtype=bool)
+    weekday = np.ones(7, dtype=bool)
     if months is not None:
         month = _named("months", months, MONTH_NAMES, letters=3, kinds={})
     if days is not None:

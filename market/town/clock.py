@@ -60,7 +60,8 @@ class LedgerClock:
     """The accelerated time of a test ledger; it runs on even while the service is busy."""
 
     def __init__(self, clock: MarketClock) -> None:
-        self.rule, self.pace = clock, clock.speed
+        self.rule = clock
+        self.pace = clock.speed
 
     def seconds(self) -> float:
         """Return Unix seconds."""

@@ -42,12 +42,16 @@ class ExchangeQuery:
     """One round of requests to a market's price sources. Several of the `days` share one request."""
 
     def __init__(self, town: Town, days: Iterable[date] = (), servers: PriceServers | None = None) -> None:
-        self._town, self._days, self._servers = town, list(days), servers or PriceServers()
+        self._town = town
+        self._days = list(days)
+        self._servers = servers or PriceServers()
         self._sources: dict[tuple[Spot, str], PriceSource] = {}
 
     def of_day(self, day: date) -> DayPrices:
         """Return a day's prices as they are billed, with the mean of each slot. May raise `NoPrice`."""
-        town, settings, spot = self._town, self._town.settings, spot_of(self._town, day)
+        town = self._town
+        settings = self._town.settings
+        spot = spot_of(self._town, day)
         tariff = town.tariffs.of_day(day) or town.stated_tariff()
         if spot is None:
             raise NoPrice(f"{tariff.name} has no spot prices for {day}")
@@ -72,7 +76,8 @@ def days_to_correct(town: Town, today: date) -> list[date]:
 
 def ask_late(town: Town, days: Iterable[date], servers: PriceServers | None = None) -> dict[date, DayPrices]:
     """Return the spot prices of those `days` for which a source now has them."""
-    found, asked = {}, sorted(days)
+    found = {}
+    asked = sorted(days)
     query = ExchangeQuery(town, asked, servers)
     for day in asked:
         check_stop()

@@ -351,7 +351,8 @@ class Town:
 
     def certify_grid_operator(self, name: str) -> ClientIdentity:
         """Return a new key in the role of a grid operator, valid as long as the utility's own."""
-        authority, utility = Authority.load(self.keys / "ca"), self.member("utility")
+        authority = Authority.load(self.keys / "ca")
+        utility = self.member("utility")
         since_s = int(load_der_x509_certificate(utility.certificate).not_valid_before_utc.timestamp())
         return authority.issue_client(name, role=GRID_OPERATOR, not_before_s=since_s, days=KEY_DAYS)
 
@@ -420,8 +421,10 @@ class Town:
         return change
 
     def _checked(self, known: Mapping[str, Household], plan: HomesEdit, today: date) -> PeriodChange:
-        homes, calendar = periods.with_meters_as_stored(known, plan(known)), self.settings.calendar
-        opened, earliest = min(self.tariffs.first_days(), default=today), self.earliest_day(today)
+        homes = periods.with_meters_as_stored(known, plan(known))
+        calendar = self.settings.calendar
+        opened = min(self.tariffs.first_days(), default=today)
+        earliest = self.earliest_day(today)
         periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)
         for each in homes:
             if each.home in known:
@@ -465,7 +468,8 @@ class Town:
 
     def _make_keys(self, names: Sequence[str], *, now_s: int) -> None:
         """Create homes' keys. A folder is renamed into place when complete, so a crash leaves no half."""
-        authority, draft = Authority.load(self.keys / "ca"), self.keys / "home.new"
+        authority = Authority.load(self.keys / "ca")
+        draft = self.keys / "home.new"
         since_s = max(now_s - BACKDATE_S, parse(authority.certificate).not_before_s)  # it may be from today
         with files.lock(self.path / "keys.lock", wait=True):
             shutil.rmtree(draft, ignore_errors=True)

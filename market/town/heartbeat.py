@@ -96,7 +96,8 @@ def beating(town: Town, process: Process, tasks: Supervisor) -> Iterator[Heartbe
 
     A thread writes it, because planning many homes blocks the event loop for minutes.
     """
-    file, ended = file_of(town, process), threading.Event()
+    file = file_of(town, process)
+    ended = threading.Event()
     last = read_heartbeat(town, process)
     beat = Heartbeat(clock=None if last is None else last.clock)
 

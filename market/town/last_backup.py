@@ -68,7 +68,8 @@ def _age(town: Town, now_s: int) -> Check:
         if now_s - founded_s < LATE_S or not (town.mode.runs_continuously or last_number(town.invoices)):
             return BACKUP.ok("none yet; the market is new")
         return BACKUP.warning("no backup is known", since_s=founded_s + LATE_S)
-    age_s, newest = now_s - last.made_at_s, last_number(town.invoices)
+    age_s = now_s - last.made_at_s
+    newest = last_number(town.invoices)
     sentence = f"the last one is {max(age_s, 0) // 3_600} hours old"
     # In other modes, nothing changes between invoice runs.
     if age_s >= TOO_LATE_S and town.mode.runs_continuously:

@@ -158,7 +158,8 @@ def extend_certificate(town: Town) -> None:
 
 def endpoint_of(town: Town) -> Endpoint:
     """Return the endpoint of the ledger of a market or simulation that runs in another process."""
-    settings, own = town.settings.ledger, town.ledger().tls_path / "tls-ca.pem"
+    settings = town.settings.ledger
+    own = town.ledger().tls_path / "tls-ca.pem"
     roots = load_roots(town.path / settings.gateway_ca if settings.gateways else own)
     beat = read_heartbeat(town, "service") if town.is_simulated else None
     if beat is not None and (now_s := beat.simulated_s) is not None and beat.is_fresh(time.time()):

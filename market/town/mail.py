@@ -196,7 +196,8 @@ def send(
     if not (to := ascii_address(to)):
         raise MailRefused("the recipient's address is not valid")
     # The library decodes what looks like an encoded word (RFC 2047), even to line breaks and invalid text.
-    message, subject = EmailMessage(), subject.replace("=?", "= ?")
+    message = EmailMessage()
+    subject = subject.replace("=?", "= ?")
     shown_name = " ".join(filter(str.isprintable, sender_name.split())).replace("=?", "= ?")
     mailbox, _, domain = sender.partition("@")
     message["From"] = Address(shown_name, mailbox, domain) if shown_name else sender
@@ -210,7 +211,8 @@ def send(
     try:
         code, reason = server.data(message.as_bytes(policy=SMTP))
     except smtplib.SMTPDataError as error:
-        code, reason = error.smtp_code, cast("bytes", error.smtp_error)
+        code = error.smtp_code
+        reason = cast("bytes", error.smtp_error)
     except OSError as error:
         if isinstance(server, _Server) and not server.has_message:
             raise NotSent("the mail server has ended the connection") from error

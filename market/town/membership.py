@@ -71,8 +71,10 @@ def membership(network: Path, organisation: str) -> Membership:
     if not folder.organisation_path(organisation).is_dir():
         known = ", ".join(sorted(path.name for path in folder.organisations_path.iterdir()))
         raise SettingsError(f"--organisation {organisation}: {network} has the authorities of {known}")
-    clock, rules_version = folder.market_clock(), folder.genesis().params.app_version
-    gateways, roots = gateway_addresses(folder, organisation), gateway_roots(folder)
+    clock = folder.market_clock()
+    rules_version = folder.genesis().params.app_version
+    gateways = gateway_addresses(folder, organisation)
+    roots = gateway_roots(folder)
     if rules_version < MARKET_CAS_LIMITED:  # the members may have voted for later rules since
         with suppress(ClientError), Client(gateways, ca_certificate=roots, patience_s=ASK_S) as client:
             rules_version = client.describe().rules_version
@@ -99,7 +101,8 @@ def remote_membership(authority: Path, gateways: Sequence[str], gateway_ca: Path
     KeyFileError : a file cannot be used
     NotAnswered : no gateway answers
     """
-    own, roots = Authority.load(authority), load_roots(gateway_ca)
+    own = Authority.load(authority)
+    roots = load_roots(gateway_ca)
     with Client(gateways, ca_certificate=roots) as client:
         found = client.describe()
     pace = 1 if found.market_clock is None else found.market_clock.speed

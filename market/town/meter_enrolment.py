@@ -114,7 +114,8 @@ def trust_manufacturer(town: Town, root: bytes) -> str:
 
 
 def _make_identity_folder(town: Town) -> None:
-    draft, since_s = town.path / f"{IDENTITY}.new", int(time.time()) - BACKDATE_S
+    draft = town.path / f"{IDENTITY}.new"
+    since_s = int(time.time()) - BACKDATE_S
     shutil.rmtree(draft, ignore_errors=True)
     settings = Settings(chain_id=town.settings.chain_id)
     if town.is_simulated:
@@ -150,8 +151,10 @@ def enrol_meters(
     ------
     MeterRefused : no such home; the meter is not genuine, is revoked or is another home's; the home has one
     """
-    homes, manufacturers = {each.home: each for each in records.households()}, manufacturers_of(town)
-    owners, made = {each.meter: each.home for each in homes.values()}, []
+    homes = {each.home: each for each in records.households()}
+    manufacturers = manufacturers_of(town)
+    owners = {each.meter: each.home for each in homes.values()}
+    made = []
     assigned = {it.meter for each in homes.values() for it in each.meters_between(0, FOR_EVER_S)}
     with files.lock(town.path / "keys.lock", wait=True):
         known = {each.lfdi: each for each in records.certified_meters()}
@@ -161,7 +164,8 @@ def enrol_meters(
                 raise MeterRefused(
                     f"the market has no home named {home[:80]}; choose one of the market's homes"
                 )
-            found, meter_id = genuine_meter(chain, manufacturers), homes[home].meter
+            found = genuine_meter(chain, manufacturers)
+            meter_id = homes[home].meter
             before = known.get(found.lfdi)
             if before is not None and before.revoked_s is not None:
                 raise MeterRefused(f"the meter {found.serial} is revoked for good; fit another one")
@@ -242,7 +246,8 @@ def late_officer(town: Town, name: str, role: str) -> ClientIdentity:
     with files.lock(town.path / "keys.lock", wait=True):
         name = town.late_officer_name(name)
         if not (town.keys / name).exists():
-            draft, since_s = town.keys / "officer.new", parse(town.member("utility").certificate).not_before_s
+            draft = town.keys / "officer.new"
+            since_s = parse(town.member("utility").certificate).not_before_s
             shutil.rmtree(draft, ignore_errors=True)
             authority = Authority.load(town.keys / "ca")
             authority.issue_client(name, role=role, not_before_s=since_s, days=KEY_DAYS).save(draft)

@@ -215,7 +215,8 @@ class OnDemand(_FullSupply):
 
     def waiting_days(self, town: MarketFolder, records: Records, today: date) -> list[date]:
         """Return the days with new readings, in months that are over and from the tariff's first day on."""
-        first, end = town.tariff().valid_from, today.replace(day=1)
+        first = town.tariff().valid_from
+        end = today.replace(day=1)
         days = map(town.settings.calendar.day, records.due_days())
         return sorted(day for day in days if first <= day < end)
 
@@ -275,7 +276,8 @@ class OfficialSplit(BillingMode):
 def split_months(town: MarketFolder, records: Records, through: date) -> list[date]:
     """Return the months from the first with values, or the first that is invoiced, up to `through`."""
     known = map(town.settings.calendar.day, records.value_months())
-    month, months = (town.settings.day.first_invoiced_month or next(known, date.max)).replace(day=1), []
+    month = (town.settings.day.first_invoiced_month or next(known, date.max)).replace(day=1)
+    months = []
     while month <= through:
         months.append(month)
         month = months_later(month, 1)

@@ -85,7 +85,8 @@ def _if_found() -> Iterator[None]:
 
 def _misfit(settings: MarketSettings, market: Market | None, tariff: Tariff | None, at_s: int) -> str:
     """Return why our settings do not fit the order books, or ""; the time zone check needs a tariff."""
-    name, day = settings.market_id, settings.slots_of(settings.calendar.day(at_s))
+    name = settings.market_id
+    day = settings.slots_of(settings.calendar.day(at_s))
     if market is None:
         return f"the ledger has no order books of {name}; correct trading.market, or wait for its first start"
     if market.slot_s != settings.slot_s:

@@ -272,7 +272,9 @@ def keep_readings(
     for meter, reading in readings.items():
         rest = reading
         for household, period in assigned[meter]:
-            home, before, (own, rest) = household.home, rest, _split(rest, period, slots)
+            home = household.home
+            before = rest
+            own, rest = _split(rest, period, slots)
             if rest != before:
                 found.add(home)
             copy = _handed_in(home, period)

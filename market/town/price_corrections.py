@@ -39,7 +39,8 @@ def add_correction(folder: Path, correction: PriceCorrection) -> None:
 
 def with_corrections(month: Month, corrections: Sequence[PriceCorrection]) -> Month:
     """Return a month that is invoiced at the corrected prices."""
-    own, tariff = [each for each in corrections if each.touches(month.first)], month.tariff
+    own = [each for each in corrections if each.touches(month.first)]
+    tariff = month.tariff
     for each in own:
         tariff = each.applied_to(tariff)
     return replace(month, tariff=tariff, corrected=CorrectedPrices(month.tariff, own)) if own else month

@@ -90,8 +90,10 @@ def prove_split(town: Town, endpoint: Endpoint, home: str, month: date) -> Split
     ------
     ClientError : the ledger gives no proof
     """
-    party_id, start_s = town.party(home), town.settings.slots_of(month).start
-    asked, auditor = SplitBillRef(party_id=party_id, slot_start_s=start_s), town.member("auditor")
+    party_id = town.party(home)
+    start_s = town.settings.slots_of(month).start
+    asked = SplitBillRef(party_id=party_id, slot_start_s=start_s)
+    auditor = town.member("auditor")
     client = Client(
         endpoint.addresses, ca_certificate=endpoint.ca_certificate, identity=auditor, clock=endpoint.clock
     )

@@ -23,5 +23,6 @@ def lag_of(town: Town, records: Records, views: Views) -> str | None:
         return None
     if sum(each.billed_homes for each in views.totals(day_s, day_s + 1)) >= len(records.billed_homes(day_s)):
         return None
-    reached, day = local_time(standing.time_s, town.settings.zone), town.settings.calendar.day(day_s)
+    reached = local_time(standing.time_s, town.settings.zone)
+    day = town.settings.calendar.day(day_s)
     return f"the read model is behind: it ends at {reached:%Y-%m-%d %H:%M}, and lacks bills up to {day}"

@@ -48,7 +48,8 @@ class ChangeRefused(SettingsError):
 
     def __init__(self, reason: RefusalReason, **values: object) -> None:
         super().__init__(reason % values)
-        self.reason, self.values = reason, values
+        self.reason = reason
+        self.values = values
 
 
 class NameTaken(ChangeRefused):
@@ -65,7 +66,9 @@ class MeterTaken(ChangeRefused):
     def __init__(self, *, home: str, other: str, meter: str, until: str) -> None:
         reason = RefusalReason.METER_TAKEN if until else RefusalReason.METER_KEPT
         super().__init__(reason, home=home, other=other, meter=meter, until=until)
-        self.home, self.other, self.meter = home, other, meter
+        self.home = home
+        self.other = other
+        self.meter = meter
 
 
 class ChangeTooLate(ChangeRefused):
@@ -73,4 +76,5 @@ class ChangeTooLate(ChangeRefused):
 
     def __init__(self, *, home: str, earliest: date) -> None:
         super().__init__(RefusalReason.TOO_LATE, home=home, earliest=earliest)
-        self.home, self.earliest = home, earliest
+        self.home = home
+        self.earliest = earliest

@@ -162,8 +162,10 @@ class HomeAgent:
         rows = answer.reshape(-1, view.session.terms.slots)
         if not may_bill(view) or self._saving(rows.sum(axis=0), view, decided_kwh=rows.sum(axis=0)) >= 0:
             return answer
-        partners, nothing = len(rows), np.zeros(view.session.terms.slots)
-        prices, rho = from_pico(view.mu_pico_per_kwh), view.rho_nano / NANO / partners
+        partners = len(rows)
+        nothing = np.zeros(view.session.terms.slots)
+        prices = from_pico(view.mu_pico_per_kwh)
+        rho = view.rho_nano / NANO / partners
         net = self._solver.solve_exchange(prices, nothing, rho)
         return np.broadcast_to(net / partners, answer.shape)
 
@@ -202,7 +204,8 @@ class HomeAgent:
 
     def _withdraws(self, view: SessionView) -> bool:
         """Tell whether paying the withdrawal fee costs the home less than keeping its own decision."""
-        own, per_wh = view.own, view.session.terms.withdrawal_nano_per_wh()
+        own = view.own
+        per_wh = view.session.terms.withdrawal_nano_per_wh()
         assert own is not None and own.proposed_wh is not None  # noqa: S101, PT018 - the caller has looked
         leaving = per_wh * sum(map(abs, own.proposed_wh)) / NANO
         return self._saving(self._whole_decision(view), view) < -max(leaving, self._rounding(view))

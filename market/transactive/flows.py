@@ -19,7 +19,8 @@ class GroupFlows:
     """The flows of a participant's n homes in a session with G groups; `inside` is that of `memberships`."""
 
     def __init__(self, solver: "ManyHomes", inside: Array) -> None:
-        self.solver, self._inside = solver, inside
+        self.solver = solver
+        self._inside = inside
 
     def charges(self, price_pico_per_kwh: Sequence[int]) -> Array:
         """Return each home's congestion price: the sum of its groups' prices, (n, T), $/kWh."""

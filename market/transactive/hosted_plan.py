@@ -137,7 +137,8 @@ def _under_limits(
     rows = {party: row for row, party in enumerate(parties)}
     limits, peak_wh = [], None
     for group in groups:
-        inside, count = [rows[home] for home in group.homes], len(group.homes)
+        inside = [rows[home] for home in group.homes]
+        count = len(group.homes)
         imports, exports = (
             congestion.share_wh(each, homes=count, size=group.size)
             for each in (group.import_wh, group.export_wh)

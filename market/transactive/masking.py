@@ -41,7 +41,8 @@ class Masks:
         if party_id != host and party_id not in hiding:  # do not trust the gateway on this
             raise RosterRefused(f"fewer than {MIN_AGENTS} agents cannot hide each other")
         key = session_key(view.session.session_id, private_key)
-        self._in_circle, self._seen = in_circle, _fixed(view, in_circle)
+        self._in_circle = in_circle
+        self._seen = _fixed(view, in_circle)
         self.roster = digest(b"wattloom ledger roster v1", encode(self._seen))
         self._pairs = [
             (
@@ -67,7 +68,8 @@ class Masks:
         prices = [view.mu_pico_per_kwh, view.pooled_nano_kwh, *([view.congestion] if view.congestion else [])]
         homes = [view.progress.participants] if self._in_circle else []
         asked = encode([view.round, view.progress.iteration, *prices, *homes])
-        question, count = digest(b"wattloom ledger round v2", self.roster, asked), len(numbers)
+        question = digest(b"wattloom ledger round v2", self.roster, asked)
+        count = len(numbers)
         masks = np.empty((len(self._pairs), count), dtype=np.uint64)
         for row, (secret, names) in enumerate(self._pairs):
             masks[row] = pair_masks(secret, question + names, count)

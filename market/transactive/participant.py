@@ -172,7 +172,8 @@ class DayPlan:
 
     def by_home(self, names: Iterable[str]) -> tuple[dict[str, list[int]], dict[str, list[int]]]:
         """Return plans and flows by the homes' names."""
-        flows, homes = [] if self.flows_wh is None else self.flows_wh.tolist(), list(names)
+        flows = [] if self.flows_wh is None else self.flows_wh.tolist()
+        homes = list(names)
         return dict(zip(homes, self.plans_wh.tolist(), strict=True)), dict(zip(homes, flows, strict=False))
 
 
@@ -219,7 +220,9 @@ class Participant:
     def __init__(
         self, client: AsyncClient, party_id: str, memory: Memory, *, pass_deadline: Deadline | None = None
     ) -> None:
-        self._client, self._party_id, self._memory = client, party_id, memory
+        self._client = client
+        self._party_id = party_id
+        self._memory = memory
         self._pass_deadline = pass_deadline
         self._masks: Masks | None = None
 
@@ -242,7 +245,8 @@ class Participant:
         SolveFailed : a home's problem has no solution
         """
         start = np.zeros((len(group.homes), group.homes[0].slots)) if start_kwh is None else start_kwh
-        self._state, self._masks = self._recall(session_id), None
+        self._state = self._recall(session_id)
+        self._masks = None
         self._flows: GroupFlows | None = None
         self._start_flow_kwh, masking = start_flow_kwh, None
         own = await read_circle(self._client, session_id)
@@ -256,7 +260,8 @@ class Participant:
             async for view in views:
                 if view.masking is not masking:
                     _require_slots(view, group.homes[0])
-                    self._flows, masking = await self._flows_of(view, group), view.masking
+                    self._flows = await self._flows_of(view, group)
+                    masking = view.masking
                 if view.progress.phase not in ENDED:
                     await self._act(view, group, start)
         if self._state.private_key:  # erase the key: the masked answers stay in blocks for ever
@@ -362,7 +367,8 @@ class Participant:
 
     async def _flows_of(self, view: MaskedView, group: Group) -> GroupFlows | None:
         """Return the homes' `GroupFlows`, or None if no home's flow counts in a group's sum."""
-        is_host, organisation = self._party_id == view.session.coordinator, organisation_of(self._party_id)
+        is_host = self._party_id == view.session.coordinator
+        organisation = organisation_of(self._party_id)
         parties = [f"{organisation}.{home.home_id}" if is_host else self._party_id for home in group.homes]
         inside = await memberships(self._client, view, parties, hosted=is_host)
         if not inside.any():
@@ -374,7 +380,8 @@ class Participant:
 
     def _day_plan(self, view: MaskedView, group: Group, start: Array, fallen: Standing | None) -> DayPlan:
         masking, iterations = view.masking, view.progress.iteration
-        joined_with, is_void = masking.public_keys.get(self._party_id), view.progress.phase is Phase.VOID
+        joined_with = masking.public_keys.get(self._party_id)
+        is_void = view.progress.phase is Phase.VOID
         if masking.too_few_agents and self._party_id in masking.agents and fallen is None:
             standing = Standing.TOO_FEW
         elif self._party_id in masking.too_few_alike:
@@ -393,7 +400,8 @@ class Participant:
         if standing is not Standing.PLANNED:
             return DayPlan(standing, to_wh(_answer(view, group, start)), prices, iterations)
         others = sorted(masking.public_keys.keys() - {self._party_id, view.session.coordinator})
-        slots, has_flows = len(prices), self._flows is not None
+        slots = len(prices)
+        has_flows = self._flows is not None
         plans = self._state.rows(self._state.decided_kwh, group, 2 * slots if has_flows else slots)
         flows = to_wh(np.clip(plans[:, slots:], -self._most_kwh, self._most_kwh)) if has_flows else None
         return DayPlan(standing, to_wh(plans[:, :slots]), prices, iterations, tuple(others), flows)

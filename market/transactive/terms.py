@@ -136,7 +136,8 @@ def masked_terms(tariff: SlotTariff, slots: range, *, homes: int, start_price_pe
     Its plans bind nobody and rest on forecasts, so it ends long before a session of firm trades would.
     """
     slot_h = slots.step / 3600
-    rho, tolerance_kwh = MASKED_RHO_PER_KW / slot_h, MASKED_TOLERANCE_KW * slot_h * len(slots) ** 0.5
+    rho = MASKED_RHO_PER_KW / slot_h
+    tolerance_kwh = MASKED_TOLERANCE_KW * slot_h * len(slots) ** 0.5
     return Terms(
         slot_start_s=slots.start,
         slot_s=slots.step,  # type: ignore[arg-type]  # 900, 1800 or 3600: the settings have checked it
@@ -158,7 +159,8 @@ def masked_terms(tariff: SlotTariff, slots: range, *, homes: int, start_price_pe
 
 def middle_price(community: Community) -> float:
     """Return half of what a neighbour's kWh is worth, $/kWh: the mean grid price less the charges on it."""
-    tariffs, slots = [home.tariff for home in community.homes], community.slots
+    tariffs = [home.tariff for home in community.homes]
+    slots = community.slots
     return float(np.mean([each.energy_prices(slots) - each.neighbour_charges(slots) for each in tariffs])) / 2
 
 

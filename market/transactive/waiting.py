@@ -74,8 +74,10 @@ async def steps(
     `in_circles` the participants are those of the reader's circle.
     """
     view: MaskedView | None = None
-    woken, seen = asyncio.Event(), None
-    height, name = (await client.describe()).height + 1, "circles_stepped" if in_circles else ""
+    woken = asyncio.Event()
+    seen = None
+    height = (await client.describe()).height + 1
+    name = "circles_stepped" if in_circles else ""
     listening = asyncio.ensure_future(_listen(client, session_id, height, woken, name))
     moving: asyncio.Future[None] | None = None
     try:

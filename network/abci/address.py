@@ -95,7 +95,8 @@ def remove_stale(path: Path) -> None:
 def _listen_tcp(address: str) -> tuple[socket.socket, str]:
     host, _, port = address.removeprefix(TCP).rpartition(":")
     try:
-        ip, number = ipaddress.ip_address(host.strip("[]")), int(port)
+        ip = ipaddress.ip_address(host.strip("[]"))
+        number = int(port)
     except ValueError:
         raise AbciNotStarted(f"{address!r} is not an address: use tcp://127.0.0.1:PORT") from None
     if not ip.is_loopback:

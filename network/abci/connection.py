@@ -36,7 +36,8 @@ class Frames:
                 return
             data = bytes(self._kept)
             self._kept.clear()
-        at, size = 0, len(data)
+        at = 0
+        size = len(data)
         while at < size:
             start, end = self._bounds(data, at)
             if end > size:
@@ -66,7 +67,8 @@ class Frames:
 def delimited(message: Message) -> bytes:
     """Serialize a message with a varint length prefix."""
     body = message.SerializeToString()
-    length, head = len(body), bytearray()
+    length = len(body)
+    head = bytearray()
     while length > 0x7F:
         head.append(length & 0x7F | 0x80)
         length >>= 7
@@ -93,7 +95,8 @@ class CallFailed(Exception):
 
     def __init__(self, call: str, cause: BaseException) -> None:
         super().__init__(f"{call}: {type(cause).__name__}: {cause}")
-        self.call, self.cause = call, cause
+        self.call = call
+        self.cause = cause
 
 
 class Caller:
@@ -169,7 +172,8 @@ class Connection:
     """
 
     def __init__(self, peer: socket.socket, caller: Caller, *, message_bytes_limit: int) -> None:
-        self._peer, self._caller = peer, caller
+        self._peer = peer
+        self._caller = caller
         self._frames = Frames(message_bytes_limit=message_bytes_limit)
         self._leaving = threading.Event()
         self._answers = bytearray()
@@ -231,7 +235,8 @@ class Connection:
 
     def _send(self) -> None:
         if self._answers:
-            answers, self._answers = self._answers, bytearray()
+            answers = self._answers
+            self._answers = bytearray()
             self._peer.sendall(answers)
 
     def _skip_to_flush(self, requests: Iterator[bytes]) -> None:

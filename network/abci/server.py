@@ -61,8 +61,10 @@ class AbciServer:
         on_hang_up: Callable[[], None] | None = None,
     ) -> None:
         self.address = address
-        self._limits, self._caller = limits, Caller(application)
-        self._on_end, self._on_hang_up = on_end, on_hang_up
+        self._limits = limits
+        self._caller = Caller(application)
+        self._on_end = on_end
+        self._on_hang_up = on_hang_up
         self._lock = threading.Lock()
         self._threads: dict[threading.Thread, Connection] = {}
         self._listener: socket.socket | None = None
@@ -147,7 +149,8 @@ class AbciServer:
             "the application failed; the server ends", exception="".join(traceback.format_exception(error))
         )
         with self._lock:
-            is_first, self._error = self._error is None, self._error or error
+            is_first = self._error is None
+            self._error = self._error or error
         self._close()
         self._ended.set()
         if is_first and self._on_end:

@@ -161,7 +161,8 @@ class Application:
         with self._committed() as overlay:
             write_genesis(overlay, app_state)
             overlay.put(LEDGER, "facts", encode(LedgerFacts(chain_id=chain_id)))
-            rules, clock = self.rules.at(overlay, 1), _clock(overlay)
+            rules = self.rules.at(overlay, 1)
+            clock = _clock(overlay)
             facts = _CommittedFacts(chain_id, time_s, rules, clock, _due_s(overlay, 0, time_s, clock))
         prepared = self._world.prepare(overlay.changes, height=0, contracts=self.rules.stores_of(rules))
         executed = BlockResult(
@@ -186,7 +187,8 @@ class Application:
         ChaincodeError : refused, with the code that a block would give it
         """
         tx = self._admission.read(raw)
-        version, time_s = self._admitted.version, self._time_for(tx)
+        version = self._admitted.version
+        time_s = self._time_for(tx)
         if self._admitted.holds(tx, time_s=time_s):
             return tx
         with self._store.snapshot() as snapshot:
@@ -275,7 +277,8 @@ class Application:
                 clock=clock,
                 rules_version=rules.version,
             )
-            seats, limits = consensus.active_validators(overlay), consensus.consensus_params(overlay)
+            seats = consensus.active_validators(overlay)
+            limits = consensus.consensus_params(overlay)
             begun = consensus.begin_block(overlay, ledger_block, block.misbehaviour)
             execution = BlockExecution(self.rules.contracts(rules), self._admission, overlay, ledger_block)
             delivered = execution.run(block.transactions)
@@ -395,7 +398,8 @@ class Application:
             )
             position = Position(height=height, index=0)
             if recall is not None and (kept := read_kept(snapshot)) is not None and kept.height == height:
-                recall.dropped, recall.is_whole = DroppedReader(snapshot), kept.is_whole
+                recall.dropped = DroppedReader(snapshot)
+                recall.is_whole = kept.is_whole
             ctx = context_of(overlay, block, position, caller, tx, read_only=True, recall=recall)
             data, _ = apply(self._contracts(), ctx, tx.function, tx.arguments, kind=Kind.QUERY)
         return data, height
@@ -476,9 +480,11 @@ class Application:
     def _read_facts(self) -> _CommittedFacts:
         with self._store.snapshot() as snapshot:
             reader = self._world.reader(snapshot)
-            value, stored = reader.get(LEDGER, "facts"), snapshot.get(META, BLOCK_TIME)
+            value = reader.get(LEDGER, "facts")
+            stored = snapshot.get(META, BLOCK_TIME)
             time_s = 0 if stored is None else decode(stored, int)
-            rules, clock = self.rules.at(reader, self._world.height + 1), _clock(reader)
+            rules = self.rules.at(reader, self._world.height + 1)
+            clock = _clock(reader)
             due_s = _due_s(Overlay(reader), self._world.height, time_s, clock)
         chain_id = "" if value is None else decode(value, LedgerFacts).chain_id
         return _CommittedFacts(chain_id, time_s, rules, clock, due_s)

@@ -48,10 +48,14 @@ class Backfill:
     def __init__(
         self, application: Application, store: Store, genesis: Genesis, blocks: StoredBlocks
     ) -> None:
-        self._rules, self._store, self._genesis, self._blocks = application.rules, store, genesis, blocks
+        self._rules = application.rules
+        self._store = store
+        self._genesis = genesis
+        self._blocks = blocks
         self._target = application.info()
         self._path = store.path / FOLDER
-        self._height, self._failure = 0, ""
+        self._height = 0
+        self._failure = ""
         self._hurry_until_s = 0.0
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="backfill", daemon=True)
@@ -126,7 +130,8 @@ class Backfill:
             return self._take_over(second)
 
     def _open(self, second: Store) -> Application:
-        application, genesis = Application(second, self._rules), self._genesis
+        application = Application(second, self._rules)
+        genesis = self._genesis
         with second.batch() as batch:
             if not has_version(batch):
                 application.init_chain(
@@ -145,7 +150,8 @@ class Backfill:
             application.finalize(block)
             with second.batch() as batch:
                 application.commit(batch)
-            self._height, now_s = block.height, time.monotonic()
+            self._height = block.height
+            now_s = time.monotonic()
             failpoints.reach("block executed again")
             if now_s > reported_s + REPORT_EVERY_S:
                 reported_s = now_s
@@ -156,7 +162,8 @@ class Backfill:
 
     def _take_over(self, second: Store) -> bool:
         with second.snapshot() as view:
-            recovered, rows = kept_now(view), view.items(DROPPED)
+            recovered = kept_now(view)
+            rows = view.items(DROPPED)
             while portion := list(islice(rows, ROWS_PER_BATCH)):
                 with self._store.batch() as batch:
                     copy_dropped(batch, portion, up_to=self._target.height)

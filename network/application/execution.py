@@ -93,8 +93,10 @@ class BlockExecution:
     def __init__(
         self, contracts: Mapping[str, Contract], admission: Admission, overlay: Overlay, block: Block
     ) -> None:
-        self._contracts, self._admission = contracts, admission
-        self._overlay, self._block = overlay, block
+        self._contracts = contracts
+        self._admission = admission
+        self._overlay = overlay
+        self._block = block
         self._machine_s = block.machine_s(block.time_s)
         self.events: list[LedgerEvent] = []
 
@@ -125,7 +127,8 @@ class BlockExecution:
         return tx.tx_id, outcome
 
     def _execute(self, index: int, tx: SignedTransaction) -> Outcome:
-        block, trial = self._block, Overlay(self._overlay)
+        block = self._block
+        trial = Overlay(self._overlay)
         try:
             client = self._admission.judge(
                 trial, tx, chain_id=block.chain_id, time_s=self._machine_s, rules_version=block.rules_version

@@ -23,7 +23,8 @@ class MalformedRecord(ChainError):
 
     def __init__(self, record: str, what: str) -> None:
         super().__init__(f"{record}: {what}")
-        self.record, self.what = record, what
+        self.record = record
+        self.what = what
 
 
 class ProofRejected(ChainError):
@@ -62,7 +63,9 @@ class ChainRejected(ChainError):
 
     def __init__(self, code: Fault, height: int, what: str) -> None:
         super().__init__(f"block {height}: {what} [{code}]")
-        self.code, self.height, self.what = code, height, what
+        self.code = code
+        self.height = height
+        self.what = what
 
 
 class HeightMissing(ChainError):
@@ -78,7 +81,8 @@ class GenesisRejected(ChainError):
 
     def __init__(self, field: str, what: str) -> None:
         super().__init__(f"genesis: {field}: {what}")
-        self.field, self.what = field, what
+        self.field = field
+        self.what = what
 
 
 class ValidatorKeyRejected(ChainError):

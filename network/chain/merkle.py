@@ -127,7 +127,10 @@ def verify(proof: Proof, root: bytes, leaf: bytes) -> None:
 def proven_root(proof: Proof) -> bytes:
     """Follow the path to the root it ends at; raise `ProofRejected` if no such tree has this path."""
     _check_form(proof)
-    node, position, width, aunts = proof.leaf_hash, proof.index, proof.total, iter(proof.aunts)
+    node = proof.leaf_hash
+    position = proof.index
+    width = proof.total
+    aunts = iter(proof.aunts)
     while width > 1:
         if position ^ 1 < width:  # a last odd node has no sibling and goes up unchanged
             aunt = next(aunts, None)

@@ -42,7 +42,8 @@ class ValidatorKey:
     def load(cls, path: Path) -> "ValidatorKey":
         """Read a key file; raise `ValidatorKeyRejected` if it is exposed, incomplete or inconsistent."""
         document = _read(path)
-        secret, public_key = _unbase64(path, document.priv_key), _unbase64(path, document.pub_key)
+        secret = _unbase64(path, document.priv_key)
+        public_key = _unbase64(path, document.pub_key)
         if len(secret) != SEED_BYTES + len(public_key):
             raise ValidatorKeyRejected(f"{path}: priv_key is not an Ed25519 key")
         key = cls.of_seed(secret[:SEED_BYTES])

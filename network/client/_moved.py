@@ -28,7 +28,8 @@ def successor_of(function: str, refused: Refused) -> str:
 
 def _level_of_caller() -> int:
     """Return the `stacklevel` that makes a warning point at the first frame outside the client."""
-    level, frame = 1, sys._getframe(1)  # noqa: SLF001 - documented, and `inspect` is slow to import
+    level = 1
+    frame = sys._getframe(1)  # noqa: SLF001 - documented, and `inspect` is slow to import
     while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
     return level

@@ -115,7 +115,8 @@ def _handover(steps: ClientSteps, validators: ValidatorSet, low: int, high: int)
             is_theirs = Header.decode(found.header).validators_hash == validators.hash
             low, high = (middle, high) if is_theirs else (low, middle)
     try:
-        before, after = (yield from _signers(steps, low)), (yield from _signers(steps, low + 1))
+        before = yield from _signers(steps, low)
+        after = yield from _signers(steps, low + 1)
     except Refused as refusal:
         if refusal.code != UNAVAILABLE:
             raise

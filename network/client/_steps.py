@@ -353,7 +353,8 @@ class ClientSteps:
             records.Program(each.organisation, each.name, each.newest_rules, each.release)
             for each in found.programs
         )
-        node, activity = found.node, records.read_activity(found)
+        node = found.node
+        activity = records.read_activity(found)
         validators = tuple(map(records.read_validator_health, node.validators))
         return records.NodeDescription(
             node.name, node.disk_free_bytes, node.disk_total_bytes, programs, activity, validators
@@ -400,7 +401,8 @@ class ClientSteps:
         """Return a signed read request, or empty bytes if the client has no identity."""
         if self._identity is None:
             return b""
-        reader, renew_s = self._reader, int(self._clock()) + READING_FOR_S // 2
+        reader = self._reader
+        renew_s = int(self._clock()) + READING_FOR_S // 2
         if reader is None or not renew_s <= reader.valid_until_s <= renew_s + READING_FOR_S:
             reader = self._reader = yield from self._signed(READING, None, READING_FOR_S, introduce=True)
         return reader.raw

@@ -45,7 +45,8 @@ class EventCursor:
     def __init__(self, from_height: int, *, to_height: int, contract: str, name: str) -> None:
         self._last = (from_height, -1)
         self._to_height = to_height
-        self._contract, self._name = contract, name
+        self._contract = contract
+        self._name = name
 
     def request(self, reader: bytes) -> wire.EventsRequest:
         return wire.EventsRequest(
@@ -71,7 +72,8 @@ class BlockCursor:
 
     def __init__(self, from_height: int, *, to_height: int, lets_rest: bool = False) -> None:
         self._next = from_height
-        self._to_height, self._lets_rest = to_height, lets_rest
+        self._to_height = to_height
+        self._lets_rest = lets_rest
 
     def request(self, reader: bytes) -> wire.BlocksRequest:
         return wire.BlocksRequest(

@@ -53,14 +53,17 @@ class Submitter:
     """Sends the transactions of any number of threads to one gateway; without a policy, by single calls."""
 
     def __init__(self, stub: GatewayStub, policy: StreamPolicy | None) -> None:
-        self._stub, self._policy = stub, policy
+        self._stub = stub
+        self._policy = policy
         self._choosing = threading.Lock()
         self._stream: ThreadedStream | None = None
-        self._begun_s, self._last_was_committed = -inf, False
+        self._begun_s = -inf
+        self._last_was_committed = False
 
     def submit(self, request: wire.SubmitRequest, timeout_s: float) -> Answer:
         """Make one attempt to submit a transaction; raise `FOREIGN` as a single call does."""
-        ends_s, stream = monotonic() + timeout_s, self._choose_stream()
+        ends_s = monotonic() + timeout_s
+        stream = self._choose_stream()
         answer = None if stream is None else stream.submit(request.transaction, timeout_s)
         try:
             if answer is None:
@@ -71,7 +74,9 @@ class Submitter:
 
     def _choose_stream(self) -> "ThreadedStream | None":
         with self._choosing:
-            policy, last, now_s = self._policy, self._stream, monotonic()
+            policy = self._policy
+            last = self._stream
+            now_s = monotonic()
             gap_s, self._begun_s = now_s - self._begun_s, now_s
             if last is not None and last.is_open:
                 return last
@@ -96,7 +101,8 @@ class ThreadedStream:
     """
 
     def __init__(self, stub: GatewayStub, policy: StreamPolicy) -> None:
-        self.is_open, self.failed_s = True, -inf
+        self.is_open = True
+        self.failed_s = -inf
         self._policy = policy
         # A lock and queues take far less CPU time than a condition and futures, above all under gevent.
         self._lock = threading.Lock()

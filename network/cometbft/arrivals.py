@@ -82,7 +82,8 @@ class Arrivals:
         return is_late
 
     def _arrived_by(self, raws: Sequence[bytes], latest_s: float) -> Sequence[bytes]:
-        now_s, latest_s = self._clock(), latest_s + min(self._leads_s)
+        now_s = self._clock()
+        latest_s = latest_s + min(self._leads_s)
         if now_s <= latest_s:
             return raws
         keys = [sha256(raw).digest() for raw in raws]

@@ -79,7 +79,8 @@ class Outbox:
 
     def settle(self, tx_ids: Iterable[bytes]) -> None:
         """Remove the transactions that a new block holds; requeue those the mempool may have lost."""
-        lost_s, time_s = time.monotonic() - LOST_AFTER_S, self._block_time_s()
+        lost_s = time.monotonic() - LOST_AFTER_S
+        time_s = self._block_time_s()
         with self._wake:
             for tx_id in tx_ids:
                 self._waiting.pop(tx_id, None)

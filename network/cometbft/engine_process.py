@@ -97,7 +97,8 @@ class EngineProcess:
                     if words in line:
                         self._tell(lost, line)
                 if not panicked and line.strip():  # after a panic line comes only the stack trace
-                    last, panicked = line, line.startswith(b"panic: ")
+                    last = line
+                    panicked = line.startswith(b"panic: ")
         status = self._process.wait()
         self._tell(f"the engine ended with status {status}", last)
 
@@ -167,7 +168,8 @@ def compact_stores(data: Path) -> tuple[int, int]:
     ------
     NodeRuns, NodeUnreadable, EngineMissing : see `inspect_stores`; what the stores hold is unchanged
     """
-    program, before = find_engine(), 0
+    program = find_engine()
+    before = 0
     for name in STORES:
         with _held(data / name):
             before += _bytes_in(data / name)

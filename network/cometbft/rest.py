@@ -76,7 +76,9 @@ class Rest:
         clock: Callable[[], float] = time.time,
     ) -> None:
         self.arrivals = Arrivals(clock)
-        self._application, self._rpc, self._clock = application, rpc, clock
+        self._application = application
+        self._rpc = rpc
+        self._clock = clock
         self.expect_peers(peers)
         self._has_unsettled = has_unsettled
         self._connected: set[str] | None = None  # None until the engine takes part in consensus
@@ -85,7 +87,8 @@ class Rest:
         self._relayed = b""  # an observer's marker, until it is offered
         self._owed_since_s: float | None = 0.0  # nothing is known of the time before the start
         self._turn = threading.Lock()
-        self._news, self._stopped = threading.Event(), threading.Event()
+        self._news = threading.Event()
+        self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, name="rest", daemon=True)
 
     def expect_peers(self, peers: Sequence[str]) -> None:
@@ -111,7 +114,8 @@ class Rest:
 
     def admits(self, raw: bytes) -> bool:
         """Tell whether a marker asks for the next block, and this node or a member wants that too."""
-        height, (asking, _, reader) = self._height(), raw.partition(FOR)
+        height = self._height()
+        asking, _, reader = raw.partition(FOR)
         if reader:  # it stays for two blocks, and its observer may have committed one more than this node
             return asking in map(marker, range(height, height + 3)) and self._is_member(reader)
         return raw == marker(height) and self._wants_block_after(height)
@@ -156,7 +160,9 @@ class Rest:
 
     def wake(self) -> None:
         """Offer a marker if this node or a member at its gateway wants a block."""
-        height, relayed, self._relayed = self._height(), self._relayed, b""
+        height = self._height()
+        relayed = self._relayed
+        self._relayed = b""
         if relayed or self._wants_block_after(height):
             with suppress(RpcError):  # it has the marker already, or is not ready: the next look repeats it
                 self._rpc.raw("broadcast_tx_async", tx=relayed or marker(height))
@@ -201,7 +207,8 @@ class Rest:
 
     def _want(self, height: int) -> None:
         with self._turn:
-            is_new, self._wanted_height = height > self._wanted_height, max(height, self._wanted_height)
+            is_new = height > self._wanted_height
+            self._wanted_height = max(height, self._wanted_height)
         if is_new:
             self._news.set()
 

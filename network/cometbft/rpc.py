@@ -58,7 +58,10 @@ class RpcRefused(RpcError):
 
     def __init__(self, method: str, code: int, message: str, data: str = "") -> None:
         super().__init__(f"{method}: {message}{': ' if data else ''}{data}")
-        self.method, self.code, self.message, self.data = method, code, message, data
+        self.method = method
+        self.code = code
+        self.message = message
+        self.data = data
 
 
 class RpcClient:

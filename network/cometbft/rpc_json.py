@@ -46,7 +46,8 @@ def read_message(kind: type[AnyMessage], tree: Tree) -> AnyMessage:
 class _Misread(Exception):
     def __init__(self, what: str, *path: str) -> None:
         super().__init__(what)
-        self.what, self.path = what, path
+        self.what = what
+        self.path = path
 
 
 def _fill(message: Message, tree: Tree) -> None:

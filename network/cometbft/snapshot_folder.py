@@ -95,7 +95,8 @@ class SnapshotFolder:
 
 
 def _write_chunks(path: Path, contracts: tuple[str, ...], chunks: Iterable[tuple[bytes, bytes]]) -> _Index:
-    hashes, ends = bytearray(), []
+    hashes = bytearray()
+    ends = []
     with path.open("xb") as file:
         for chunk_hash, packed in chunks:
             file.write(packed)

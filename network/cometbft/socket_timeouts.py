@@ -58,7 +58,8 @@ class ForgottenLinks:
 
         A link is a connection that has one of the `peer_ports` at either end. Raises as `limit_silence` does.
         """
-        known, now_s = set(map(_plain_address, listed)), time.monotonic()
+        known = set(map(_plain_address, listed))
+        now_s = time.monotonic()
         before, closed = self._unlisted_since_s, []
         self._unlisted_since_s = {}
         for copy in _tcp_sockets(pid):

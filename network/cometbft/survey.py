@@ -69,7 +69,8 @@ class Surveyor:
     """Surveys one node. It remembers signatures, so a repeated survey reads only the new blocks."""
 
     def __init__(self, rpc: RpcClient) -> None:
-        self._rpc, self._chain = rpc, ChainReader(rpc)
+        self._rpc = rpc
+        self._chain = ChainReader(rpc)
         self._last_signed: dict[bytes, tuple[int, int]] = {}
         self._searched_height = 0
 

@@ -68,7 +68,8 @@ def add_observer(
     FieldError : its ports do not fit
     """
     others = [node.settings() for node in network.nodes()]
-    keys, genesis = NodeKeys.generate(), network.genesis()
+    keys = NodeKeys.generate()
+    genesis = network.genesis()
     model = next((each for each in others if each.organisation == organisation), others[0])
     settings = msgspec.structs.replace(
         model,
@@ -87,7 +88,8 @@ def add_observer(
         state_sync, headers = _headers_to_take_along(network)  # it will not reach this machine's RPC
         settings = msgspec.structs.replace(settings, state_sync=state_sync)
     _require_new(settings, others)
-    tls, start_s = TlsAuthority.load(network.tls_path), int(time.time()) - BACKDATE_S
+    tls = TlsAuthority.load(network.tls_path)
+    start_s = int(time.time()) - BACKDATE_S
     final = network.nodes_path / settings.node
     scratch = Path(tempfile.mkdtemp(prefix=".new-", dir=network.path))
     try:

@@ -93,8 +93,10 @@ def set_host(network: NetworkFolder, name: str, host: str) -> bool:
     here = {node.name: node for node in network.nodes()}
     others = {each.node: each for each in other_nodes(network)}
     if name in here:
-        node, start_s = here[name], int(time.time()) - BACKDATE_S
-        authority, settings = TlsAuthority.load(network.tls_path), node.settings()
+        node = here[name]
+        start_s = int(time.time()) - BACKDATE_S
+        authority = TlsAuthority.load(network.tls_path)
+        settings = node.settings()
         renew_tls(node.tls_path, authority, hosts=[host], not_before_s=start_s, days=TLS_DAYS)
         node.write_settings(
             replace(settings, host=host, listen_host=LOOPBACK if host == LOOPBACK else ANYWHERE)

@@ -153,7 +153,8 @@ def _one_of_each(spec: NetworkSpec, handed_in: Sequence[SignedFounder]) -> list[
 
 
 def _require_own_nodes(spec: NetworkSpec, founders: Sequence[Founder]) -> None:
-    planned, owners = spec.nodes(), dict[bytes, str]()
+    planned = spec.nodes()
+    owners = dict[bytes, str]()
     for founder in founders:
         name = founder.organisation
         wanted = [node.name for node in planned if node.organisation == name]

@@ -182,7 +182,8 @@ class _NetworkReplay(Replay):
 
     def execute(self, signed: SignedBlock) -> Tip:
         """Execute a block as CometBFT did, and compare the result with the stored one."""
-        header, stored = signed.block.header, next(self._results)
+        header = signed.block.header
+        stored = next(self._results)
         answer = self._node.finalize_block(_finalize_request(signed.block))
         if stored is not None:
             self._compare(header.height, stored, answer)

@@ -73,7 +73,8 @@ def back_up(node: NodeFolder, out: Path, *, with_keys: bool = False) -> Manifest
     if out.exists():
         raise FolderError(f"{out} exists: choose another file, nothing is overwritten")
     running = process_of(node) is not None
-    genesis, settings = node.genesis(), node.settings()
+    genesis = node.genesis()
+    settings = node.settings()
     with tempfile.TemporaryDirectory(prefix=f".{out.name}.", dir=_folder(out)) as scratch:
         height = _copy_state(node, Path(scratch))
         signed = read_signing_bytes(node)

@@ -74,7 +74,8 @@ def require_node(node: NodeFolder) -> None:
 
 
 def _require_files(node: NodeFolder) -> None:
-    settings, genesis = node.settings(), node.genesis()
+    settings = node.settings()
+    genesis = node.genesis()
     if settings.chain_id != genesis.chain_id:
         raise NotReady(
             f"{node.name}: chain_id is {settings.chain_id} in {node.settings_path} and {genesis.chain_id} in "
@@ -89,7 +90,8 @@ def _require_files(node: NodeFolder) -> None:
 
 def _require_certificate(node: NodeFolder) -> None:
     loaded = load_certificate(TlsIdentity.load(node.tls_path).certificate)
-    begins_s, ends_s = to_seconds(loaded.not_valid_before_utc), to_seconds(loaded.not_valid_after_utc)
+    begins_s = to_seconds(loaded.not_valid_before_utc)
+    ends_s = to_seconds(loaded.not_valid_after_utc)
     if not begins_s <= time.time() <= ends_s:
         raise NotReady(
             f"{node.name}: tls: {node.tls_path / 'tls.pem'} is valid from {_day(begins_s)} to {_day(ends_s)} "

@@ -243,7 +243,8 @@ def init(
         warn(warning)
     plugins = installed_rules().newest_plugins
     folder = create_network(wanted, network, plugins=plugins, tell=tell)
-    genesis, nodes = folder.genesis(), folder.nodes()
+    genesis = folder.genesis()
+    nodes = folder.nodes()
     if as_json:
         facts = {
             "chain_id": genesis.chain_id,

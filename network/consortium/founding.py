@@ -66,7 +66,8 @@ def prepare(
     terms = Terms(network=spec_tree(spec), rules_version=NEWEST_RULES, plugins=dict(plugins))
     hosts = {node.name: node.host for node in spec.nodes() if node.organisation == organisation}
     with new_folder(path.absolute()) as scratch:
-        folder, authority = NetworkFolder(scratch), new_authority(organisation, start_s)
+        folder = NetworkFolder(scratch)
+        authority = new_authority(organisation, start_s)
         write_organisation(folder, authority, start_s)
         tls = TlsAuthority.create(tls_root_name(organisation), not_before_s=start_s)
         tls.save(folder.tls_path)
@@ -138,7 +139,8 @@ def confirm(path: Path, founding: Founding, *, genesis_hash: str) -> NetworkFold
     ------
     FolderError, FoundingRefused : as `review`; or the hash differs, or another genesis is confirmed already
     """
-    own, folder = review(path, founding), NetworkFolder(path)
+    own = review(path, founding)
+    folder = NetworkFolder(path)
     if "".join(genesis_hash.split()).lower() != founding.file.genesis_hash:
         raise FoundingRefused(
             "this founding does not have the genesis hash that you gave: check all 64 digits; if they are "

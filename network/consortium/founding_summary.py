@@ -44,7 +44,8 @@ def warnings(spec: NetworkSpec) -> list[str]:
         if member.validators > tolerated(total)
     ]
     if spec.market_clock is not None:
-        start, speed = spec.market_clock.start.isoformat(), spec.market_clock.speed
+        start = spec.market_clock.start.isoformat()
+        speed = spec.market_clock.speed
         found.append(f"this is a test ledger: its contracts' time begins at {start}, at speed {speed}")
     if any(account.free_nano for account in spec.accounts):
         found.append("accounts have money from the start, which their organisations owe")

@@ -43,7 +43,8 @@ def ask_for_votes(
     network: NetworkFolder, organisation: str, validator: bytes, *, after_height: int, commits: int
 ) -> dict[str, Witness | ClientError]:
     """Ask each gateway, as the organisation's administrator, for a validator's votes in its last commits."""
-    identity, roots = administrator(network, organisation), gateway_roots(network)
+    identity = administrator(network, organisation)
+    roots = gateway_roots(network)
     chain_id = network.genesis().chain_id
 
     def ask(address: str) -> Witness | ClientError:

@@ -25,7 +25,8 @@ class Housekeeping:
     """
 
     def __init__(self, folder: NodeFolder, height: Callable[[], int]) -> None:
-        self._folder, self._height = folder, height
+        self._folder = folder
+        self._height = height
         self._closed: list[Path] = []
         self._needed_until = 0
 

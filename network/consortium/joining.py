@@ -100,7 +100,8 @@ class Application(Document, frozen=True, kw_only=True, tag="application"):
     @property
     def address(self) -> NodeAddress:
         """Where the newcomer's node will be reached."""
-        founder, ports = self.signed.founder, Ports.from_base(self.terms.first_port)
+        founder = self.signed.founder
+        ports = Ports.from_base(self.terms.first_port)
         return NodeAddress(
             node=founder.nodes[0].name,
             organisation=founder.organisation,
@@ -136,7 +137,8 @@ def apply(path: Path, invitation_path: Path, organisation: str, *, host: str, fi
     FieldError, FolderError, FoundingRefused, JoiningRefused : an argument is unusable; nothing was written
     """
     invitation, genesis = _read_invitation(invitation_path)
-    name, now_s = f"{organisation}-1", int(time.time())
+    name = f"{organisation}-1"
+    now_s = int(time.time())
     check_name("--organisation", organisation)
     check_name("--organisation", name)
     check_host("--host", host)
@@ -156,7 +158,9 @@ def apply(path: Path, invitation_path: Path, organisation: str, *, host: str, fi
         first_port=first_port,
     )
     with new_folder(path.absolute()) as scratch:
-        folder, start_s, keys = NetworkFolder(scratch), now_s - BACKDATE_S, NodeKeys.generate()
+        folder = NetworkFolder(scratch)
+        start_s = now_s - BACKDATE_S
+        keys = NodeKeys.generate()
         authority = new_authority(organisation, start_s)
         write_organisation(folder, authority, start_s)
         tls = TlsAuthority.create(tls_root_name(organisation), not_before_s=start_s)
@@ -178,7 +182,8 @@ def join(path: Path, *, genesis_hash: str, from_genesis: bool = False) -> Networ
     FolderError, JoiningRefused : nothing has applied here, the hash differs, or the vote has not passed
     ClientError, NotReady : the members' gateways do not answer
     """
-    folder, application = NetworkFolder(path), _own_application(path)
+    folder = NetworkFolder(path)
+    application = _own_application(path)
     invitation, genesis = _read_invitation(folder.invitation_path)
     if "".join(genesis_hash.split()).lower() != genesis.hash.hex():
         raise JoiningRefused(
@@ -189,7 +194,8 @@ def join(path: Path, *, genesis_hash: str, from_genesis: bool = False) -> Networ
         return folder
     own = application.address
     roots = to_pem((*invitation.tls_roots, application.signed.founder.tls_root))
-    gateways, identity = [each.gateway for each in invitation.nodes], administrator(folder, own.organisation)
+    gateways = [each.gateway for each in invitation.nodes]
+    identity = administrator(folder, own.organisation)
     with Client(
         gateways, ca_certificate=roots, identity=identity, chain_id=genesis.chain_id, patience_s=PATIENCE_S
     ) as client:

@@ -193,7 +193,8 @@ def renew_command(
     from network.consortium.expiry import RENEW_DAYS, certificate_ends
     from network.consortium.governance import administrators
 
-    folder, password = NetworkFolder.open(network), read_passphrase(passphrase_file)
+    folder = NetworkFolder.open(network)
+    password = read_passphrase(passphrase_file)
     names = administrators(folder)
     if authority is not None:
         if (name := PublicAuthority.load(authority).organisation) not in names:

@@ -48,11 +48,9 @@ def request_authority(network: NetworkFolder, organisation: str, *, node: str | 
 
     This needs neither the old CA nor a running node. May raise `FolderError`.
     """
-    signer, folder, now_s = (
-        _validator_of(network, organisation, node),
-        next_path(network, organisation),
-        int(time.time()),
-    )
+    signer = _validator_of(network, organisation, node)
+    folder = next_path(network, organisation)
+    now_s = int(time.time())
     key = ValidatorKey.load(signer.validator_key_path)
     if not folder.exists():
         draft = folder.with_name(f"{folder.name}.new")
@@ -111,7 +109,8 @@ def adopt_authority(network: NetworkFolder, organisation: str, *, password: str 
         shutil.rmtree(folder / ADMIN_NAME, ignore_errors=True)
         admin.save(folder / ADMIN_NAME)
         bind_administrator(client, organisation, admin)
-    present, replaced = network.organisation_path(organisation), network.path / "replaced-ca"
+    present = network.organisation_path(organisation)
+    replaced = network.path / "replaced-ca"
     if present.exists():
         files.make_folder(replaced)
         present.rename(replaced / f"{organisation}-{replacement.generation}")

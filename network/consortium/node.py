@@ -133,8 +133,10 @@ def run_node(
 def _run(
     folder: NodeFolder, rules: RuleBook | None, ending: _Ending, on_ready: Callable[[str], None]
 ) -> None:
-    settings, genesis = folder.settings(), folder.genesis()
-    program, tls = find_engine(), TlsFolder(folder.tls_path)
+    settings = folder.settings()
+    genesis = folder.genesis()
+    program = find_engine()
+    tls = TlsFolder(folder.tls_path)
     with ExitStack() as stack:
         store = stack.enter_context(Store(folder.state_path, tables=TABLES, replayed=True))
         require_no_later_block(store)

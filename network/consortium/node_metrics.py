@@ -15,11 +15,13 @@ class NodeMetrics(Collector):
     """Reports what `wattloom network status` raises alarms for."""
 
     def __init__(self, folder: NodeFolder, links: Redialling) -> None:
-        self._folder, self._links = folder, links
+        self._folder = folder
+        self._links = links
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         """Yield the metrics. Those of the validators have no value while the node starts or catches up."""
-        survey, peer_ids = self._links.survey, {peer.partition("@")[0] for peer in self._links.peers}
+        survey = self._links.survey
+        peer_ids = {peer.partition("@")[0] for peer in self._links.peers}
         signs = GaugeMetricFamily("wattloom_validator_signs", "1 if the validator signs.", labels=["node"])
         for each in survey.validators:
             signs.add_metric([each.node], each.signs)

@@ -163,7 +163,8 @@ def sign_founder(
 def verify_part(terms: Form, signed: SignedFounder) -> None:
     """Raise `FoundingRefused` unless every key of a part has signed it under these terms."""
     founder, name = signed.founder, signed.founder.organisation
-    statement, certificates = _statement(terms, founder), (founder.ca_certificate, founder.tls_root)
+    statement = _statement(terms, founder)
+    certificates = (founder.ca_certificate, founder.tls_root)
     node_keys = [key for node in founder.nodes for key in (node.node_key, node.validator_key)]
     try:
         for certificate, signature in zip(certificates, signed.signatures[:2], strict=True):  # (1) signed

@@ -117,7 +117,8 @@ def _added_lines(path: Path, offset: int) -> tuple[list[str], int]:
 
 def _whole_lines(file: BinaryIO) -> list[str]:
     """Read all complete lines, and leave the file position after the last one."""
-    start, content = file.tell(), file.read()
+    start = file.tell()
+    content = file.read()
     end = content.rfind(b"\n") + 1
     file.seek(start + end)
     return content[:end].decode(errors="replace").splitlines()
@@ -222,7 +223,8 @@ def kill(node: NodeFolder) -> None:
 
 def is_ready(node: NodeFolder) -> bool:
     """Tell whether a node's RPC answers and its gateway completes a TLS handshake."""
-    settings, tls = node.settings(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    settings = node.settings()
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False  # this machine may have another name for itself
     tls.set_alpn_protocols(["h2"])
     try:

@@ -43,12 +43,17 @@ class Redialling:
     def __init__(
         self, start: Callable[[], EngineProcess], folder: NodeFolder, engine: CometEngine, store: Store
     ) -> None:
-        self._start, self._folder, self._engine, self._store = start, folder, engine, store
+        self._start = start
+        self._folder = folder
+        self._engine = engine
+        self._store = store
         self._settings = folder.settings()
         self._rpc = RpcClient(f"unix://{folder.rpc_socket}", timeout_s=LOOK_S)
         self._surveyor = Surveyor(self._rpc)
-        self._limits_silence, self._forgotten = True, ForgottenLinks()
-        self.peers, self.survey = self._settings.peers, Survey()
+        self._limits_silence = True
+        self._forgotten = ForgottenLinks()
+        self.peers = self._settings.peers
+        self.survey = Survey()
         self.seats: list[Seat] = []
         self._process = start()
 
@@ -59,12 +64,14 @@ class Redialling:
 
     async def watch(self) -> None:
         """Check the peers for ever. Only a node that has been stalled for `CUT_OFF_S` restarts its engine."""
-        progress, progress_s = self._progress(), time.monotonic()
+        progress = self._progress()
+        progress_s = time.monotonic()
         while True:
             await asyncio.sleep(LOOK_S)
             stuck = await asyncio.to_thread(self._try_repair)
             if self._progress() != progress:
-                progress, progress_s = self._progress(), time.monotonic()
+                progress = self._progress()
+                progress_s = time.monotonic()
             elif stuck and time.monotonic() - progress_s > CUT_OFF_S:
                 if await asyncio.to_thread(resolves, self._settings.host):
                     log.warning("no block comes: the engine starts again, to dial its peers", missing=stuck)
@@ -81,7 +88,8 @@ class Redialling:
         try:
             return self._repair()
         except Exception as error:  # noqa: BLE001 - a failed check must not stop a node that works
-            self.survey, self._engine.validator_health = Survey(), ()
+            self.survey = Survey()
+            self._engine.validator_health = ()
             log.error("the peers could not be checked", why=f"{type(error).__name__}: {error}")
             return []
 
@@ -96,7 +104,8 @@ class Redialling:
             is_stalled = time.time() - self._engine.time_s() > STALLED_AFTER_S
             survey = self._surveyor.survey(self.seats, is_stalled=is_stalled)
         except (RpcError, MachineFault):  # it replays its blocks, or restores a snapshot
-            self.survey, self._engine.validator_health = Survey(), ()
+            self.survey = Survey()
+            self._engine.validator_health = ()
             return []
         self.survey, self._engine.validator_health = survey, survey.validators
         self._close_forgotten_links(survey)

@@ -27,7 +27,8 @@ def renew_gateways(network: NetworkFolder, *, everything: bool, tell: Progress) 
 
     The keys stay, so that one file changes at a time. A running gateway loads its new certificate by itself.
     """
-    now_s, root_path = int(time.time()), network.tls_path / "tls-ca.pem"
+    now_s = int(time.time())
+    root_path = network.tls_path / "tls-ca.pem"
     if root_path.exists() and is_due(end_of(root_path), now_s):
         _renew_root(network, now_s)
         tell(f"renewed the TLS root: send {root_path} to all members, to append to their copies of the roots")
@@ -79,10 +80,12 @@ def renew_administrator(network: NetworkFolder, authority: Authority) -> None:
     FolderError : the CA itself is about to expire
     ClientError : the ledger has not confirmed the change; the folder keeps both certificates
     """
-    organisation, now_s = authority.organisation, int(time.time())
+    organisation = authority.organisation
+    now_s = int(time.time())
     if is_due(int(load_certificate(authority.certificate).not_valid_after_utc.timestamp()), now_s):
         raise FolderError(f"the CA of {organisation} is about to expire or has expired: replace it first")
-    key, pending = administrator(network, organisation).key, _pending_path(network, organisation)
+    key = administrator(network, organisation).key
+    pending = _pending_path(network, organisation)
     start_s = now_s - BACKDATE_S
     if is_due(end_of(pending), now_s) or load_pem(pending)[1:] != authority.chain:
         chain = authority.certify_client(key.public_key, ADMIN_NAME, role=ADMIN_ROLE, not_before_s=start_s)

@@ -120,7 +120,8 @@ def _signed_here(node: NodeFolder) -> tuple[SigningState, bytes] | None:
 
 def _newest_of_others(network: NetworkFolder, node: NodeFolder, made: NodeFolder, state: SigningState) -> int:
     """Return the newest height that other nodes know; refuse where one has a newer vote of this key."""
-    address, newest = ValidatorKey.load(made.validator_key_path).address, 0
+    address = ValidatorKey.load(made.validator_key_path).address
+    newest = 0
     for other in network.nodes():
         if other.name == node.name or process_of(other) is None:
             continue
@@ -140,7 +141,8 @@ def _newest_of_others(network: NetworkFolder, node: NodeFolder, made: NodeFolder
 
 def _newest_of_founders(network: NetworkFolder, made: NodeFolder, state: SigningState) -> int:
     """Like `_newest_of_others`, but ask the other founders' nodes through their gateways."""
-    address, organisation = ValidatorKey.load(made.validator_key_path).address, made.settings().organisation
+    address = ValidatorKey.load(made.validator_key_path).address
+    organisation = made.settings().organisation
     answers = ask_for_votes(
         network, organisation, address, after_height=state.place[0], commits=COMMITS_LOOKED_AT
     )

@@ -34,7 +34,8 @@ def take_seat(network: NetworkFolder, name: str, *, tell: Callable[[str], None] 
     Refused : the ledger refused, for `PATIENCE_S` if too few others sign
     """
     node = network.node(name)
-    settings, key = node.settings(), ValidatorKey.load(node.validator_key_path)
+    settings = node.settings()
+    key = ValidatorKey.load(node.validator_key_path)
     identity = administrator(network, settings.organisation)
     with gateway_client(network, [node], identity=identity, patience_s=PATIENCE_S) as client:
         _wait_caught_up(node, tell)
@@ -62,7 +63,8 @@ def _set_kind(network: NetworkFolder, name: str | None, kind: NodeKind) -> None:
 
 def _wait_caught_up(node: NodeFolder, tell: Callable[[str], None]) -> None:
     """Return once a node has every block; raise `SeatNotTaken` if it does not run, or takes too long."""
-    deadline_s, told = time.monotonic() + CATCH_UP_S, False
+    deadline_s = time.monotonic() + CATCH_UP_S
+    told = False
     while (probe := probe_node(node)).answer is None or probe.answer.catching_up:
         if not probe.running:
             raise SeatNotTaken(f"{node.name} is not running: start it first")

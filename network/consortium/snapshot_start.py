@@ -41,7 +41,8 @@ def use_snapshot(network: NetworkFolder, name: str) -> int:
             'from a snapshot: see "Resync a node" in the manual'
         )
     organisation = probe.settings.organisation
-    gateways, identity = gateway_addresses(network, organisation), administrator(network, organisation)
+    gateways = gateway_addresses(network, organisation)
+    identity = administrator(network, organisation)
     height = fetch_snapshot_start(node, gateways, gateway_roots(network), identity)
     if height is None:
         raise NotReady("no node has a snapshot from the last week: this node needs an archive node as a peer")
@@ -57,7 +58,8 @@ def fetch_snapshot_start(
     ------
     NotReady : no gateway gave a valid answer
     """
-    genesis, failures = node.genesis(), []
+    genesis = node.genesis()
+    failures = []
     for gateway in gateways:
         with Client(
             [gateway], ca_certificate=roots, identity=identity, chain_id=genesis.chain_id, patience_s=ASK_S

@@ -258,7 +258,8 @@ def _check_ports(spec: NetworkSpec) -> None:
     taken: dict[tuple[str, int], str] = {}
     for node in spec.nodes():
         for use in Ports.__struct_fields__:
-            port, place = getattr(node.ports, use), f"ports.{node.name}.{use}"
+            port = getattr(node.ports, use)
+            place = f"ports.{node.name}.{use}"
             if port > MAX_PORT:
                 raise FieldError(
                     "base_port", f"{place} would be {port}; choose one that leaves all below {MAX_PORT}"

@@ -122,7 +122,8 @@ def status_row(node: NodeStatus) -> tuple[str, ...]:
         kind += ", signs nothing"
     age = f"{max(0, int(time.time()) - node.block_time_s)} s" if node.block_time_s else ""
     agrees = {True: "yes", False: "NO", None: ""}[node.agrees]
-    height, peers = str(node.height), str(node.peers)
+    height = str(node.height)
+    peers = str(node.peers)
     return node.node, kind, node.state, height, age, peers, agrees, node.app_hash[:8]
 
 

@@ -87,7 +87,8 @@ class Writer:
         if not unit and "1e-9" not in described:
             unit = _unit_of(field.name)
         meaning = "; ".join(filter(None, (described.rstrip("."), unit, limits)))
-        name, kind = self.code(field.encode_name), field.type
+        name = self.code(field.encode_name)
+        kind = field.type
         return Field(name, self._words(kind), meaning, self._default(field), kind)
 
     def _default(self, field: inspect.Field) -> str:

@@ -17,7 +17,8 @@ class RecentActivity:
     """Counts the transactions of new blocks, and times those that were submitted at this gateway."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self._clock, self._started_s = clock, clock()
+        self._clock = clock
+        self._started_s = clock()
         self._counts = deque[tuple[int, int]](maxlen=WINDOW_S)  # a second since the start, and its count
         self._waits_s = deque[float](maxlen=SAMPLES)
 
@@ -34,7 +35,8 @@ class RecentActivity:
 
     def summary(self) -> wire.Activity:
         """Return the measurements; percentiles are by nearest rank."""
-        second, waits_s = self._second(), sorted(self._waits_s)
+        second = self._second()
+        waits_s = sorted(self._waits_s)
         counts = [count for at, count in self._counts if at > second - WINDOW_S]
 
         def percentile_us(percent: int) -> int:

@@ -51,7 +51,8 @@ class Caller:
     """
 
     def __init__(self, turns: Turns, *, is_member: bool) -> None:
-        self.turns, self.is_member = turns, is_member
+        self.turns = turns
+        self.is_member = is_member
         self.streams = self.questions = 0
 
 
@@ -59,7 +60,8 @@ class Callers:
     """Tracks the callers that have calls in progress, and enforces their limits."""
 
     def __init__(self, limits: Limits, names: MemberNames) -> None:
-        self._limits, self._names = limits, names
+        self._limits = limits
+        self._names = names
         self._callers = WeakValueDictionary[str, Caller]()
         self._strangers_turns = Turns()
         self._streams = {True: 0, False: 0}
@@ -140,7 +142,8 @@ class Reader:
     """
 
     def __init__(self, signed: bytes, engine: Engine, callers: Callers, *, is_open: bool) -> None:
-        self._engine, self._is_open = engine, is_open
+        self._engine = engine
+        self._is_open = is_open
         self._request: SignedTransaction | None = engine.identify_reader(signed) if signed else None
         if self._request is None:
             self._require_open()

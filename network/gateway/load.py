@@ -56,7 +56,8 @@ class Metrics:
     def __init__(
         self, *, pending: Callable[[], int], height: Callable[[], int], time_s: Callable[[], int]
     ) -> None:
-        self.registry, self.recent = CollectorRegistry(), RecentActivity()
+        self.registry = CollectorRegistry()
+        self.recent = RecentActivity()
         ProcessCollector(registry=self.registry)
         self.calls = Counter(
             "wattloom_gateway_calls",

@@ -201,7 +201,8 @@ class GatewayService:
         self._engine = engine
         self._limits = limits
         self._open_reading = open_reading
-        self._callers, self._refusals = Callers(limits, MemberNames(engine)), Turns()
+        self._callers = Callers(limits, MemberNames(engine))
+        self._refusals = Turns()
         self._programs = Programs()
         self._provers = Provers()
         self._submissions = Submissions(engine, limits)
@@ -297,7 +298,8 @@ class GatewayService:
     async def Blocks(self, request: wire.BlocksRequest, send: Send) -> None:  # noqa: N802
         """Send every block of a range of heights."""
         reader = self._count_stream(request.reader)
-        turns, wakes_for = reader.caller.turns, b"" if request.lets_rest else request.reader
+        turns = reader.caller.turns
+        wakes_for = b"" if request.lets_rest else request.reader
         blocks = self.feed.blocks(
             request.from_height,
             request.to_height,
@@ -345,10 +347,12 @@ class GatewayService:
             self._count_question(reader.caller)
             if request.HasField("program"):
                 self._programs.declare(reader.member(), request.program)
-        time_s, (height, newest_s) = self._engine.time_s(), self._engine.latest()
+        time_s = self._engine.time_s()
+        height, newest_s = self._engine.latest()
         if request.wake and newest_s < time_s - 1:
             self.feed.waker.wake(request.reader)
-        clock, (rules, known) = self._engine.market_clock(), self._engine.rules()
+        clock = self._engine.market_clock()
+        rules, known = self._engine.rules()
         shown = int if clock is None else clock.market_s
         return wire.DescribeResponse(
             chain_id=self._engine.chain_id,
@@ -389,7 +393,8 @@ class GatewayService:
 
     def _count_stream(self, signed: bytes) -> Reader:
         """Authenticate a stream's reader, and count the stream against its limit until the call ends."""
-        reader, call = self._reader(signed), CALL.get()
+        reader = self._reader(signed)
+        call = CALL.get()
         call.enter_context(self._callers.stream(reader.caller))
         call.works()
         return reader

@@ -232,12 +232,16 @@ class SubmissionStream:
     """
 
     def __init__(self, submissions: Submissions, metrics: Metrics, limits: Limits, refusals: Turns) -> None:
-        self._submissions, self._metrics, self._limits = submissions, metrics, limits
-        self._refusals, self._call = refusals, CALL.get()
+        self._submissions = submissions
+        self._metrics = metrics
+        self._limits = limits
+        self._refusals = refusals
+        self._call = CALL.get()
         self._under_way: dict[int, tuple[bytes, Waiter]] = {}
         self._places = count()  # a sender may repeat its own numbers
         self._ready: list[wire.Submitted] = []
-        self._news, self._room = asyncio.Event(), asyncio.Event()
+        self._news = asyncio.Event()
+        self._room = asyncio.Event()
         self._reading: asyncio.Task[None] | None = None
 
     async def serve(self, requests: Receive, send: Send) -> None:
@@ -280,7 +284,8 @@ class SubmissionStream:
                     await asyncio.sleep(0)
 
     def _begin(self, submission: wire.Submission) -> None:
-        number, started_s = submission.number, perf_counter()
+        number = submission.number
+        started_s = perf_counter()
         found = self._submissions.submit(submission.transaction)
         if isinstance(found, Committed):
             self._answer(number, started_s, found)

@@ -40,7 +40,8 @@ def carry_over(old: Path, new: Path) -> tuple[Genesis, Conversion]:
     NotCarried : its state is damaged, or does not fit
     FolderError : `new` is not empty
     """
-    node, solo = NodeFolder(old), LedgerFolder(old)
+    node = NodeFolder(old)
+    solo = LedgerFolder(old)
     is_node = node.genesis_path.is_file()
     if (old / "nodes").is_dir():
         raise LedgerFolderError(f"{old} is a network: stop it, and name a node, such as {old}/nodes/NAME")

@@ -91,10 +91,12 @@ class Conversion:
 
     def __init__(self, rows: Iterable[Row], *, origin: bytes, now_s: int) -> None:
         self._old = {(contract, key): msgspec.json.decode(value) for contract, key, value in rows}
-        self._origin, self._now_s = origin, now_s
+        self._origin = origin
+        self._now_s = now_s
         self._new = Overlay(MemoryReader())
         self._held_nano: dict[str, int] = defaultdict(int)
-        self.kept, self.left = Counter[str](), Counter[str]()
+        self.kept = Counter[str]()
+        self.left = Counter[str]()
         self.unlocked_nano = 0
         for (contract, key), fields in self._old.items():
             self._carry(contract, key, fields)

@@ -154,7 +154,8 @@ class SoloEngine(Engine):
             raise RuntimeError("rules are taken up before the start")
         if (version := self.newer_rules) is None:
             return None
-        before, height = self._application.next_rules().version, self._tip.height
+        before = self._application.next_rules().version
+        height = self._tip.height
         self._make_block([], takes_up_rules=version)
         self.resumed_at_s = next_time(self._tip, self._last_commit).seconds
         return f"rules {version} judge the ledger from block {height} on; earlier blocks keep rules {before}"

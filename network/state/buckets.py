@@ -106,7 +106,8 @@ def packed_root(level: bytes) -> bytes:
     if not level:
         return EMPTY_ROOT
     while len(level) > HASH_BYTES:
-        paired, above = len(level) & ~HASH_BYTES, []
+        paired = len(level) & ~HASH_BYTES
+        above = []
         for at in range(0, paired, 2 * HASH_BYTES):
             node = NEW_INNER_NODE()
             node.update(level[at : at + 2 * HASH_BYTES])
@@ -117,7 +118,8 @@ def packed_root(level: bytes) -> bytes:
 
 def empty_leaves(contract: str, buckets: range = range(BUCKETS_PER_CONTRACT)) -> list[bytes]:
     """Return the leaf hashes of a contract's empty buckets, equal to what `leaf_hash` would compute."""
-    sha, stem = hashlib.sha256, store_name(contract, 0)[:-4]
+    sha = hashlib.sha256
+    stem = store_name(contract, 0)[:-4]
     head = _LEAF_HEADS[len(stem) + 4] + stem
     tail = b"\x20" + sha(EMPTY_ROOT).digest()
     return [sha(b"%b%04x%b" % (head, bucket, tail)).digest() for bucket in buckets]

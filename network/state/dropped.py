@@ -36,7 +36,8 @@ def read_kept(view: View) -> Kept | None:
 
 def kept_now(view: View) -> Kept | None:
     """Return `read_kept` if the table is complete up to the height of the state."""
-    kept, version = read_kept(view), read_version(view)
+    kept = read_kept(view)
+    version = read_version(view)
     return kept if kept is not None and version is not None and kept.height == version.height else None
 
 

@@ -56,7 +56,9 @@ class HeightUnavailable(StateError):
 
     def __init__(self, height: int, *, oldest: int, latest: int) -> None:
         super().__init__(f"state of height {height} is not kept: ask for {oldest} to {latest}")
-        self.height, self.oldest, self.latest = height, oldest, latest
+        self.height = height
+        self.oldest = oldest
+        self.latest = latest
 
 
 class KeyAbsent(StateError):
@@ -64,7 +66,9 @@ class KeyAbsent(StateError):
 
     def __init__(self, contract: str, key: str, height: int) -> None:
         super().__init__(f"{contract}:{key} has no value at height {height}, and absence has no proof")
-        self.contract, self.key, self.height = contract, key, height
+        self.contract = contract
+        self.key = key
+        self.height = height
 
 
 class ContractUnknown(StateError):

@@ -60,7 +60,8 @@ def prove_value(
     KeyAbsent : there was no value, and absence has no proof
     StateCorrupt : what is kept of the height does not make its state root
     """
-    raw, path = key.encode(), state_path(contract, key)
+    raw = key.encode()
+    path = state_path(contract, key)
     bucket = bucket_of(raw)
     then, lost, values = go_back_in_bucket(view, version, height, contract, bucket)
     value = values[key] if key in values else view.get(STATE, _row(contract, raw))
@@ -102,7 +103,8 @@ def check_state(view: View, contracts: tuple[str, ...]) -> None:
 def _check_bucket(view: View, name: bytes, record: bytes) -> int:
     """Check one bucket against its keys' values, and return how many there are."""
     contract, number = parse_store_name(name)
-    stored, again = decode(record), Bucket([], b"")
+    stored = decode(record)
+    again = Bucket([], b"")
     for raw in stored.keys:
         value = view.get(STATE, _row(contract, raw))
         if value is None:
@@ -136,9 +138,11 @@ def _check_ways_back(view: View, forest: StateTrees, version: StateVersion) -> N
     oldest = oldest_recorded(view, version.height)
     if view.count(UNDO) != version.height - oldest:
         raise StateCorrupt("the undo records", f"they do not lead from height {version.height} to {oldest}")
-    read, earlier = view.getter(BUCKETS), Records()
+    read = view.getter(BUCKETS)
+    earlier = Records()
     for height, undo in steps_back(view, version.height, oldest):
-        place, changes = f"the undo record of height {height}", Changes()
+        place = f"the undo record of height {height}"
+        changes = Changes()
         undo.put_back(changes)
         try:
             forest, records = change_trees(

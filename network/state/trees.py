@@ -94,7 +94,8 @@ class ContractTree:
         for bucket, root in roots.items():
             leaf = leaf_hash(store_name(self.contract, bucket), root)
             by_chunk.setdefault(bucket >> _CHUNK_BITS, {})[bucket & (_CHUNK - 1)] = leaf
-        chunks, chunk_roots = list(self.chunks), {}
+        chunks = list(self.chunks)
+        chunk_roots = {}
         for number, leaves in by_chunk.items():
             chunks[number] = changed = _heap_with(self.chunk(number), leaves)
             chunk_roots[number] = _heap_root(changed)
@@ -105,7 +106,8 @@ class ContractTree:
         chunks: dict[int, bytes] = {}
         for bucket in buckets:
             number, place = bucket >> _CHUNK_BITS, bucket & (_CHUNK - 1)
-            chunk, at = self.chunk(number), HASH_BYTES * (_CHUNK + place)
+            chunk = self.chunk(number)
+            at = HASH_BYTES * (_CHUNK + place)
             before = chunks.get(number) or _heap_root(chunk)
             chunks[number] = before + _PLACES[place] + chunk[at : at + HASH_BYTES]
         return PastHashes(self.root, chunks)
@@ -125,7 +127,8 @@ class ContractTree:
             own = replaced.chunks.get(number, b"")
             for at in range(HASH_BYTES, len(own), HASH_BYTES + 1):
                 leaves[own[at]] = own[at + 1 : at + 1 + HASH_BYTES]
-        chunk, top = _heap_with(self.chunk(number), leaves), _heap_with(self.top, roots)
+        chunk = _heap_with(self.chunk(number), leaves)
+        top = _heap_with(self.top, roots)
         return [*_heap_aunts(chunk, place), *_heap_aunts(top, number)]
 
 
@@ -203,7 +206,8 @@ def _heap_with(heap: bytes, leaves: Mapping[int, bytes]) -> bytes:
 
 
 def _heap_aunts(heap: bytes, index: int) -> list[bytes]:
-    node, aunts = len(heap) // (2 * HASH_BYTES) + index, []
+    node = len(heap) // (2 * HASH_BYTES) + index
+    aunts = []
     while node > 1:
         sibling = HASH_BYTES * (node ^ 1)
         aunts.append(heap[sibling : sibling + HASH_BYTES])
@@ -244,7 +248,8 @@ def change_trees(
     changes: Changes,
 ) -> tuple[StateTrees, Records]:
     """Return the trees after changes, and the bucket records that these rewrite."""
-    grown, records = dict(forest), Records()
+    grown = dict(forest)
+    records = Records()
     for contract, values in changes.items():
         roots: dict[int, bytes] = {}
         for number, leaves in _by_bucket(values).items():

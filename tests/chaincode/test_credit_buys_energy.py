@@ -204,4 +204,5 @@ def test_a_friend_gains_at_most_the_spread_of_what_flows(trick):
     with pytest.raises(AssertionError, match="credit was cashed out"):
         old.deliver_bill_and_correct(readings, USUAL_DAY)
     new.deliver_bill_and_correct(readings, USUAL_DAY)
-    assert (old.gains_nano[FRIEND], new.gains_nano[FRIEND]) == (uncapped_nano, capped_nano)
+    assert old.gains_nano[FRIEND] == uncapped_nano
+    assert new.gains_nano[FRIEND] == capped_nano

@@ -149,10 +149,8 @@ def test_what_an_earlier_ledger_has_dropped_is_not_called_missing(story):
     drop()
     for query in queries:
         recall = Recall(MemoryReader(), is_whole=False)
-        assert (ask(ledger, AUDITOR, *query, recall), recall.missed) == (
-            ask(ledger, AUDITOR, *query, None),
-            True,
-        )
+        assert ask(ledger, AUDITOR, *query, recall) == ask(ledger, AUDITOR, *query, None)
+        assert recall.missed is True
 
 
 @pytest.mark.parametrize("from_step", [0, 1])

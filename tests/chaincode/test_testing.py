@@ -33,7 +33,8 @@ def test_one_block_and_many_leave_the_same_state():
     for key in "ab":
         many.run_block([put(key)], time_s=many.time_s)
     assert state_of(one) == state_of(many)
-    assert (one.height, many.height) == (1, 2)
+    assert one.height == 1
+    assert many.height == 2
 
 
 def test_block_time_never_goes_back():

@@ -86,7 +86,8 @@ def test_a_page_goes_on_where_its_bookmark_says_and_ends_without_one(town):
         page = registrar.query("registry:list_homes", asked, Page[Home])
         found, bookmark = [*found, *page.items], page.bookmark
         sizes.append(len(page.items))
-    assert (found, sizes) == (homes, [2, 2, 1])
+    assert found == homes
+    assert sizes == [2, 2, 1]
 
     for wrong in ({"limit": 0}, {"limit": 1_001}, {"bookmark": "home/south/h1"}):
         refusal = registrar.refusal("registry:list_homes", {"organisation": "west", **wrong}, query=True)
@@ -248,4 +249,5 @@ def test_an_auditor_reads_the_head_of_a_change_log_that_a_registrar_has_recorded
     recorded = registrar.submit("registry:record_log_head", head, RecordedLogHead).result
     asked = PageOfLogHeads(organisation=registrar.party_id.partition(".")[0])
     found = town.member("audit", "auditor").query("registry:list_log_heads", asked, Page[RecordedLogHead])
-    assert (found.items, recorded.head) == ([recorded], head)
+    assert found.items == [recorded]
+    assert recorded.head == head

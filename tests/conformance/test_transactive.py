@@ -45,7 +45,8 @@ def test_a_session_ends_in_balanced_trades_and_bills_that_sum_to_zero(trading):
     progress = settle(trading)
     assert (progress.phase, progress.iteration, progress.proposal) == (Phase.SETTLED, 2, 1)
     bought, sold = (bill_of(trading, home) for home in trading.homes)
-    assert (bought.trades_wh.values, sold.trades_wh.values) == ((850,), (-850,))
+    assert bought.trades_wh.values == (850,)
+    assert sold.trades_wh.values == (-850,)
     assert bought.prices_nano_per_wh == sold.prices_nano_per_wh
     assert bought.amount_nano == -sold.amount_nano == 850 * bought.prices_nano_per_wh[0] > 0
     accounts = [trading.town.account(home) for home in trading.homes]

@@ -46,7 +46,8 @@ def test_an_image_gets_the_sources_of_the_wheel_and_no_other_file():
 def run_health_check(test, port):
     """Run a container's health check against a port of the test; return its exit code and its words."""
     form, python, option, module, _, *part = test
-    assert (form, python) == ("CMD", "python")
+    assert form == "CMD"
+    assert python == "python"
     command = [sys.executable, option, module, str(port), *part]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     return done.returncode, done.stderr
@@ -73,4 +74,5 @@ def test_a_server_that_does_not_answer_is_unhealthy():
     with socket.socket() as unused:  # bound, and not listening
         unused.bind(("127.0.0.1", 0))
         code, words = run_health_check(SERVICES["market"]["healthcheck"]["test"], unused.getsockname()[1])
-    assert (code, words.startswith("nothing answers on port")) == (1, True)
+    assert code == 1
+    assert words.startswith("nothing answers on port")

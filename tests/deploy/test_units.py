@@ -59,7 +59,8 @@ def test_systemd_takes_every_unit_and_finds_it_hardened(here, analyze):
         *(f"{each}.service" for each in SERVICES),
     }
     judged = subprocess.run([analyze, "verify", "--man=no", *units], capture_output=True, text=True)
-    assert (judged.returncode, [line for line in judged.stderr.splitlines() if "wattloom" in line]) == (0, [])
+    assert judged.returncode == 0
+    assert [line for line in judged.stderr.splitlines() if "wattloom" in line] == []
     services = [each for each in units if each.suffix == ".service"]
     for each in services:  # as a user of its own, whoever runs the tests
         each.write_text(each.read_text().replace("User=root", "User=wattloom"))

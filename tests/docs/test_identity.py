@@ -56,4 +56,6 @@ def test_stated_limits_are_the_real_ones():
     assert f"A request may be at most {MAX_REQUEST_BYTES // 1024} KiB" in TEXT
     assert f"good for one call within {VALID_FOR_S} seconds" in GUIDE
     assert f"an entry may wait for its announcement ({GRACE_S} s)" in GUIDE
-    assert (CRL_VALID_FOR_S, REFRESHED_AFTER_S) == (24 * 3_600, 3_600)  # "24 hours", "after an\nhour"
+    # "24 hours", "after an\nhour"
+    assert CRL_VALID_FOR_S == 24 * 3_600
+    assert REFRESHED_AFTER_S == 3_600

@@ -72,7 +72,8 @@ MISTAKES = {
 @pytest.mark.parametrize(("arguments", "sentence"), MISTAKES.values(), ids=MISTAKES)
 def test_a_mistake_is_reported_in_a_sentence(run, arguments, sentence):
     code, output = run(*arguments)
-    assert (code, sentence in output) == (2, True), output
+    assert code == 2, output
+    assert sentence in output, output
 
 
 def test_a_ledger_that_cannot_be_made_leaves_nothing_behind(run, tmp_path):
@@ -84,14 +85,16 @@ def test_a_ledger_that_cannot_be_made_leaves_nothing_behind(run, tmp_path):
 def test_a_key_that_others_can_read_is_refused_with_the_remedy(run, tmp_path, key):
     (tmp_path / "ledger" / key).chmod(0o644)
     code, output = run("ledger", "serve", "ledger")
-    assert (code, "chmod 600" in output) == (2, True), output
+    assert code == 2, output
+    assert "chmod 600" in output, output
 
 
 def test_another_ledgers_validator_key_is_refused(run, tmp_path):
     run("ledger", "init", "other", "--organisation", "river")
     shutil.copy(tmp_path / "other" / "validator_key.json", tmp_path / "ledger" / "validator_key.json")
     code, output = run("ledger", "serve", "ledger")
-    assert (code, "not the key of this ledger's validator" in output) == (2, True), output
+    assert code == 2, output
+    assert "not the key of this ledger's validator" in output, output
 
 
 def test_a_port_that_is_taken_is_named(run):
@@ -100,10 +103,12 @@ def test_a_port_that_is_taken_is_named(run):
         taken.listen()
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         code, output = run("ledger", "serve", "ledger", "--address", address)
-        assert (code, f"{address}: the port is in use" in output) == (2, True), output
+        assert code == 2, output
+        assert f"{address}: the port is in use" in output, output
         metrics = ["--address", "127.0.0.1:0", "--metrics-port", address.rpartition(":")[2]]
         code, output = run("ledger", "serve", "ledger", *metrics)
-    assert (code, f"metrics on {address}" in output) == (2, True), output
+    assert code == 2, output
+    assert f"metrics on {address}" in output, output
 
 
 @pytest.mark.parametrize("chain_id", ["wattloom", "another"])
@@ -116,7 +121,8 @@ def test_no_block_is_made_under_another_genesis(run, tmp_path, chain_id):
         shutil.copy(ledger / file, tmp_path / file)
         shutil.copy(other / file, ledger / file)
     code, output = run("ledger", "serve", "ledger")
-    assert (code, "genesis.json is not the one of the stored blocks" in output) == (2, True), output
+    assert code == 2, output
+    assert "genesis.json is not the one of the stored blocks" in output, output
     for file in ("genesis.json", "validator_key.json"):
         shutil.copy(tmp_path / file, ledger / file)
     assert json.loads(run("ledger", "status", "ledger", "--json")[1])["height"] == height

@@ -63,14 +63,17 @@ def test_a_log_that_grows_is_followed_from_check_to_check(sizes):
     for size in sizes:
         log.add(*names(size - len(log.kept), len(log.kept)))
         seen, late = check(log, seen)
-        assert (seen.tree_size, seen.root, late) == (size, log.head().root_hash, [])
+        assert seen.tree_size == size
+        assert seen.root == log.head().root_hash
+        assert late == []
 
 
 def test_an_entry_that_nobody_announced_is_named_once_its_time_is_over():
     log = Log(names(5))
     log.add(b"secret", announce=False)
     seen, late = check(log, now_s=0)
-    assert (late, [each.der for each in seen.pending]) == ([], [b"secret"])
+    assert late == []
+    assert [each.der for each in seen.pending] == [b"secret"]
     seen, late = check(log, seen, now_s=99)
     assert late == []
     seen, late = check(log, seen, now_s=100)

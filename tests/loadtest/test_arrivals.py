@@ -36,7 +36,8 @@ def test_four_fifths_of_the_mean_rate_come_just_before_each_gate():
 @pytest.mark.parametrize(("pattern", "late"), [("constant", 0.1), ("poisson", 0.1), ("gate", 0.8)])
 def test_a_step_has_exactly_its_actions_in_their_pattern(pattern, late):
     times_s = np.array(Arrivals.of(Pattern(pattern)).within(10, 2_000))
-    assert (len(times_s), times_s.max() < 10) == (2_000, True)
+    assert len(times_s) == 2_000
+    assert times_s.max() < 10
     assert np.mean(times_s >= 9) == pytest.approx(late, abs=0.03)
 
 

@@ -19,7 +19,8 @@ def load(tmp_path, *arguments, code=0):
     """Return the run of a short load test, and what the command has printed."""
     command = [sys.executable, "-m", "wattloom", "loadtest", "run", "--seconds=1", "--users=4", *arguments]
     ended = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)
-    assert (ended.returncode, "Traceback" in ended.stderr) == (code, False), ended.stdout + ended.stderr
+    assert ended.returncode == code, ended.stdout + ended.stderr
+    assert "Traceback" not in ended.stderr, ended.stdout + ended.stderr
     (run,) = read_report(tmp_path / "loadtest.json").runs
     assert not any(step.counts.refusals or step.counts.failures for step in run.steps)
     return run, ended.stdout

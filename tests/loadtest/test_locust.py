@@ -118,4 +118,5 @@ def test_users_who_cannot_begin_end_the_run_with_the_reason(servers, tmp_path):
 def test_a_run_fails_if_a_worker_has_no_user_for_its_share_of_the_rate(servers):
     command = locust(servers, USERS / "transfers.py", "--users=1", "--processes=2", "--rate=20")
     code, output = run_until([("ledger", "accounts:transfer", False)], command)
-    assert (code, "each worker needs a user" in output) == (1, True)
+    assert code == 1
+    assert "each worker needs a user" in output

@@ -64,13 +64,14 @@ def test_the_check_tells_a_wrong_model_from_a_slow_machine(machine, cpu):
 def test_sizes_are_those_of_a_calculation_by_hand():
     size = size_town(Traffic(homes=1_000), fit_town([town(100)]), HOSTED)
     validator, service, portal = size.servers.values()
-    assert (size.markets, validator.cores, portal.cores) == (
-        1,
-        0.07,
-        0.03,
-    )  # 5 slots and 6.7 reports a second
+    # 5 slots and 6.7 reports a second
+    assert size.markets == 1
+    assert validator.cores == 0.07
+    assert portal.cores == 0.03
     assert validator.disk_gb_a_year == round(365 * (288e3 + 5e6 + ROUNDS * (101 * 2_000 + 3_000)) / 1e9, 1)
-    assert (service.memory_mb, service.disk_gb_a_year, portal.disk_gb_a_year) == (600, 1.5, 0.7)
+    assert service.memory_mb == 600
+    assert service.disk_gb_a_year == 1.5
+    assert portal.disk_gb_a_year == 0.7
 
 
 def test_a_town_is_split_at_its_narrowest_limit():
@@ -96,7 +97,8 @@ def test_errors_stand_beside_their_request_and_fail_the_run():
 def test_the_check_fails_beyond_its_factor(slower, code, tmp_path):
     files = saved(tmp_path / "a.json", town(100)), saved(tmp_path / "b.json", town(1_000, slower=slower))
     ended = CliRunner().invoke(app, ["check", *files, "--json"])
-    assert (ended.exit_code, json.loads(ended.stdout)[0]["ratio"]) == (code, pytest.approx(1 / slower))
+    assert ended.exit_code == code
+    assert json.loads(ended.stdout)[0]["ratio"] == pytest.approx(1 / slower)
 
 
 def test_a_report_replaces_only_the_costs_that_it_has_measured(tmp_path):
@@ -120,10 +122,12 @@ def test_the_pauses_are_those_of_an_agent_at_home_and_of_the_service():
 def test_a_real_town_plans_reports_and_reads_its_pages(tmp_path):
     command = "-m wattloom loadtest run town --homes=6 --at-home-percent=50 --seconds=1 --users=4"
     ended = subprocess.run([sys.executable, *command.split()], capture_output=True, text=True, cwd=tmp_path)
-    assert (ended.returncode, "Traceback" in ended.stderr) == (0, False), ended.stdout + ended.stderr
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert "Traceback" not in ended.stderr, ended.stdout + ended.stderr
     [run] = read_report(tmp_path / "loadtest.json").towns
     session, slot = run.session.counts.requests, run.busiest.counts.requests
-    assert (run.planned, session["transactive:join_circle"].count) == (3, 3)
+    assert run.planned == 3
+    assert session["transactive:join_circle"].count == 3
     assert (
         run.session.usage.transactions >= session["transactive:submit_circle"].count >= 3 * (run.rounds - 1)
     )

@@ -114,7 +114,8 @@ def test_a_faulty_home_is_named_everywhere_and_holds_up_no_other(tmp_path, town)
     assert billed_kwh(made) == {"AT1": 12}
     assert f"AT2 is left out: {file}, {cause}" in made.stderr
     alone = run(tariffs, "bill", file, "--tariff", tmp_path / "tariff.yaml", "--period", FIRST, "--json")
-    assert (billed_kwh(alone), cause in alone.stderr) == ({"AT1": 12}, True)
+    assert billed_kwh(alone) == {"AT1": 12}
+    assert cause in alone.stderr
     assert "not billed: AT2" in bill_make(file).stdout
     assert cause in bill_make(file, "--home", "AT2", exit_code=2).stderr
     assert by_inbox(town, file) == (["june.csv is used in part"], {"ann": 12})
@@ -129,7 +130,8 @@ def test_a_warning_reaches_the_clerk_everywhere_until_its_note_is_deleted(tmp_pa
     assert "may be cut off" in run(market, "readings", town.path, file).stderr
     assert by_inbox(town, file) == (["june.csv has warnings"], {"ann": 12, "bob": 12})
     [told] = json.loads(run(market, "status", town.path, "--json").stdout)["meter_files"]
-    assert (told["refused"], "may be cut off" in told["sentences"][0]) == (False, True)
+    assert told["refused"] is False
+    assert "may be cut off" in told["sentences"][0]
     (town.inbox / "done" / "june.csv.txt").unlink()
     assert "june.csv" not in run(market, "status", town.path).stdout
 
@@ -213,7 +215,8 @@ def test_a_school_is_billed_without_a_warning_once_its_connection_is_given(tmp_p
     assert "--connection-kw school=KW" in run(readings, "check", file).output
     assert "warning" not in run(readings, "check", file, "--connection-kw", "school=80").output
     made = bill_make(file, "--json", "--connection-kw", "school=80")
-    assert (billed_kwh(made), made.stderr) == ({"school": 1452}, "")
+    assert billed_kwh(made) == {"school": 1452}
+    assert made.stderr == ""
     assert "has no such home" in bill_make(file, "--connection-kw", "shcool=80").stderr
 
 

@@ -154,7 +154,8 @@ def test_two_runs_do_not_share_a_folder(morning):
 def test_what_is_no_folder_for_a_checkpoint_is_left_alone(morning, named, words):
     before = sorted(Path("morning").iterdir())
     refused = attempt(f"ledger verify evening --checkpoint {named}")
-    assert (refused.exit_code, words in refused.output) == (2, True)
+    assert refused.exit_code == 2
+    assert words in refused.output
     assert sorted(Path("morning").iterdir()) == before
 
 

@@ -101,7 +101,8 @@ def test_an_old_command_is_the_new_one(run):
 )
 def test_the_help_shows_no_old_name(run, command, word):
     done = run(f"{command} --help")
-    assert (done.exit_code, re.search(word, done.output)) == (0, None)
+    assert done.exit_code == 0
+    assert re.search(word, done.output) is None
 
 
 def test_a_receipt_without_its_time_is_refused_with_the_reason(run):
@@ -166,4 +167,5 @@ def test_commands_forward_and_refuse_old_functions_too(admin, run):
     assert "transactive:residuals is now called transactive:list_residuals" in moved.stderr
     assert "has no function" not in moved.stderr
     removed = run(f"submit registry:register_meter {options}", "{}")
-    assert (removed.exit_code, "use registry:enrol_meters" in removed.stderr) == (2, True)
+    assert removed.exit_code == 2
+    assert "use registry:enrol_meters" in removed.stderr

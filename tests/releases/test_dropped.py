@@ -143,7 +143,8 @@ def test_the_town_makes_a_new_proof_of_archived_days_also_after_it_has_lost_its_
             async with endpoint.client(town.member("utility")) as utility:
                 return await copy_again(town, records, utility)
 
-        assert (asyncio.run(copy()), records.archived_roots()) == ([], roots)
+        assert asyncio.run(copy()) == []
+        assert records.archived_roots() == roots
         proof = prove_bills(
             town, endpoint, records.statements(0, 2**40, home="home0002"), patience_s=PATIENCE_S
         )
@@ -227,7 +228,8 @@ def test_while_it_recovers_the_ledger_makes_blocks_and_has_callers_wait_or_tells
             with monkeypatch.context() as later:
                 later.setattr(engine.backfill, "_hurry_until_s", 0)
                 refusal = refusal_of(client, function, argument)
-            assert (refusal.code, "at block 5 of" in refusal.sentence) == ("SLOT_DROPPED", True)
+            assert refusal.code == "SLOT_DROPPED"
+            assert "at block 5 of" in refusal.sentence
             failed = client._failed
             client._failed = lambda *call: (release(), failed(*call))[1]  # only once it was told to wait
             assert asked_again(client, answers) == answers
@@ -255,7 +257,8 @@ def test_a_recovery_that_is_killed_goes_on_where_it_was(stored, answers, tmp_pat
         == -9
     )
     with town.ledger().read_store() as store, store.snapshot() as view:
-        assert (view.count(DROPPED) > 0, read_kept(view)) == (True, None)
+        assert view.count(DROPPED) > 0
+        assert read_kept(view) is None
     failpoints.listen(points.append)
     try:
         with serving(town) as (engine, endpoint), client_of(town, endpoint) as client:

@@ -71,7 +71,8 @@ def test_its_ledger_is_carried_over_and_old_keys_pay_and_its_identity_service_go
         ben = ask(f"query accounts:statement --as keys/ben {ledger}", '{"party_id": "north.ben"}')
         with serving(f"identity serve service --address {at}", "serving"):
             issued = ask(f"identity list --as keys/office --service {at} --tls-ca service/tls/tls-ca.pem")
-    assert (ben["free_nano"], len(issued)) == (2 * 10**9 + 5, 2)
+    assert ben["free_nano"] == 2 * 10**9 + 5
+    assert len(issued) == 2
     assert ask("ledger verify new --genesis-hash", carried["genesis_hash"])["clean"]
 
 

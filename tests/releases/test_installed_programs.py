@@ -304,7 +304,8 @@ def test_the_old_market_plans_and_bills_and_is_healthy(seen):
         (seen.sessions["west"], "4 homes plan"),
         (seen.bills["west"], "4 homes billed"),
     ):
-        assert (outcome, words in note) == ("done", True), note
+        assert outcome == "done", note
+        assert words in note, note
     assert (seen.status["service"], seen.status["failing"]) == ("runs", [])
     assert [each for each in seen.status["checks"] if each["state"] == "failing"] == []
     assert "duty fails" not in seen.logs["west"]

@@ -107,7 +107,9 @@ def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_va
     finally:
         run("network down net")
 
-    assert (period.by_meter, period.has_community_price, old.sums) == (True, True, 1)
+    assert period.by_meter is True
+    assert period.has_community_price is True
+    assert old.sums == 1
     with closing(Town(Path("town")).records()) as records:
         statements = records.statements(period.slot_start_s, period.end_s)
     for statement, bill in zip(statements, bills, strict=True):

@@ -59,7 +59,8 @@ def _index() -> Iterator[str]:
 
 def _contract(contract: Contract) -> Iterator[str]:
     path = page_of(contract.name)
-    writer, see_also = writer_for(path), f"[Contracts](../{INDEX}) explains the types and common refusals."
+    writer = writer_for(path)
+    see_also = f"[Contracts](../{INDEX}) explains the types and common refusals."
     yield from header(f"Functions of {contract.name}", f"{contract.summary}\n\n{see_also}", source=SOURCE)
     yield from ("## Functions", "")
     functions = list(contract.functions.values())

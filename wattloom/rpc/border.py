@@ -128,7 +128,8 @@ class Border:
 
         For a unary request gRPC would wait for the message itself, where our limits do not count the call.
         """
-        request, response = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
+        request = GetMessageClass(method.input_type)
+        response = GetMessageClass(method.output_type)
         handler = grpc.stream_unary_rpc_method_handler if is_brief else grpc.stream_stream_rpc_method_handler
         return handler(
             _Method(self, method, serve, status_of, is_brief=is_brief).answer,
@@ -162,8 +163,12 @@ class _Method:
         is_brief: bool,
     ) -> None:
         self._is_brief = is_brief
-        self._border, self._name, self._serve, self._status_of = border, method.name, serve, status_of
-        self._takes_stream, self._gives_stream = method.client_streaming, method.server_streaming
+        self._border = border
+        self._name = method.name
+        self._serve = serve
+        self._status_of = status_of
+        self._takes_stream = method.client_streaming
+        self._gives_stream = method.server_streaming
         self._ended: Final = {code: border.ended.labels(method.name, code.name) for code in grpc.StatusCode}
 
     async def answer(self, _: object, context: Context) -> Message | None:

@@ -61,7 +61,8 @@ class Sender:
     """
 
     def __init__(self, write: Callable[[Message], Awaitable[None]], *, stall_s: float) -> None:
-        self._write, self._stall_s = write, stall_s
+        self._write = write
+        self._stall_s = stall_s
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._writer: asyncio.Task[object] | None = None
@@ -147,7 +148,8 @@ class Call(ExitStack):
     def __init__(self, peer: Callable[[], str], idle: IdleCalls, task: "asyncio.Task[object]") -> None:
         super().__init__()
         self._peer = peer
-        self._idle, self._task = idle, task
+        self._idle = idle
+        self._task = task
         self._made_room = self._ended = False
         self.idles()
 

@@ -21,7 +21,8 @@ class RateLimiter:
     """
 
     def __init__(self, *, per_second: float, burst: int) -> None:
-        self._per_second, self._burst = per_second, burst
+        self._per_second = per_second
+        self._burst = burst
         self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()
 
     def take(self, caller: str) -> float:

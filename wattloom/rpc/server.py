@@ -108,7 +108,8 @@ class RpcServer:
     ) -> None:
         self.address = listening.address
         self._name: str = descriptor.full_name
-        self._listening, self._started = listening, ExitStack()
+        self._listening = listening
+        self._started = ExitStack()
         self._metrics = serving_metrics(listening.metrics_port, registry, checks, organisation=organisation)
         self._health = probes.Health(self._name)
         self._server = grpc.aio.server(options=[*OPTIONS, (MAX_RECEIVE, listening.max_request_bytes)])
@@ -228,7 +229,8 @@ class ServerThread(Generic[AnyServer]):
         self._thread.join()
 
     async def _serve(self) -> None:
-        self._loop, self._end = asyncio.get_running_loop(), asyncio.Event()
+        self._loop = asyncio.get_running_loop()
+        self._end = asyncio.Event()
         try:
             server = self._make()
             await server.start()

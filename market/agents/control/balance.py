@@ -137,7 +137,8 @@ class BalanceAggregator:
         """
         limit_w = 1_000 * connection_kw
         draw_w = _within(report.draw_w, limit_w)
-        less_w, more_w = min(report.less_w, limit_w + draw_w), min(report.more_w, limit_w - draw_w)
+        less_w = min(report.less_w, limit_w + draw_w)
+        more_w = min(report.more_w, limit_w - draw_w)
         if (room := report.room) is not None:
             names = "lower_w", "upper_w", "lowest_w", "highest_w"
             room = replace(room, **{name: _within(getattr(room, name), limit_w) for name in names})
@@ -156,7 +157,8 @@ class BalanceAggregator:
         with self._lock:
             last_s = self._metered_s
             if last_s is None or not 0 <= at_s - last_s <= FRESH_S:
-                self._correction, last_s = _Correction(), at_s
+                self._correction = _Correction()
+                last_s = at_s
             received = _counted(self._fresh(at_s), self._correction)
             expected = _respond(list(received.values()), self._correction, self.limit)
             unreported_w, weight, before_w, _ = self._correction
@@ -176,7 +178,8 @@ class BalanceAggregator:
         """Compute the signal that balances the community; return None if too few homes have reported."""
         with self._lock:
             is_metered = self._metered_s is not None and abs(at_s - self._metered_s) <= FRESH_S
-            received, correction = self._fresh(at_s), self._correction if is_metered else _Correction()
+            received = self._fresh(at_s)
+            correction = self._correction if is_metered else _Correction()
         if len(received) < FEWEST_HOMES:
             return None
         share, relief, _ = _respond(list(_counted(received, correction).values()), correction, self.limit)
@@ -243,7 +246,8 @@ def _between(received: _Received, least_w: float, most_w: float) -> _Received:
             lowest_w=held(room.lowest_w),
             highest_w=held(room.highest_w),
         )
-    less_w, more_w = draw_w - held(report.at(-1)), held(report.at(1)) - draw_w
+    less_w = draw_w - held(report.at(-1))
+    more_w = held(report.at(1)) - draw_w
     return _Received(
         at_s, BalanceReport(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room), connection_w
     )
@@ -278,7 +282,8 @@ def _response_at(
     received: Sequence[_Received], correction: _Correction, limit: MeteredLimit | None, share: float
 ) -> _Response:
     """Compute the power that each pool must shift to keep its limits, given the signal's `share`."""
-    flow_w, relief = sum(each.report.at(share) for each in received), {}
+    flow_w = sum(each.report.at(share) for each in received)
+    relief = {}
     pools: dict[int, list[_Excess]] = {}
     for _, report, connection_w in received:
         if report.room is not None:
@@ -294,7 +299,8 @@ def _response_at(
             correction_w = unreported_w + weight * (flow_w - limit.upper_w - over_w)
             over_w += correction_w if groups else min(correction_w, 0.0)
             under_w += weight * (limit.lower_w - flow_w - under_w) - unreported_w
-        over_w, under_w = max(over_w, 0.0), max(under_w, 0.0)
+        over_w = max(over_w, 0.0)
+        under_w = max(under_w, 0.0)
         relief[groups] = under_w / max(more_w, under_w, 1.0) - over_w / max(less_w, over_w, 1.0)
         flow_w += relief[groups] * (more_w if relief[groups] > 0 else less_w)
     return _Response(share, relief, flow_w + correction.unreported_w)
@@ -302,7 +308,8 @@ def _response_at(
 
 def _power_at(received: _Received, response: _Response) -> float:
     """Return the power that one home draws under a response to the signal, W."""
-    power_w, room = received.report.at(response.share), received.report.room
+    power_w = received.report.at(response.share)
+    room = received.report.room
     if room is None or not (relief := response.relief.get(room.groups)):
         return power_w
     excess = _excess(power_w, room, received.connection_w)

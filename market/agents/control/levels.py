@@ -100,12 +100,12 @@ class HorizonPrices(NamedTuple):
     @classmethod
     def of(cls, tariff: SlotTariff, slots: int, shared_per_kwh: float | None) -> "HorizonPrices":
         """Build the prices from a tariff. If sharing gains nothing, neighbours' equal the utility's."""
-        buys, sells, fees = (
-            tariff.energy_prices(slots),
-            tariff.feed_in_prices(slots),
-            tariff.neighbour_charges(slots),
-        )
-        buy, sell, fee = float(buys[0]), float(sells[0]), float(fees[0])
+        buys = tariff.energy_prices(slots)
+        sells = tariff.feed_in_prices(slots)
+        fees = tariff.neighbour_charges(slots)
+        buy = float(buys[0])
+        sell = float(sells[0])
+        fee = float(fees[0])
         if buy - fee <= sell:
             return cls(FirstSlotPrices(buy, sell, buy, sell), buys, sells, fees)
         shared = (buy - fee + sell) / 2 if shared_per_kwh is None else shared_per_kwh
@@ -137,8 +137,10 @@ class _Batteries:
             (b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries
         ]
         self.efficiency, self.wear, power_kw, capacity_kwh, reserve_share = np.array(specs).T[:, :, None]
-        self.most_kwh, self.full_wh = power_kw * slot_h, WH_PER_KWH * capacity_kwh
-        self.reserve_wh, self.discharge_wear = reserve_share * self.full_wh, wears_twice * self.wear
+        self.most_kwh = power_kw * slot_h
+        self.full_wh = WH_PER_KWH * capacity_kwh
+        self.reserve_wh = reserve_share * self.full_wh
+        self.discharge_wear = wears_twice * self.wear
         self.takes_power = np.array([not each.has_modes_only for each in batteries])[:, None]
         self.now, self.buy, self.sell, self.fee = map(np.array, zip(*prices, strict=True))
 
@@ -174,7 +176,8 @@ class _Batteries:
         power_share = np.where(np.abs(buy - buy[:, :1]) < TIE_PER_KWH, EASY_SHARE, 1.0)
 
         # This loop is most of the cost of a slot, so it works in place on the arrays of all scenarios.
-        rises_wh, out_kwh = np.empty((values.shape[1], *need_kwh.shape)), np.empty(need_kwh.shape)
+        rises_wh = np.empty((values.shape[1], *need_kwh.shape))
+        out_kwh = np.empty(need_kwh.shape)
         for value, taken_kwh in zip(values.T[:, :, None], rises_wh, strict=True):
             sells_above = value / self.efficiency + self.discharge_wear
             buys_below = value * self.efficiency - self.wear
@@ -204,10 +207,8 @@ class _Batteries:
 
     def levels_wh(self, rises_wh: FloatArray, is_kept: Bools, held_wh: FloatArray) -> FloatArray:
         """Return the levels (..., N) after the first slot; `is_kept` says where the last slot ends full."""
-        lowest_wh, full_wh = (
-            np.minimum(self.reserve_wh + held_wh, self.full_wh).T.copy(),
-            self.full_wh[:, 0].copy(),
-        )
+        lowest_wh = np.minimum(self.reserve_wh + held_wh, self.full_wh).T.copy()
+        full_wh = self.full_wh[:, 0].copy()
         levels_wh = np.where(is_kept, full_wh, self.reserve_wh[:, 0])
         for slot in range(rises_wh.shape[-1] - 1, 0, -1):
             levels_wh = levels_wh - rises_wh[..., slot]
@@ -233,7 +234,8 @@ def levels_of(
     between neighbours, where a mistake costs less, come from the mean of the scenarios in `ahead`.
     """
     # Between neighbours, measured communities pay less if only charging counts as wear.
-    each, expected = _Batteries(batteries, prices, slot_h, wears_twice=False), ahead.expected
+    each = _Batteries(batteries, prices, slot_h, wears_twice=False)
+    expected = ahead.expected
     filling = each.filling(each.now + FILL_TIES)
     keeping = each.keeping(each.now + KEEP_TIES)
     between = np.linspace(filling[:, 1], keeping[:, 0], STEPS * int(expected.is_learned.any()), axis=1)

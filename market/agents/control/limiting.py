@@ -56,7 +56,8 @@ class Steered(NamedTuple):
         if relief is not None:
             if not relief:
                 return battery_w, car_w
-            room, wanted_w = self.room(bounds), self.meter_w(battery_w, car_w)
+            room = self.room(bounds)
+            wanted_w = self.meter_w(battery_w, car_w)
             aim_w = wanted_w + abs(relief) * ((room.highest_w if relief > 0 else room.lowest_w) - wanted_w)
             lower_w, upper_w = (aim_w, float("inf")) if relief > 0 else (-float("inf"), aim_w)
         # To import less: first the battery stops charging, then the car waits, then the battery discharges.

@@ -54,7 +54,8 @@ def overridden(
     lower_w, upper_w = -math.inf, math.inf
     if targets.bounds is not None and targets.bounds.groups:
         lower_w, upper_w = targets.bounds.lower_w, targets.bounds.upper_w
-    battery, rest_w = home.battery, seen.grid_w - (seen.battery_w or 0.0)
+    battery = home.battery
+    rest_w = seen.grid_w - (seen.battery_w or 0.0)
     if button is Button.PAUSE:
         # A car that the plan holds back would start. Judging by its present power would make it cycle.
         waiting_w = 0.0
@@ -68,10 +69,8 @@ def overridden(
         return replace(planned, **paused)
     if battery is None:
         return planned
-    full_w, room_w = (
-        1_000 * battery.power_kw,
-        upper_w - rest_w - max((planned.car_w or 0.0) - (seen.car_w or 0.0), 0.0),
-    )
+    full_w = 1_000 * battery.power_kw
+    room_w = upper_w - rest_w - max((planned.car_w or 0.0) - (seen.car_w or 0.0), 0.0)
     if room_w < 0:
         return planned
     if button is Button.CHARGE and (room_w >= full_w or not battery.has_modes_only):

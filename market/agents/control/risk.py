@@ -42,7 +42,8 @@ def value_edges(possible: FloatArray, *, exact: FloatArray) -> FloatArray:
     possible : (N, P), the values that it can have; a few of them are chosen, spread over their range
     exact : (N, X), values that are not rounded; the first is that of buying now
     """
-    low, high = possible.min(axis=1), possible.max(axis=1)
+    low = possible.min(axis=1)
+    high = possible.max(axis=1)
     even = np.linspace(low, high, SPREAD_EDGES, axis=1)
     spread = np.take_along_axis(possible, np.abs(possible[:, None] - even[:, :, None]).argmin(axis=2), axis=1)
     near = exact[:, :1] + NEAR_PER_KWH * np.array([-1, 1])

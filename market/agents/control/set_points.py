@@ -99,7 +99,8 @@ def set_points(
     targets = for_rest_of_slot(targets, energy, left_h=left_h)
     signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
     aim = None if energy is None else renew_aim(targets, telemetry, signal, energy)
-    firm_w, late_w = targets.firm_w, 0.0 if aim is None else catch_up_w(targets, aim, left_h=left_h)
+    firm_w = targets.firm_w
+    late_w = 0.0 if aim is None else catch_up_w(targets, aim, left_h=left_h)
     if aim is not None:
         targets, telemetry = aimed(targets, telemetry, aim, left_h=left_h)
     elif signal is None and energy is not None:
@@ -149,7 +150,8 @@ def _mode_w(
         most_w = min(most_w, targets.bounds.upper_w)
     if targets.duty is not None and targets.duty.most_w is not None:
         most_w = min(most_w, targets.duty.most_w)
-    normal_w, full_w = _usual_w(targets.battery, telemetry, rest_w), 1_000 * battery.power_kw
+    normal_w = _usual_w(targets.battery, telemetry, rest_w)
+    full_w = 1_000 * battery.power_kw
     reserve_wh = 1_000 * battery.capacity_kwh * battery.reserve_share
     # An inverter in normal mode does not know the family's reserve.
     next_wh = (telemetry.stored_wh or 0.0) + normal_w / battery.efficiency * SHORTEST_S / 3600
@@ -201,7 +203,8 @@ def _holding_w(targets: SlotTargets, telemetry: Telemetry, rest_w: float, *, at_
     """Return the lowest battery power that still holds back the energy for a promise."""
     if targets.duty is None or targets.battery is None:
         return -math.inf
-    battery, least_w = targets.battery.battery, -max(rest_w, 0.0) - targets.duty.export_w
+    battery = targets.battery.battery
+    least_w = -max(rest_w, 0.0) - targets.duty.export_w
     if at_peak:
         least_w -= _spare_w(targets, telemetry, rest_w)
     if not targets.duty.held_wh:
@@ -218,7 +221,9 @@ def _spare_w(targets: SlotTargets, telemetry: Telemetry, rest_w: float) -> float
     """
     if targets.duty is None or targets.duty.ready is None or targets.battery is None:
         return 0.0
-    ready, battery, hours = targets.duty.ready, targets.battery.battery, _hours_left(targets, telemetry)
+    ready = targets.duty.ready
+    battery = targets.battery.battery
+    hours = _hours_left(targets, telemetry)
     power_w = 1_000 * battery.power_kw - ready.call_w - MORE_USE * max(rest_w, ready.need_w, 0.0)
     unheld_wh = (telemetry.stored_wh or 0.0) - targets.duty.held_wh
     free_wh = unheld_wh * battery.efficiency - max(rest_w, 0.0) * hours
@@ -263,8 +268,10 @@ def _choices(targets: SlotTargets, telemetry: Telemetry) -> _Choices:
 def _battery(
     targets: SlotTargets, levels: BatteryTargets, telemetry: Telemetry, rest_w: float, car: _Choice | None
 ) -> _Choice:
-    battery, stored_wh = levels.battery, telemetry.stored_wh or 0.0
-    hours, lowest_w = _hours_left(targets, telemetry), _lowest_w(targets, levels, telemetry, rest_w)
+    battery = levels.battery
+    stored_wh = telemetry.stored_wh or 0.0
+    hours = _hours_left(targets, telemetry)
+    lowest_w = _lowest_w(targets, levels, telemetry, rest_w)
     lowest_w = max(lowest_w, _uncurtailed_w(levels, telemetry, rest_w))
     highest_w = _clip(targets.peak_w - rest_w, lowest_w, 1_000 * battery.power_kw)
 
@@ -286,8 +293,10 @@ def _battery(
     own_w = best_w(levels.buying, levels.feeding_in)
     left_w = targets.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
     most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
-    least_w, held_w = min(best_w(levels.buying, levels.giving), own_w), _holding_w(targets, telemetry, rest_w)
-    least_w, most_w = max(least_w, held_w), max(most_w, own_w, held_w)
+    least_w = min(best_w(levels.buying, levels.giving), own_w)
+    held_w = _holding_w(targets, telemetry, rest_w)
+    least_w = max(least_w, held_w)
+    most_w = max(most_w, own_w, held_w)
     unsignalled_w = _clip(targets.aim_w - rest_w, least_w, most_w)
     if levels.steps:
         expected_w = max(
@@ -335,16 +344,21 @@ def _steered(targets: SlotTargets, telemetry: Telemetry, found: _Choices) -> Ste
     For the peak rule they only give up optional charging, and a battery on standby discharges what it can
     spare: without its promise, it would have helped its neighbours.
     """
-    rest_w, is_firm = found.rest_w, targets.bounds is not None and targets.bounds.groups != 0
-    battery, car, drawn_w = Reach(), Reach(), 0.0
+    rest_w = found.rest_w
+    is_firm = targets.bounds is not None and targets.bounds.groups != 0
+    battery = Reach()
+    car = Reach()
+    drawn_w = 0.0
     if found.car is not None and targets.car is not None:
-        drawn_w, planned_w = telemetry.car_w or 0.0, targets.car.planned_w
+        drawn_w = telemetry.car_w or 0.0
+        planned_w = targets.car.planned_w
         car = Reach(
             max(planned_w - targets.car.can_wait_w, 0.0) if is_firm else planned_w, targets.car.most_w
         )
         rest_w -= min(drawn_w, found.car.own_w)
     if found.battery is not None and targets.battery is not None:
-        hardware, hours = targets.battery.battery, _hours_left(targets, telemetry)
+        hardware = targets.battery.battery
+        hours = _hours_left(targets, telemetry)
         room_wh = max(1_000 * hardware.capacity_kwh - (telemetry.stored_wh or 0.0), 0.0)
         lowest_w = _lowest_w(targets, targets.battery, telemetry, rest_w + min(drawn_w, car.least_w))
         most_w = min(1_000 * hardware.power_kw, room_wh / hardware.efficiency / hours)
@@ -358,7 +372,8 @@ def _steered(targets: SlotTargets, telemetry: Telemetry, found: _Choices) -> Ste
 
 def _usual_w(levels: BatteryTargets, telemetry: Telemetry, rest_w: float) -> float:
     """Return the battery's power under an inverter's self-consumption rule."""
-    most_w, stored_wh = 1_000 * levels.battery.power_kw, telemetry.stored_wh or 0.0
+    most_w = 1_000 * levels.battery.power_kw
+    stored_wh = telemetry.stored_wh or 0.0
     is_empty, is_full = stored_wh < 1, stored_wh > 1_000 * levels.battery.capacity_kwh - 1
     return _clip(-rest_w, 0.0 if is_empty else -most_w, 0.0 if is_full else most_w)
 

@@ -146,7 +146,8 @@ def with_slot(day: Reading, place: int, energy: SlotEnergy, before: DeviceState,
 
 def _quality(day: Reading, place: int, *, is_known: bool) -> list[int]:
     """Return the quality of each slot up to `place`; empty if none is missing."""
-    heard, missing = int(Quality.ESTIMATED), int(Quality.MISSING)
+    heard = int(Quality.ESTIMATED)
+    missing = int(Quality.MISSING)
     marks = with_value(
         day.quality or [heard] * len(day.net_wh), place, heard if is_known else missing, missing
     )

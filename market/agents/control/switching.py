@@ -40,7 +40,8 @@ class ModeChoice(NamedTuple):
 
     def set_point_w(self, wanted_w: float) -> float | None:
         """Return None for normal mode, 0 to hold, or `charge_w`, for a mean of `wanted_w` in `left_s`."""
-        idle_w, is_charging = max(self.normal_w, 0.0), bool(self.before_w)
+        idle_w = max(self.normal_w, 0.0)
+        is_charging = bool(self.before_w)
         if self.charge_w is not None and self._is_higher(wanted_w, idle_w, self.charge_w, was=is_charging):
             return self.charge_w
         if self.normal_w >= 0:
@@ -59,7 +60,8 @@ class ModeChoice(NamedTuple):
 def for_rest_of_slot(targets: SlotTargets, energy: SlotEnergy | None, *, left_h: float) -> SlotTargets:
     """Return the targets for the rest of the slot, corrected for what switched devices have done so far."""
     if targets.car is not None and targets.car.least_w:
-        slot_h, taken_wh = (targets.end_s - targets.start_s) / 3600, energy.drawn_wh[CAR] if energy else 0.0
+        slot_h = (targets.end_s - targets.start_s) / 3600
+        taken_wh = energy.drawn_wh[CAR] if energy else 0.0
         targets = replace(targets, car=_car_targets(targets.car, taken_wh, slot_h))
     if energy is None or targets.battery is None or not targets.battery.battery.has_modes_only:
         return targets

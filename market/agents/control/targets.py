@@ -208,7 +208,8 @@ def targets_of(
         below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
 
         def horizon(errors_kwh: FloatArray, *, limit_error: float) -> Horizon:
-            scenarios_kwh, largest_kwh = need_kwh[rows] + errors_kwh, limit_error * np.abs(net_kwh[rows])
+            scenarios_kwh = need_kwh[rows] + errors_kwh
+            largest_kwh = limit_error * np.abs(net_kwh[rows])
             limited_kwh = need_kwh[rows] + np.clip(errors_kwh, -largest_kwh, largest_kwh)
             least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], limited_kwh)
             return Horizon(
@@ -265,10 +266,8 @@ def plain_targets(
     homes: Sequence[Household], starts: range, *, aims_wh: Ints, trades_wh: Ints, envelopes: Envelopes
 ) -> list[SlotTargets]:
     """Return the targets of homes without devices. A missing bound becomes twice the connection limit."""
-    slot_h, connections_w = (
-        starts.step / 3600,
-        1_000 * np.array([each.connection_kw for each in homes], float),
-    )
+    slot_h = starts.step / 3600
+    connections_w = 1_000 * np.array([each.connection_kw for each in homes], float)
     both_w = np.array([envelopes.lower_wh[:, 0], envelopes.upper_wh[:, 0]]) / slot_h
     lowers_w, uppers_w = np.clip(both_w, -2 * connections_w, 2 * connections_w).round()
     columns = connections_w, aims_wh[:, 0] / slot_h, trades_wh[:, 0] / slot_h, lowers_w, uppers_w

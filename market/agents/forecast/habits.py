@@ -21,7 +21,8 @@ WHOLE_COVER: Final = 0.5
 def habits_of(agents: Sequence[Agent], starts: range) -> list[Habit | None]:
     """Return each battery's habit in the slots; None for a home without one, or with too few days."""
     calendar = agents[0].ledger.calendar
-    day, places = calendar.day(starts.start), by_clock(starts, calendar.zone)
+    day = calendar.day(starts.start)
+    places = by_clock(starts, calendar.zone)
     if stale := [each for each in agents if each.household.battery and each.habit[0] != day]:
         _learn(stale, day)
     return [
@@ -33,12 +34,11 @@ def habits_of(agents: Sequence[Agent], starts: range) -> list[Habit | None]:
 
 
 def _learn(agents: Sequence[Agent], day: date) -> None:
-    calendar, days, names = (
-        agents[0].ledger.calendar,
-        past_days(day),
-        [each.household.home for each in agents],
-    )
-    first_s, end_s = calendar.slots_of(days[0]).start, calendar.slots_of(days[-1]).stop
+    calendar = agents[0].ledger.calendar
+    days = past_days(day)
+    names = [each.household.home for each in agents]
+    first_s = calendar.slots_of(days[0]).start
+    end_s = calendar.slots_of(days[-1]).stop
     known = agents[0].store.readings(first_s, end_s, source=Source.ALONE, homes=names).values()
     for agent, name in zip(agents, names, strict=True):
         own = [each[name] for each in known if name in each]

@@ -156,7 +156,8 @@ def expected_of(calendar: SlotCalendar, store: Store, homes: Sequence[Household]
     silent = [each for each in homes if heard_s[each.home] < DAY_S or not each.allows(Purpose.DEVICES)]
     if len(silent) < len(homes):
         live |= store.readings(first_s, week_s, source=Source.LIVE, homes=_names(homes))
-    names, days = frozenset(each.home for each in silent), counted_days(calendar, store, silent, day)
+    names = frozenset(each.home for each in silent)
+    days = counted_days(calendar, store, silent, day)
     for start_s, by_home in live.items():
         heard = {home: each for home, each in by_home.items() if home not in names}
         days[start_s] = heard | days.get(start_s, {})

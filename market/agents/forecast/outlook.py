@@ -53,7 +53,8 @@ def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
         if agents[row].telemetry is not None and (energy_wh := seen_in(days, midnight, place)) is not None
     }
     if seen:
-        rows, (used, shone) = list(seen), np.array(list(seen.values())).T / WH_PER_KWH
+        rows = list(seen)
+        used, shone = np.array(list(seen.values())).T / WH_PER_KWH
         before = range(starts.start - slot_s, starts.start, slot_s)
         for at in (
             at for at, row in enumerate(rows) if agents[row].runs
@@ -96,9 +97,11 @@ def day_problems(
     learned = _learn(agents, at_s)
     if all(each.expected.profile is None for each in learned):
         return []
-    ledger, homes = agents[0].ledger, [each.household for each in agents]
+    ledger = agents[0].ledger
+    homes = [each.household for each in agents]
     known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
-    (load_kwh, sun_kwh), tariffs = _usual(learned, slots), ledger.tariffs(homes, slots)
+    load_kwh, sun_kwh = _usual(learned, slots)
+    tariffs = ledger.tariffs(homes, slots)
     read_runs(agents, at_s)
 
     def problem_of(row: int, agent: Agent) -> Home:

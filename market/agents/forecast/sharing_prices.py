@@ -102,7 +102,8 @@ def estimate_sharing(
     days = [
         list(_balances(period, each)) for each in earlier if len(each.surplus_wh) * period.slot_s == DAY_S
     ]
-    stated, places = prices_of(period), by_clock(period.starts(), calendar.zone).tolist()
+    stated = prices_of(period)
+    places = by_clock(period.starts(), calendar.zone).tolist()
     plans = period.plan_nano_per_wh or [price.inside for price in stated]
     estimates = {}
     for start_s, place, price, plan in zip(period.starts(), places, stated, plans, strict=True):
@@ -163,7 +164,8 @@ def forgone_rebate_nano(period: Period, sums: Sums, traded_wh: Sequence[int]) ->
 
     Without the trade, the home and its partner would both have added that energy to the community's sums.
     """
-    stated, rebate_nano = prices_of(period), 0.0
+    stated = prices_of(period)
+    rebate_nano = 0.0
     plans = period.plan_nano_per_wh or [price.inside for price in stated]
     for bought_wh, price, plan, balance in zip(
         traded_wh, stated, plans, _balances(period, sums), strict=True

@@ -60,7 +60,8 @@ def outdoor_with(weather: Weather, outdoor_c: FloatArray | None, starts: range) 
 
 def _check(solar_kw: FloatArray, clear_kw: FloatArray) -> None:
     known = ~np.isnan(solar_kw)
-    peak_kw, noon_kw = float(solar_kw.max(initial=0.0, where=known)), float(clear_kw.max())
+    peak_kw = float(solar_kw.max(initial=0.0, where=known))
+    noon_kw = float(clear_kw.max())
     is_too_low = 0 < peak_kw < PLAUSIBLE[0] * clear_kw.max(initial=0.0, where=known)
     if noon_kw >= CLEAR_ENOUGH_KW and (is_too_low or peak_kw > PLAUSIBLE[1] * noon_kw):
         raise DeviceError(
@@ -80,7 +81,8 @@ def _slot_means(points: tuple[tuple[int, float], ...], starts: range) -> FloatAr
     times_s, values = _arrays(points)
     if times_s.size < 2:
         return np.full(len(starts), np.nan)
-    edges_s, spans_s = np.array([*starts, starts[-1] + starts.step]), np.diff(times_s)
+    edges_s = np.array([*starts, starts[-1] + starts.step])
+    spans_s = np.diff(times_s)
     spans_s = spans_s * ((spans_s <= LONGEST_GAP_S) | (values[:-1] == 0))  # many forecasts skip the night
     sums, known_s = (
         np.diff(np.interp(edges_s, times_s, np.r_[0.0, np.cumsum(each)]))

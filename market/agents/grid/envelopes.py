@@ -59,9 +59,11 @@ def envelopes_of(
     found = Envelopes.wide(len(parties), slots)
     peak_wh = np.full((len(parties), slots), np.inf)
     planned_wh = np.array([flows_wh.get(party, [0] * slots) for party in parties], float).reshape(-1, slots)
-    floor_wh, ceiling_wh = np.minimum(planned_wh, 0.0), np.maximum(planned_wh, 0.0)
+    floor_wh = np.minimum(planned_wh, 0.0)
+    ceiling_wh = np.maximum(planned_wh, 0.0)
     for number, group in enumerate(day.groups):
-        limits, listed = group.limits, set(group.limits.homes)
+        limits = group.limits
+        listed = set(group.limits.homes)
         imports, exports = (
             np.array([np.inf if each is None else each for each in both]) / max(limits.size, 1)
             for both in (limits.import_wh, limits.export_wh)
@@ -84,7 +86,8 @@ def _beyond_mean(
     group: GroupDay, parties: Sequence[str], flows_wh: Mapping[str, Sequence[int]], slots: int
 ) -> tuple[list[int], FloatArray]:
     """Return which homes are in a group's sum, and by how much their flows are above its mean, (N, T)."""
-    own_wh, plan = np.zeros((len(parties), slots)), group.plan
+    own_wh = np.zeros((len(parties), slots))
+    plan = group.plan
     if plan is None:
         return [], own_wh
     names = flows_wh if group.limits.group == ALL else set(plan.homes)

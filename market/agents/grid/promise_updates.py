@@ -44,7 +44,8 @@ def known_promises(agent: Agent, at_s: int) -> list[AgentPromise]:
 
 async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[AgentPromise]]:
     """Return each agent's promises at the start of a slot, after updating those that are due."""
-    found, services = [known_promises(each, start_s) for each in agents], agents[0].ledger.services
+    found = [known_promises(each, start_s) for each in agents]
+    services = agents[0].ledger.services
     if services is None:
         return found
     try:
@@ -116,7 +117,8 @@ async def _weigh(
     ]
     for first in range(0, len(steerable), WEIGHED_TOGETHER):
         rows = steerable[first : first + WEIGHED_TOGETHER]
-        able, days = [agents[row] for row in rows], -((start_s - event.end_s) // DAY_S)
+        able = [agents[row] for row in rows]
+        days = -((start_s - event.end_s) // DAY_S)
         starts = range(start_s, start_s + days * DAY_S, event.slot_s)
         async with asyncio.timeout(WITHIN_S):
             exchange = await exchange_over(ledger, [each.household for each in able], starts)
@@ -154,7 +156,8 @@ async def _with_baselines(
     agents: Sequence[Agent], promises: Sequence[AgentPromise], services: Services, event: GridEvent
 ) -> list[AgentPromise]:
     """Return the promises with their baselines, where the utility provides them."""
-    found, calendar = list(promises), agents[0].ledger.calendar
+    found = list(promises)
+    calendar = agents[0].ledger.calendar
     if not (rows := [row for row, each in enumerate(promises) if not each.baseline_wh]):
         return found
     try:

@@ -102,9 +102,13 @@ class _TrialPlanner:
         uses_batches: bool,
     ) -> None:
         self.event = event = candidates[0].promise.event
-        self._candidates, self._forecast, self._starts = candidates, forecast, starts
-        self._tariffs, self._may_resell = ledger.tariffs(forecast.homes, starts), ledger.resale
-        self._aims_wh, self._uses_batches = exchange.aims_wh, uses_batches
+        self._candidates = candidates
+        self._forecast = forecast
+        self._starts = starts
+        self._tariffs = ledger.tariffs(forecast.homes, starts)
+        self._may_resell = ledger.resale
+        self._aims_wh = exchange.aims_wh
+        self._uses_batches = uses_batches
         self._envelopes = exchange.envelopes or Envelopes.wide(len(candidates), len(starts))
         starts_s = np.array(starts)
         during, before = (starts_s >= event.start_s) & (starts_s < event.end_s), starts_s < event.start_s
@@ -130,7 +134,8 @@ class _TrialPlanner:
 
     def solve(self, trials: Sequence[_Trial]) -> list[SolvedPlan]:
         """Return the plan of each trial, solved in one batch."""
-        rows, forecast = [each.row for each in trials], self._forecast
+        rows = [each.row for each in trials]
+        forecast = self._forecast
         return plan_on(
             [forecast.homes[row] for row in rows],
             [self._tariffs[row] for row in rows],
@@ -276,8 +281,11 @@ def _cost(
     planned: SolvedPlan, flow_wh: Ints, aims_wh: Ints, home: Household, tariff: SlotTariff, starts: range
 ) -> float:
     """Return what a plan costs: energy at the meter, peak and wear, less the planned rebate."""
-    slots, flow_kwh, aims_kwh = len(starts), flow_wh / WH_PER_KWH, aims_wh / WH_PER_KWH
-    buy, sell = tariff.energy_prices(slots), tariff.feed_in_prices(slots)
+    slots = len(starts)
+    flow_kwh = flow_wh / WH_PER_KWH
+    aims_kwh = aims_wh / WH_PER_KWH
+    buy = tariff.energy_prices(slots)
+    sell = tariff.feed_in_prices(slots)
     rebate_per_kwh = np.maximum(buy - tariff.neighbour_charges(slots) - sell, 0.0) / 2
     shared_kwh = np.minimum(np.abs(flow_kwh), np.abs(aims_kwh)) * (flow_kwh * aims_kwh > 0)
     cost = np.where(flow_kwh > 0, buy, sell) @ flow_kwh - rebate_per_kwh @ shared_kwh

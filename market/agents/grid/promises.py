@@ -182,7 +182,8 @@ def obligation_of(
     ]
     if not binding:
         return None
-    starts_s, slots = np.array(starts), len(starts)
+    starts_s = np.array(starts)
+    slots = len(starts)
     obligation = Obligation(
         np.full(slots, np.inf), np.zeros(slots), np.zeros(slots), np.zeros(slots, dtype=np.bool_)
     )
@@ -195,10 +196,8 @@ def obligation_of(
             last_s = event.end_s if promise.may_be_called else event.calls[-1].start_s
             obligation.is_ready[(starts_s >= event.start_s - starts.step) & (starts_s < last_s)] = True
             if event.start_s - starts.step <= starts.start < last_s:
-                call_w, call_s = (
-                    promise.slot_wh * 3600 / starts.step,
-                    promise.ahead_s(starts.start + starts.step),
-                )
+                call_w = promise.slot_wh * 3600 / starts.step
+                call_s = promise.ahead_s(starts.start + starts.step)
                 obligation = obligation._replace(
                     call_w=max(obligation.call_w, call_w), call_s=obligation.call_s + call_s
                 )
@@ -213,7 +212,8 @@ def _bounds_wh(
     promise: AgentPromise, call: Call, starts: range, net_wh: FloatArray, metered: Metered
 ) -> dict[int, float]:
     """Return the highest net import in each remaining slot of a call, making up for earlier shortfalls."""
-    event, slots = promise.event, range(call.start_s, call.end_s, starts.step)
+    event = promise.event
+    slots = range(call.start_s, call.end_s, starts.step)
     first, before_s = (call.start_s - event.start_s) // starts.step, call.start_s - starts.step
     before_wh = int(min(net_wh[starts.index(before_s)], 0)) if before_s in starts else metered(before_s) or 0
     baseline_wh = promise.baseline_wh[first : first + len(slots)]

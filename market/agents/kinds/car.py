@@ -45,7 +45,9 @@ class CarPlanner(KindPlanner):
         if (car := day.household.car) is None:
             return action
         departures = car.expected_departures(day.outlook, day.state, day.household.car_wish)
-        leaves_s, reason, prices = int(departures[run.start]), action.reason, day.prices
+        leaves_s = int(departures[run.start])
+        reason = action.reason
+        prices = day.prices
         if day.schedule.devices[self.kind.name]["short_kwh"][departures == leaves_s].sum() >= LEAST_KWH:
             reason = ActionReason.TOO_LITTLE_TIME
         elif reason is ActionReason.PRICE and not prices.max() > prices[run].max() == prices.min():

@@ -89,7 +89,8 @@ def actions_of(
 
 def _runs(power_kw: FloatArray, causes: npt.NDArray[np.int64]) -> Iterator[slice]:
     """Yield each run of slots in which a device keeps its direction and the cause of running."""
-    directions, first = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW), 0
+    directions = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW)
+    first = 0
     for (direction, _), slots in groupby(zip(directions.tolist(), causes.tolist(), strict=True)):
         end = first + len(list(slots))
         if direction:

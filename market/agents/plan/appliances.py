@@ -104,11 +104,9 @@ def _costs(meter_kwh: FloatArray, tariff: SlotTariff, price: ExpectedPrice, *, s
     It is the integral of `ExpectedPrice`. Without neighbours, that is the bill at the tariff.
     """
     slots = meter_kwh.shape[1]
-    buy, sell, fee = (
-        tariff.energy_prices(slots),
-        tariff.feed_in_prices(slots),
-        tariff.neighbour_charges(slots),
-    )
+    buy = tariff.energy_prices(slots)
+    sell = tariff.feed_in_prices(slots)
+    fee = tariff.neighbour_charges(slots)
     width_kwh = np.maximum(price.width_kwh, 1e-6)
     from_utility_kwh = width_kwh * np.logaddexp(0.0, (meter_kwh - price.even_kwh) / width_kwh)
     costs = meter_kwh @ sell + from_utility_kwh @ (buy - fee - sell) + np.maximum(meter_kwh, 0.0) @ fee

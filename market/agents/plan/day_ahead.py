@@ -146,7 +146,8 @@ def plan_together(
     ------
     NotConverged : prices do not converge even without the `MOST_STALLS` costliest homes
     """
-    taking_part, stalls = list(range(len(homes))), 0
+    taking_part = list(range(len(homes)))
+    stalls = 0
 
     def without(rows: Sequence[int], reason: str) -> list[int]:
         if failed is not None:

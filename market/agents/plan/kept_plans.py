@@ -65,9 +65,11 @@ def bases_of(
 
     Orders, and a grid operator's limits on steered devices, leave no tolerance.
     """
-    slots, exact = aims_wh.shape[1], np.stack([aims_wh, trades_wh, *envelopes], axis=2, dtype=np.float64)
+    slots = aims_wh.shape[1]
+    exact = np.stack([aims_wh, trades_wh, *envelopes], axis=2, dtype=np.float64)
     priced = {each: _digests(each, slots) for each in set(tariffs)}
-    needs_wh, is_limited = to_wh(ahead.load_kwh - ahead.sun_kwh).tolist(), envelopes.groups.sum(axis=1)
+    needs_wh = to_wh(ahead.load_kwh - ahead.sun_kwh).tolist()
+    is_limited = envelopes.groups.sum(axis=1)
     found: list[PlanBasis | None] = []
     for row, (home, state, outlook) in enumerate(zip(ahead.homes, ahead.states, ahead.outlooks, strict=True)):
         if not home.is_flexible or home.agent_orders or (is_limited[row] and steers(home, tariffs[row])):
@@ -91,10 +93,8 @@ def bases_of(
 def _digests(tariff: SlotTariff, slots: int) -> tuple[int, int]:
     """Return checksums of the prices in all slots but the last, and in all but the first."""
     rows = tariff.energy_prices(slots), tariff.feed_in_prices(slots), tariff.neighbour_charges(slots)
-    prices, peak = (
-        np.stack(rows, axis=1),
-        crc32(np.array([tariff.peak_price_per_kw, tariff.peak_so_far_kw]).data),
-    )
+    prices = np.stack(rows, axis=1)
+    peak = crc32(np.array([tariff.peak_price_per_kw, tariff.peak_so_far_kw]).data)
     return crc32(prices[:-1].data, peak), crc32(prices[1:].data, peak)
 
 

@@ -38,7 +38,8 @@ def at_one_meter(tariff: SlotTariff, *, net_kwh: FloatArray, steered_kwh: float)
     slots = net_kwh.size
     if is_usual(tariff, slots):
         return None
-    buy, sell = tariff.energy_prices(slots), tariff.feed_in_prices(slots)
+    buy = tariff.energy_prices(slots)
+    sell = tariff.feed_in_prices(slots)
     inverted = sell > buy
     draws = net_kwh + steered_kwh / 2 > 0
     return replace(

@@ -35,7 +35,8 @@ def _gathered_kwh(
     charger: Charger, planned_kwh: FloatArray, least_kwh: float, prices: FloatArray
 ) -> FloatArray:
     """Gather the planned charging into fewer slots, (T,) kWh, keeping the energy due at each deadline."""
-    found_kwh, slots = np.zeros(planned_kwh.size), np.arange(planned_kwh.size)
+    found_kwh = np.zeros(planned_kwh.size)
+    slots = np.arange(planned_kwh.size)
     # What a slot lacks of the minimum is bought in it. Among equal slots, the fuller and earlier come first.
     added_cost = np.maximum(least_kwh - planned_kwh, 0.0) * (prices - prices[charger.most_kwh > 0].min())
     ranked = np.lexsort((slots, -planned_kwh.round(2), added_cost.round(4)))
@@ -43,7 +44,8 @@ def _gathered_kwh(
     for stay in np.split(slots, np.flatnonzero(charger.stays[1:] == 0) + 1):
         for last in (*stay[charger.due_kwh[stay] > 0], stay[-1]):
             span = slice(stay[0], last + 1)
-            due_kwh, usable = planned_kwh[span].sum(), ranked[(ranked >= stay[0]) & (ranked <= last)]
+            due_kwh = planned_kwh[span].sum()
+            usable = ranked[(ranked >= stay[0]) & (ranked <= last)]
             for slot in usable:
                 if found_kwh[span].sum() < due_kwh - NOISE_KWH:
                     found_kwh[slot] = max(found_kwh[slot], planned_kwh[slot], least_kwh)

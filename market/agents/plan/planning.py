@@ -53,10 +53,12 @@ def plan_on(
         for state, beyond_wh in zip(states, (to_wh(-spare_kwh) - trades_wh).tolist(), strict=True)
     ]
     homes: dict[int, Home] = {}
-    aims_wh, obligations = trades_wh.copy(), obligations or [None] * len(households)
+    aims_wh = trades_wh.copy()
+    obligations = obligations or [None] * len(households)
     envelopes = envelopes or Envelopes.wide(len(households), slots)
     for row in (row for row, each in enumerate(households) if each.is_flexible):
-        envelope, obligation = envelopes.of(row), obligations[row]
+        envelope = envelopes.of(row)
+        obligation = obligations[row]
         if obligation is not None:
             aims_wh[row] = obligation.aims_wh(trades_wh[row], -spare_kwh[row] * WH_PER_KWH)
             envelope = obligation.within(envelope)

@@ -156,11 +156,15 @@ class HostedSession:
         is_new: bool = False,
         needs_all: bool = False,
     ) -> None:
-        self._id, self._clock, self._client = session_id, clock, coordinator
+        self._id = session_id
+        self._clock = clock
+        self._client = coordinator
         self._parties = {each.party_id for each in homes}
         solvers = [HomeSolver(each.home) for each in homes]
         self._batch = CommunitySolver(solvers)
-        self._is_new, self._needs_all, self.has_given_up = is_new, needs_all, False
+        self._is_new = is_new
+        self._needs_all = needs_all
+        self.has_given_up = False
         self._agents = [
             _BatchedAgent(each, solver, session_id, is_new=is_new)
             for each, solver in zip(homes, solvers, strict=True)
@@ -236,7 +240,8 @@ class HostedSession:
         for row, view in enumerate(views):
             if view is not None and view.own is not None:
                 anchors[row] = from_nano(view.own.anchor_nano_kwh)
-        prices_per_kwh, rho = from_pico(shared.mu_pico_per_kwh), shared.rho_nano / NANO
+        prices_per_kwh = from_pico(shared.mu_pico_per_kwh)
+        rho = shared.rho_nano / NANO
         try:
             return self._batch.solve_exchange(prices_per_kwh, anchors, rho)
         except HOME_FAULTS:  # each agent then solves its own, and only the one that fails drops out

@@ -71,7 +71,8 @@ class PlanningInputs:
 
 def plain_plans(slot: PlanningInputs) -> list[Plan]:
     """Return one-slot plans, without a forecast, for homes that have nothing to steer, order or promise."""
-    homes, exchange = [each.household for each in slot.agents], slot.exchange
+    homes = [each.household for each in slot.agents]
+    exchange = slot.exchange
     all_targets = plain_targets(
         homes, slot.starts, aims_wh=exchange.aims_wh, trades_wh=exchange.trades_wh, envelopes=slot.envelopes
     )
@@ -101,7 +102,8 @@ def plans_of(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
 
 def unsteered_plan(slot: PlanningInputs, row: int, cause: str) -> Plan:
     """Return an empty plan that leaves a home's devices in their normal mode, and says why."""
-    agent, fault = slot.agents[row], no_plan(cause)
+    agent = slot.agents[row]
+    fault = no_plan(cause)
     if agent.plan is None or fault not in agent.plan.faults:
         log.warning("a home has no plan", home=agent.household.home, reason=cause)
     faults = [*agent.device_faults, *slot.faults, fault]
@@ -110,16 +112,20 @@ def unsteered_plan(slot: PlanningInputs, row: int, cause: str) -> Plan:
 
 def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
     agents, starts, exchange = slot.agents, slot.starts, slot.exchange
-    ahead, aims_wh = forecast_homes(agents, starts), exchange.aims_wh
+    ahead = forecast_homes(agents, starts)
+    aims_wh = exchange.aims_wh
     _add_appliances(slot, ahead)
-    obligations, unbound_wh = _obligations(slot, ahead), aims_wh - exchange.trades_wh
+    obligations = _obligations(slot, ahead)
+    unbound_wh = aims_wh - exchange.trades_wh
     found = [SolvedPlan(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
     plans = [Plan(from_s=starts.start, net_wh=[], stored_wh=[])] * len(agents)
     needed = [row for row, home in enumerate(ahead.homes) if are_shown or steers(home, slot.tariffs[row])]
     bases = bases_of(ahead, slot.tariffs, aims_wh, exchange.trades_wh, slot.envelopes) if needed else []
     due: dict[int, PlanBasis | None] = {}
     for row in needed:
-        home, tariff, basis = ahead.homes[row], slot.tariffs[row], None if obligations[row] else bases[row]
+        home = ahead.homes[row]
+        tariff = slot.tariffs[row]
+        basis = None if obligations[row] else bases[row]
         if (plan := kept(agents[row].plan, basis, home, tariff, slot_s=starts.step)) is None:
             due[row] = basis
             continue
@@ -167,7 +173,8 @@ def _plans_together(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
 def _add_appliances(slot: PlanningInputs, ahead: BatchForecast) -> None:
     """Choose the appliances' starts, and add their energy to the load, so that other devices plan with it."""
     for row in (row for row, each in enumerate(slot.agents) if each.runs):
-        own, agent = slot.of([row]), slot.agents[row]
+        own = slot.of([row])
+        agent = slot.agents[row]
         aims_wh, trades_wh = own.exchange.aims_wh, own.exchange.trades_wh
         price = ExpectedPrice.of(aims_wh / WH_PER_KWH, trades_wh / WH_PER_KWH, own.exchange.usual)
         choose_starts(
@@ -230,7 +237,8 @@ def _plan_of(
     agent: Agent, planned: SolvedPlan, start_s: int, basis: PlanBasis | None, *, unbound_wh: Ints
 ) -> Plan:
     """Return a plan as it is stored; `unbound_wh` (H,) is what it expects of neighbours without a trade."""
-    home, net_wh = agent.household, (planned.beyond_wh + unbound_wh).tolist()
+    home = agent.household
+    net_wh = (planned.beyond_wh + unbound_wh).tolist()
     order_wh = round(home.boldness.share * net_wh[1]) if home.agent_orders else 0
     if agent.plan is not None and agent.plan.from_s == start_s:  # other terms would make a second order
         order_wh = agent.plan.order_wh or order_wh

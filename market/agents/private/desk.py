@@ -156,7 +156,8 @@ class TradeDesk:
         MessageRefused : the terms are beyond the limits, or delivery has begun
         TooManyNegotiations : the home has made too many offers lately
         """
-        theirs, trade_id = key_of(code), trade_id or secrets.token_hex(8)
+        theirs = key_of(code)
+        trade_id = trade_id or secrets.token_hex(8)
         if any(self.key(name).public_key == theirs for name in self.open_keys(at_s)):
             raise BadAddress("this is the home's own code")
         terms = terms_of(energy_wh, price_nano_per_wh, delivery)
@@ -338,7 +339,8 @@ class TradeDesk:
 
     def _answer(self, trade_id: str, answers: str, kind: MessageKind, at_s: int, **changes: int) -> DeskTrade:
         def answer(trade: DeskTrade) -> DeskTrade:
-            last, terms = trade.negotiation.last, replace(trade.terms, **changes)
+            last = trade.negotiation.last
+            terms = replace(trade.terms, **changes)
             if (last.answers, last.sender, last.kind, last.terms) == (answers, trade.side, kind, terms):
                 return trade  # the form was sent twice
             if trade.answers != answers or trade.stage(at_s) is not TradeStage.YOUR_TURN:

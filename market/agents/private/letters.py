@@ -205,7 +205,9 @@ class Post:
     """A home's mailboxes on the backbone, one for each key in use; close it at the end."""
 
     def __init__(self, desk: TradeDesk, backbone: Backbone, now_s: Callable[[], float]) -> None:
-        self._desk, self._backbone, self._now_s = desk, backbone, now_s
+        self._desk = desk
+        self._backbone = backbone
+        self._now_s = now_s
         self._open: dict[str, tuple[NegotiationKey, Mailbox, AsyncExitStack]] = {}
         self._needed_at: dict[str, float] = {}
         # Keys take turns, so that a flood of letters to one key does not block the others.

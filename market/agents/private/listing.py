@@ -83,7 +83,9 @@ async def _list(
         starts_at_s=offer.delivery.start,
         ends_at_s=offer.delivery.stop,
     )
-    offer_id, signer, nodes = purpose_of(public), purses.wallet.signer(purse), await purses.nodes(public.term)
+    offer_id = purpose_of(public)
+    signer = purses.wallet.signer(purse)
+    nodes = await purses.nodes(public.term)
     try:
         found = await nodes.relay(
             "read_offer", OfferRef(starts_at_s=public.starts_at_s, offer_id=offer_id), Offered

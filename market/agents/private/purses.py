@@ -87,7 +87,9 @@ def open_wallets(desk: Path, home: TradingHome) -> Iterator[Wallet]:
     purses can be found even from a backup that is older than the first trade. Anyone who has a former key can
     also find that key's purses, so its wallet must not receive more money.
     """
-    secret, first, own = wallet_secret(home.agent), desk / WALLET, _folder_of(desk, home.agent.client_id)
+    secret = wallet_secret(home.agent)
+    first = desk / WALLET
+    own = _folder_of(desk, home.agent.client_id)
     is_first = not first.exists() or files.read_private(first / SECRET_FILE).strip() == secret.hex().encode()
     if is_first and not own.exists():
         own = first
@@ -133,7 +135,8 @@ class AgentPurses(PurseOwner):
 
     def __init__(self, wallet: Wallet, home: TradingHome, reserved: Iterable[str] = ()) -> None:
         super().__init__(wallet, home.client, chain_id=home.chain_id, identity=home.agent, now_s=home.now_s)
-        self._home, self.reserved = home, set(reserved)
+        self._home = home
+        self.reserved = set(reserved)
         self._wanted: dict[str, int] = {}  # until when a trade needs each order
         self._is_asked = False
 
@@ -224,7 +227,8 @@ class AgentPurses(PurseOwner):
         """Return a purse of the smallest size that nobody has seen yet; raise `Waits` until there is one."""
         if not self._home.amounts_nano:
             raise Waits(Obstacle.SERVERS)
-        amount_nano, newest = min(self._home.amounts_nano), (await self.nodes()).term
+        amount_nano = min(self._home.amounts_nano)
+        newest = (await self.nodes()).term
         await fill_purses(self)
         self.compared.clear()  # after a restore, a purse that was just filled may have traded before
         for known in self.wallet.purses(from_term=newest.number - 1):
@@ -258,7 +262,8 @@ class AgentPurses(PurseOwner):
         if any(first.paid_by == name for first, *_ in self.wallet.unsigned().values()):
             return False
         await self._compare(self.wallet.purse(name))
-        purse, newest = await self.look(name), (await self.nodes()).term.number
+        purse = await self.look(name)
+        newest = (await self.nodes()).term.number
         amount_nano = purse.place.amount_nano
         if not purse.view.purse.offers or not self._is_renewable(purse):
             return True
@@ -367,7 +372,8 @@ class AgentPurses(PurseOwner):
                 self.wallet.forget(order_id)
 
     async def _search_earnings(self, term: int) -> None:
-        nodes, is_found = await self.nodes(), True
+        nodes = await self.nodes()
+        is_found = True
         while is_found:
             is_found = False
             for name in self.wallet.next_for_payments(term, LOOK_AHEAD):

@@ -19,7 +19,9 @@ class MeterReceipts:
     """Gets receipts from a home's meter in the current epoch; `folder` is None if it is out of reach."""
 
     def __init__(self, folder: Path | None, client: AsyncClient, now_s: float) -> None:
-        self._folder, self._client, self._now_s = folder, client, now_s
+        self._folder = folder
+        self._client = client
+        self._now_s = now_s
 
     async def can_sign(self) -> bool:
         """Tell whether the meter has a one-time key left."""

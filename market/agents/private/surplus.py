@@ -26,7 +26,8 @@ def unsold_surplus_wh(
     offers: Sequence[DeskOffer] = (),
 ) -> dict[int, int]:
     """Return the expected export by slot start, less the home's private sales and open public `offers`."""
-    still_open, surplus_wh = [each for each in trades if not each.is_closed], {}
+    still_open = [each for each in trades if not each.is_closed]
+    surplus_wh = {}
     # The part of an offer that is promised to a buyer is among the trades.
     offered = [(each.delivery, max(each.free_wh(trades), 0)) for each in offers if each.is_open(now_s)]
     for start_s, net_wh in _expected_net_wh(home, store, calendar, slots, now_s).items():
@@ -57,7 +58,8 @@ def coming_exposures(market_id: str, party_id: str, calendar: SlotCalendar, now_
 
     They never depend on a private trade's time, or else a gateway could link the home to that trade.
     """
-    first_s, slot_s = calendar.start_of(now_s) + calendar.slot_s, calendar.slot_s
+    first_s = calendar.start_of(now_s) + calendar.slot_s
+    slot_s = calendar.slot_s
     starts_s = range(first_s, first_s + AUCTION_AHEAD_S + AUCTION_AHEAD_SLOTS * slot_s, slot_s)
     return [ExposureRef(market_id=market_id, slot_start_s=each, party_id=party_id) for each in starts_s]
 

@@ -65,7 +65,8 @@ class Retries:
 
     def is_due(self, name: str, state: object) -> bool:
         """Tell whether to try now, and count that as a try."""
-        last, pause_s = self._tried.get(name), STEP_S / 2
+        last = self._tried.get(name)
+        pause_s = STEP_S / 2
         if last is not None and last.state == state:
             is_early = time.monotonic() < last.machine_s + last.pause_s
             if is_early and self._now_s() < last.market_s + LONGEST_PAUSE_S:  # a simulation runs faster
@@ -84,7 +85,8 @@ class Turns:
     """
 
     def __init__(self, now_s: Callable[[], float]) -> None:
-        self._now_s, self._taken = now_s, 0
+        self._now_s = now_s
+        self._taken = 0
         self._rests_until_s = 0.0, 0.0  # by the machine's clock and the market's, as in `Retries`
 
     def is_free(self) -> bool:
@@ -114,7 +116,8 @@ class PrivateTrader:
         self.desk: Final = desk
         self.home = home
         self._turns = turns or Turns(home.now_s)
-        self._post, self._retries = Post(desk, backbone, home.now_s), Retries(home.now_s)
+        self._post = Post(desk, backbone, home.now_s)
+        self._retries = Retries(home.now_s)
         self._stack = AsyncExitStack()
         self._opened: list[AgentPurses] = []
         self._trades: tuple[int, list[DeskTrade]] = 0, []
@@ -127,7 +130,8 @@ class PrivateTrader:
 
     async def step(self) -> None:
         """Do all work that is possible now. Then raise a `WattloomError` if any task is still failing."""
-        now_s, trades = int(self.home.now_s()), self._open_trades()
+        now_s = int(self.home.now_s())
+        trades = self._open_trades()
         talking = [each for each in trades if _talks(each, now_s)]
         keys = self.desk.open_keys(now_s) | {each.key for each in talking}
         offers = {f"offer {each.offer_id}": each for each in self.desk.public_offers() if not each.is_closed}
@@ -202,7 +206,8 @@ class PrivateTrader:
 
     async def _next(self, trade: DeskTrade) -> dict[str, object]:
         """Do a trade's next step, and return the fields that it adds; none if it is not the agent's turn."""
-        now_s, payment = self.home.now_s(), trade.payment
+        now_s = self.home.now_s()
+        payment = trade.payment
         if trade.is_closed:
             return {}
         if trade.is_declared or not _may_go_on(trade, now_s):
@@ -238,7 +243,8 @@ class PrivateTrader:
 
     async def _check(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
         """Verify that the agreed price is held for the agreed time, and that the payment can be declared."""
-        purses, commitment = await self._purses(trade), payment.held.commitment
+        purses = await self._purses(trade)
+        commitment = payment.held.commitment
         payee = next((each.purse for each in trade.payees if each.term == commitment.term), "")
         try:
             if replace(trade.deal(payee), salt=payment.deal.salt) != payment.deal:
@@ -256,7 +262,8 @@ class PrivateTrader:
         return {"is_checked": True}
 
     async def _settle(self, trade: DeskTrade, payment: Payment) -> dict[str, object]:
-        now_s, commitment = self.home.now_s(), payment.held.commitment
+        now_s = self.home.now_s()
+        commitment = payment.held.commitment
         is_in_time = now_s <= commitment.expires_at_s
         if not trade.is_announced and is_in_time and await self._announce_or_wait(trade, payment):
             return {"is_announced": True}
@@ -301,7 +308,8 @@ class PrivateTrader:
 
     async def _tidy(self, takes_out: bool) -> None:
         """Maintain the wallets: recover purses after a restore, take money out, and delete old trades."""
-        wallets, made_ns = await self._wallets(), made_at_ns(self.desk.path)
+        wallets = await self._wallets()
+        made_ns = made_at_ns(self.desk.path)
         if self.desk.purses().searched_ns != made_ns:
             for purses in wallets:
                 await purses.search()
@@ -325,7 +333,8 @@ class PrivateTrader:
 
     async def _purses(self, trade: DeskTrade) -> AgentPurses:
         """Return the wallet that owns one of the trade's purses, or else that of the current key."""
-        wallets, names = await self._wallets(), [each.purse for each in trade.payees]
+        wallets = await self._wallets()
+        names = [each.purse for each in trade.payees]
         names += [trade.payment.held.commitment.purse] if trade.payment else []
         return next((each for each in wallets if any(map(each.wallet.owns, names))), wallets[0])
 

@@ -31,8 +31,10 @@ class AgentThread:
 
     def __init__(self, folder: HomeFolder) -> None:
         self.source: PageBackend | None = None
-        self.problem, self.is_refused = "", False
-        self._folder, self._stopped = folder, Future[None]()
+        self.problem = ""
+        self.is_refused = False
+        self._folder = folder
+        self._stopped = Future[None]()
         self._stopped.set_running_or_notify_cancel()  # so that the end of the event loop cannot cancel it
         self._thread = threading.Thread(target=self._run, name="agent")
         self._thread.start()

@@ -228,7 +228,8 @@ class AddonHome:
     def _begin(self, draft: HomeSettings) -> None:
         with self._lock:
             self._stop()
-            self.draft, self._draft_until = draft, time.monotonic() + DRAFT_S
+            self.draft = draft
+            self._draft_until = time.monotonic() + DRAFT_S
             self._is_picked, self.key_to_confirm, self.problem = False, "", ""
 
     def _stop(self) -> None:

@@ -72,7 +72,8 @@ def run_addon(
         signal.signal(number, lambda *_: stop.set())
     folder = HomeFolder.create(path)
     with folder.lock():
-        home, sensors = AddonHome(folder, url, token), AddonSensors()
+        home = AddonHome(folder, url, token)
+        sensors = AddonSensors()
         with serving(create_addon_page(home, supervisor), page), closing(home):  # devices are released first
             tell("the add-on runs; open Wattloom in the sidebar of Home Assistant")
             home.keep_running()

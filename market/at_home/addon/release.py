@@ -74,7 +74,8 @@ def _save(api: HomeAssistant, kind: str, key: str, config: dict[str, Any]) -> No
 
 def _is_releasing(api: HomeAssistant, device: str) -> bool:
     """Tell whether the automation still has to restore a device, for example one that is offline."""
-    timer, automation = api.find(timer_id(device)), api.find(automation_id(device))
+    timer = api.find(timer_id(device))
+    automation = api.find(automation_id(device))
     return bool((timer and timer.state != "idle") or (automation and automation.attributes.get("current")))
 
 

@@ -49,7 +49,8 @@ class AddonSensors:
         reason = with_buttons(problem) if figures is None else _why_not_steering(figures)
         entities = _entities(figures, "" if source is None else source.currency, reason)
         if time.monotonic() - self._renewed_s > RENEW_S:
-            self._sent, self._renewed_s = {}, time.monotonic()
+            self._sent = {}
+            self._renewed_s = time.monotonic()
         for entity_id, each in entities.items():
             if self._sent.get(entity_id) != each:
                 api.put_state(entity_id, *each)
@@ -96,10 +97,8 @@ def _why_not_steering(figures: AgentDay) -> str:
 
 
 def _entities(figures: AgentDay | None, currency: str, reason: str) -> Entities:
-    state, faults = (
-        "stopped" if figures is None else _state(figures, reason),
-        figures.agent.faults if figures else [],
-    )
+    state = "stopped" if figures is None else _state(figures, reason)
+    faults = figures.agent.faults if figures else []
     entities: Entities = {
         STATE: (state, {"friendly_name": "Wattloom state", "faults": faults}),
         PROBLEM: (

@@ -58,11 +58,15 @@ class HomePrices:
         self, tariff: Tariff, store: HomeStore, folder: Path, *, real_s: Callable[[], float] = time.time
     ) -> None:
         assert tariff.spot is not None  # noqa: S101 - for the type checker
-        self._store, self._zone, self._real_s = store, tariff.zone, real_s
+        self._store = store
+        self._zone = tariff.zone
+        self._real_s = real_s
         # Quarter hours are stored, so that a change of `hourly` also applies to the days that have arrived.
-        quarterly, self._quarters = replace(tariff.spot, hourly=False), 4 if tariff.spot.hourly else 1
+        quarterly = replace(tariff.spot, hourly=False)
+        self._quarters = 4 if tariff.spot.hourly else 1
         self._source = PriceSource(quarterly, folder, zone=tariff.zone, currency=tariff.currency)
-        series, kept = (tariff.spot.prices, tariff.time_zone, tariff.currency), store.note(NOTE, _Kept)
+        series = (tariff.spot.prices, tariff.time_zone, tariff.currency)
+        kept = store.note(NOTE, _Kept)
         if kept is None or kept.series != series:
             kept = _Kept(series=series, asked_s=kept.asked_s if kept else 0.0)
         self._kept = kept
@@ -94,7 +98,8 @@ class HomePrices:
         NoPrice : today's prices are missing, or tomorrow's are overdue, and the last request has failed
         """
         today = local_time(now_s, self._zone).date()
-        tomorrow, auction = today + timedelta(days=1), local_time(now_s, time_zone(AUCTION_ZONE))
+        tomorrow = today + timedelta(days=1)
+        auction = local_time(now_s, time_zone(AUCTION_ZONE))
         days = [today, tomorrow] if _has_passed(auction, today, PUBLISHED_HOUR) else [today]
         day = next((each for each in days if each not in self._kept.nano_per_wh), None)
         if day is None:

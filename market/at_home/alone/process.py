@@ -93,7 +93,8 @@ class AloneProcess(AgentProcess[OwnSite]):
         return [self._jobs.repeat("prices", self._fetch_prices, PRICES_S)]
 
     async def _fetch_prices(self) -> None:
-        prices, now_s = self._link.prices, self._link.clock.now_s()
+        prices = self._link.prices
+        now_s = self._link.clock.now_s()
         try:
             if prices is not None and await asyncio.to_thread(prices.fetch, now_s):
                 self._plan_again()

@@ -68,7 +68,9 @@ class SavingsBook:
     """The daily estimates in a home's store. Each is made once, so a new tariff does not change old days."""
 
     def __init__(self, store: HomeStore, calendar: SlotCalendar, tariff: Tariff) -> None:
-        self._store, self._calendar, self._tariff = store, calendar, tariff
+        self._store = store
+        self._calendar = calendar
+        self._tariff = tariff
         self._days = store.note(DAYS_NOTE, list[DaySaving]) or []
         self._steered = store.note(STEERED_NOTE, list[date]) or []
 
@@ -91,7 +93,9 @@ class SavingsBook:
                 self._store.put_note(DAYS_NOTE, self._days)
 
     def _estimate(self, day: date) -> DaySaving | None:
-        home, slots, eve = self._store.known, self._calendar.slots_of(day), day - timedelta(days=1)
+        home = self._store.known
+        slots = self._calendar.slots_of(day)
+        eve = day - timedelta(days=1)
         if (lived := day_of(home, self._store, slots, Source.LIVE)) is None:
             return None
         try:
@@ -133,7 +137,8 @@ def self_consumption(home: Household, around: Surroundings, start_wh: int, *, lo
     """
     assert home.battery is not None  # noqa: S101 - for the type checker
     lowest_share = lowest_wh / (home.battery.capacity_kwh * WH_PER_KWH)
-    slots, state = around.starts, DeviceState(stored_wh=max(start_wh, 0))
+    slots = around.starts
+    state = DeviceState(stored_wh=max(start_wh, 0))
     devices = SimulatedDevices(
         without(home, LOADS),
         around,

@@ -74,7 +74,8 @@ def start() -> ResponseReturnValue:
 @bp.get("/today.json", endpoint="as_json")
 def today() -> PageResponse[AgentDay]:
     """Show the home's day, its devices and its agent."""
-    source, household = _source(), _household()
+    source = _source()
+    household = _household()
     figures = with_period(agent_day(source, household), household, source.store, source.calendar)
     return show("at_home.html", figures)
 
@@ -106,10 +107,12 @@ def override() -> ResponseReturnValue:
     try:
         asked = buttons.read_override(source, figures)
     except FormError as error:
-        refusal, code = [str(error)], 422
+        refusal = [str(error)]
+        code = 422
     else:
         is_sure = request.form.get("confirmed") == "yes"
-        refusal, code = [] if asked is None or is_sure else buttons.warnings_of(source, figures, asked), 409
+        refusal = [] if asked is None or is_sure else buttons.warnings_of(source, figures, asked)
+        code = 409
         if not refusal:
             source.set_override(asked)
             return redirect(url_for("today.show", _anchor="buttons"), code=303)

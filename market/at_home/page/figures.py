@@ -81,11 +81,15 @@ class AgentDay(TodayPage, frozen=True, kw_only=True):
 def agent_day(source: PageBackend, household: Household) -> AgentDay:
     """Build the data of the page at home: today's curves, agent status, last bill and rebates."""
     household = replace(household, own_agent="")  # here the agent is local, so treat it as hosted
-    at_s, calendar, status = int(source.now_s()), source.calendar, source.status()
-    seen, day = status.telemetry, calendar.day(at_s)
+    at_s = int(source.now_s())
+    calendar = source.calendar
+    status = source.status()
+    seen = status.telemetry
+    day = calendar.day(at_s)
     is_late = seen is not None and at_s - seen.at_s >= LATE_SLOTS * calendar.slot_s
     if is_late or not household.allows(Purpose.DEVICES):
-        seen, status = None, replace(status, telemetry=None, set_points=None)
+        seen = None
+        status = replace(status, telemetry=None, set_points=None)
     try:
         prices = source.tariff().prices(calendar.slots_of(day)).utility.tolist()
     except NoPrice:
@@ -159,7 +163,9 @@ def _moment(seen: Telemetry) -> PowerNow:
 
 
 def _cost(source: PageBackend, household: Household, bill: SettledDay) -> BilledDay:
-    paid_nano, rebate_nano, devices_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
+    paid_nano = sum(bill.total_nano)
+    rebate_nano = sum(bill.rebate_nano)
+    devices_nano = None
     vat_nano = 0
     # A private trade lowers the bill by an amount paid elsewhere, and looks like any other trade here. So
     # estimate the saving only for a day without trades.
@@ -167,7 +173,8 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
             tariff = source.tariff()
-            prices, rates = tariff.prices(slots), VatRates.of(tariff, self_billed=bill.self_billed)
+            prices = tariff.prices(slots)
+            rates = VatRates.of(tariff, self_billed=bill.self_billed)
             devices_nano, devices_gross_nano = (
                 steering_nano(household, source.store, slots, *each)
                 for each in ((prices.utility, prices.feed_in), rates.gross(prices.utility, prices.feed_in))

@@ -15,7 +15,8 @@ def expected_prices(source: PageBackend) -> tuple[range, list[float], list[float
     They are the session's prices with the charges on shared energy, and never worse than the tariff. A day
     without a session has the tariff. The slots end early where the tariff does.
     """
-    calendar, at_s = source.calendar, int(source.now_s())
+    calendar = source.calendar
+    at_s = int(source.now_s())
     sessions = {each.day: each.prices_per_kwh for each in source.status().sessions}
     today = calendar.day(at_s)
     bought: list[float] = []

@@ -29,7 +29,8 @@ def device_rows(figures: AgentDay) -> list[DeviceRow]:
         return []
     rows = []
     for kind in ([BATTERY] if figures.battery else []) + list(figures.curve.by_load):
-        words, value = WORDS_OF[kind.name](), getattr(points, kind.set_point_field, None)
+        words = WORDS_OF[kind.name]()
+        value = getattr(points, kind.set_point_field, None)
         set_point = "" if value is None else words.set_point(value)
         rows.append(DeviceRow(kind.name, words.state(seen, figures.battery), set_point))
     return [row._replace(set_point=_set_point_sentence(row, figures, seen.by_hand)) for row in rows]
@@ -46,7 +47,8 @@ def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, .
         return gettext("It runs in its normal mode.")
     if figures.agent.dry_run:
         return gettext("It would be set to %(what)s.", what=row.set_point)
-    sentence, measured_w = gettext("It is set to %(what)s.", what=row.set_point), figures.agent.measured_w
+    sentence = gettext("It is set to %(what)s.", what=row.set_point)
+    measured_w = figures.agent.measured_w
     return f"{sentence} {_instead(measured_w[row.device])}" if row.device in measured_w else sentence
 
 

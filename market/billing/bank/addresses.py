@@ -60,13 +60,16 @@ def country_code(text: str) -> str:
 
 def split_address(party: Utility | Customer) -> SplitAddress:
     """Separate the country from an address such as `FL-9490 Vaduz`, or one that ends with `Deutschland`."""
-    lines, country = [" ".join(each.split()) for each in party.address if each.strip()], ""
+    lines = [" ".join(each.split()) for each in party.address if each.strip()]
+    country = ""
     has_country_line = len(lines) > 1 and not re.search("[0-9]", lines[-1]) and lines[-1] != party.town
     if has_country_line and (country := country_code(lines[-1])):
         lines.pop()
     last = lines[-1] if lines else ""
     if town := TOWN_LINE.fullmatch(last):
-        prefix, postcode, lines[-1] = town[1] or town[2] or "", town[3], f"{town[3]} {town[4]}"
+        prefix = town[1] or town[2] or ""
+        postcode = town[3]
+        lines[-1] = f"{town[3]} {town[4]}"
         country = country or (prefix and (country_code(prefix) or prefix))
         return SplitAddress(tuple(lines), country, postcode)
     if not country and (start := PREFIX.match(last)):

@@ -98,7 +98,10 @@ def is_unanswered(item: OpenItem, today: date) -> bool:
 
 def find_arrears(books: Receivables, today: date) -> Arrears:
     """Return the overdue invoices, oldest first, and the other items that need the clerk."""
-    overdue, refunds, by_age_cents, expected_cents = [], [], [0] * (len(AGES) + 1), 0
+    overdue = []
+    refunds = []
+    by_age_cents = [0] * (len(AGES) + 1)
+    expected_cents = 0
     for claim in sorted(books.claims.values(), key=lambda each: each.head.due_on):
         item = claim.item()
         found = Arrear(item=item, name=claim.head.customer.name, days=max((today - item.due_on).days, 0))

@@ -21,7 +21,8 @@ class BlockingReturns:
     """The returns that block later payments, until a statement shows that such a payment succeeded."""
 
     def __init__(self, folder: Path, orders: Sequence[Order]) -> None:
-        journal, by_id = read_journal(folder), {each.end_to_end_id: each for each in orders}
+        journal = read_journal(folder)
+        by_id = {each.end_to_end_id: each for each in orders}
         shown = [each for each in journal.decisions.values() if each.order in by_id]
         undone = {each.order for each in shown if each.is_return}
         self._returns: dict[str, list[tuple[Order, str]]] = defaultdict(list)

@@ -42,7 +42,9 @@ class StatementImport:
 
 def plan_statements(books: Receivables, statements: Sequence[BankStatement], today: date) -> StatementImport:
     """Return the journal step for some statements, and apply it to `books` in memory."""
-    before, batches, found = books.journal, _batches(books), _Sorting(books)
+    before = books.journal
+    batches = _batches(books)
+    found = _Sorting(books)
     for statement in statements:
         found.add(list(identified(statement, batches)))
     summaries = dict.fromkeys(each.summary for each in statements if each.summary not in before.statements)
@@ -81,13 +83,15 @@ class _Sorting:
         self.sources: dict[str, MovementSource] = {}
         self.lumps: set[str] = set()
         self.known = 0
-        self._orders, self._decisions = books.orders, books.journal.decisions
+        self._orders = books.orders
+        self._decisions = books.journal.decisions
         self._repeats = Repeats(books.journal)
         self._maybe_again: set[str] = set()
         self._proven: list[Movement] = []
 
     def add(self, document: Sequence[Movement]) -> None:
-        repeats, shown = self._repeats, list[Movement]()
+        repeats = self._repeats
+        shown = list[Movement]()
         reported = repeats.pair_with_reports(document)
         overlap = repeats.overlap(document)
         for movement in document:
@@ -193,7 +197,8 @@ def plan_settlement(books: Receivables, numbers: Sequence[int], note: str, today
         raise BillingError("note: say in at most 140 characters how it was settled, such as: paid in cash")
     movements, decisions = [], []
     for claim in claims_of(books, numbers):
-        number, cents = claim.head.number, claim.open_cents if claim.open_cents > 0 else claim.unpaid_cents
+        number = claim.head.number
+        cents = claim.open_cents if claim.open_cents > 0 else claim.unpaid_cents
         if not cents:
             raise BillingError(f"invoice {number}: is paid; there is nothing to settle")
         name = f"clerk-{len(books.journal.steps) + 1}-{number}"

@@ -156,10 +156,12 @@ def make_export(
     whole_year: bool = False,
 ) -> Export:
     """Return the export of a day's month or year; without `ledger`, its control sum is omitted."""
-    month, changes = f"{first:%Y}" if whole_year else f"{first:%Y-%m}", changes_of(issued)
+    month = f"{first:%Y}" if whole_year else f"{first:%Y-%m}"
+    changes = changes_of(issued)
     written = [each for each in issued if _cut(each.document_date, month) == month]
     invoices = [row for each in written for row in _invoice_rows(each, changes[each.number])]
-    repeats, known = shown_twice(books.journal), books.journal.movements.values()
+    repeats = shown_twice(books.journal)
+    known = books.journal.movements.values()
     movements = [replace(each, cents=0) if each.movement_id in repeats else each for each in known]
     movements.sort(key=lambda each: each.day)
     rows = [row for each in movements for row in _bank_rows(each, books)]
@@ -323,7 +325,8 @@ def _row_kind(issued: IssuedInvoice, change: Difference, *, is_own: bool) -> str
 def _bank_rows(movement: Movement, books: Receivables) -> Iterator[BankRow]:
     decision = books.journal.decisions[movement.movement_id]
     for at, number in enumerate(sorted(decision.shares) or [0]):
-        paid_cents, fee_cents = decision.shares.get(number, 0), 0 if at else decision.fee_cents
+        paid_cents = decision.shares.get(number, 0)
+        fee_cents = 0 if at else decision.fee_cents
         claim = books.claims.get(number)
         yield BankRow(
             day=movement.day,

@@ -63,7 +63,8 @@ def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], cu
     """
     found = Delivery()
     for name, data in files:
-        own, others = list[BankStatement](), set[str]()
+        own = list[BankStatement]()
+        others = set[str]()
         for inner, root in documents_in(name, data):
             for source, element in _statements_in(inner, root):
                 iban = _text(element, "Acct/Id/IBAN", "Acct/Id/Othr/Id").replace(" ", "").upper()
@@ -119,7 +120,9 @@ class _Reader:
     place: str = ""
 
     def statement(self, element: Element, iban: str) -> BankStatement:
-        statement_id, movements, pending = _text(element, "Id")[:70], list[Movement](), 0
+        statement_id = _text(element, "Id")[:70]
+        movements = list[Movement]()
+        pending = 0
         for number, entry in enumerate(element.iterfind("Ntry"), start=1):
             self.place = f"statement {statement_id}, entry {number}"
             match _text(entry, "Sts/Cd", "Sts/Prtry", "Sts"):
@@ -131,8 +134,10 @@ class _Reader:
                     raise self._error(f"has the status {other[:20]!r}, which is neither booked nor pending")
         self.place = f"statement {statement_id}"
         balances = {_text(each, "Tp/CdOrPrtry/Cd"): each for each in element.iterfind("Bal")}
-        opening, closing = balances.get("OPBD", balances.get("PRCD")), balances.get("CLBD")
-        moved_cents, is_report = sum(each.cents for each in movements), self.source is MovementSource.REPORT
+        opening = balances.get("OPBD", balances.get("PRCD"))
+        closing = balances.get("CLBD")
+        moved_cents = sum(each.cents for each in movements)
+        is_report = self.source is MovementSource.REPORT
         if is_report:
             opening, closing = self._with_interim_balances(element, opening, closing, moved_cents)
         days = [each.day for each in movements] + ([] if closing is None else [self._day(closing, "Dt")])
@@ -174,7 +179,8 @@ class _Reader:
 
     def _movements(self, entry: Element) -> list[Movement]:
         """Return an entry's single payments if they add up to it; otherwise the entry as one lump sum."""
-        cents, details = self._signed(entry), entry.findall("NtryDtls/TxDtls")
+        cents = self._signed(entry)
+        details = entry.findall("NtryDtls/TxDtls")
         whole = Movement(
             source=self.source,
             day=self._day(entry, "BookgDt", "ValDt"),
@@ -232,7 +238,8 @@ class _Reader:
         return self._signed(element, text)
 
     def _signed(self, element: Element, text: str | None = None) -> int:
-        amount, sign = element.find("Amt"), {"CRDT": 1, "DBIT": -1}.get(_text(element, "CdtDbtInd"))
+        amount = element.find("Amt")
+        sign = {"CRDT": 1, "DBIT": -1}.get(_text(element, "CdtDbtInd"))
         if amount is None or sign is None:
             raise self._error("lacks its amount, or whether that is a credit or a debit")
         if amount.get("Ccy") != self.currency:

@@ -55,10 +55,13 @@ def postal_address(party: Utility | Customer) -> PostalAddress | None:
     The town is the party's `town`, or else stands behind the postcode in the last line.
     """
     lines = [line for line in (sepa_text(each, 70) for each in split_address(party).lines) if line]
-    postcode, town = "", sepa_text(party.town, 35)
+    postcode = ""
+    town = sepa_text(party.town, 35)
     last = re.fullmatch(r"(\d{4,5}) (\D.*)", lines[-1]) if lines else None
     if last and town in ("", last[2]):
-        postcode, town, lines = last[1], sepa_text(last[2], 35), lines[:-1]
+        postcode = last[1]
+        town = sepa_text(last[2], 35)
+        lines = lines[:-1]
     if not (town and lines):
         return None
     if len(lines) > 1:  # the street cannot be told from the other lines

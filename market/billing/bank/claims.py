@@ -255,7 +255,8 @@ class Claim:
 
     def vouch(self, received: Received, day: date) -> None:
         """Accept a payment that only the ledger has recorded."""
-        self.vouched_cents, self.vouched_on = max(received.cents - self.moved_cents, 0), day
+        self.vouched_cents = max(received.cents - self.moved_cents, 0)
+        self.vouched_on = day
 
     def _move(self, cents: int) -> None:
         self.vouched_cents = max(self.vouched_cents - max(cents, 0), 0)
@@ -263,7 +264,9 @@ class Claim:
 
     def item(self) -> OpenItem:
         """Return the invoice's open item."""
-        head, awaited, state = self.head, self.awaited, self._state()
+        head = self.head
+        awaited = self.awaited
+        state = self._state()
         is_awaited = awaited is not None and state in {State.COLLECTING, State.PAYING_OUT}
         return OpenItem(
             number=head.number,

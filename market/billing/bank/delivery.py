@@ -101,7 +101,8 @@ def _unpack(name: str, data: bytes) -> Iterator[tuple[str, bytes]]:
 
 
 def _parse(name: str, data: bytes) -> Element:
-    builder, parser = TreeBuilder(), expat.ParserCreate()
+    builder = TreeBuilder()
+    parser = expat.ParserCreate()
     depth = elements = 0
 
     def begin(tag: str, attributes: dict[str, str]) -> None:

@@ -28,7 +28,8 @@ NEAR_DAYS: Final = 3
 
 def identified(statement: BankStatement, batches: Mapping[str, Sequence[Order]]) -> Iterator[Movement]:
     """Yield a statement's movements with IDs; a lump sum that is one of our batches is split up."""
-    summary, seen = statement.summary, Counter[tuple[object, ...]]()
+    summary = statement.summary
+    seen = Counter[tuple[object, ...]]()
     for movement in (part for each in statement.movements for part in _parts(each, batches)):
         # A statement has whole days, under a new ID at each download. Notifications come one by one.
         document = summary.statement_id if summary.source is MovementSource.NOTIFICATION else ""
@@ -43,7 +44,8 @@ def _parts(movement: Movement, batches: Mapping[str, Sequence[Order]]) -> Iterab
     total_cents = sum(each.cents for each in orders)
     if abs(total_cents) != abs(movement.cents):
         return [movement]
-    sign, part = movement.cents // total_cents, replace(movement, is_lump=False, is_transfer=False)
+    sign = movement.cents // total_cents
+    part = replace(movement, is_lump=False, is_transfer=False)
     return (
         replace(part, cents=sign * each.cents, fee_cents=0, end_to_end_id=each.end_to_end_id, iban=each.iban)
         for each in orders
@@ -126,7 +128,8 @@ class Repeats:
     def pair_with_reports(self, document: Sequence[Movement]) -> dict[str, Movement]:
         """Match payments between account reports and statements; return each duplicate by its new ID."""
         report, statement = MovementSource.REPORT, MovementSource.STATEMENT
-        sources, earlier = {each.source for each in document}, self._on_days_of(document)
+        sources = {each.source for each in document}
+        earlier = self._on_days_of(document)
         if report in sources:
             known = [each for each in earlier if self.is_shown_by(each, statement)]
             for each in known:  # any number of reports may repeat a statement's payment

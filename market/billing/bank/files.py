@@ -117,10 +117,8 @@ def update_owed(folder: Path, changed: Set[int], waiting: Set[int]) -> None:
 
 def _write_owed(folder: Path, span: str, invoices: Sequence[IssuedInvoice], waiting: Set[int]) -> Path:
     """Write the input of `wattloom bill received`, without debits that the bank never got."""
-    file, asked = (
-        folder / BANK / f"owed-{span}.json",
-        [each for each in invoices if each.number not in waiting],
-    )
+    file = folder / BANK / f"owed-{span}.json"
+    asked = [each for each in invoices if each.number not in waiting]
     files.replace(file, encode(collection_of(asked, span)), mode=files.PRIVATE)
     files.sync_folder(file.parent)
     return file

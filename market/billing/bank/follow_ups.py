@@ -49,12 +49,15 @@ def plan_file(
     ------
     BillingError : names each invoice that cannot be in it, and why
     """
-    claims, banked = claims_of(books, numbers), last_banked(books.folder)
+    claims = claims_of(books, numbers)
+    banked = last_banked(books.folder)
     unordered = {each for each in numbers if each > banked} | waiting_numbers(books.folder)
     in_doubt = {number for each in books.journal.decisions.values() for number in each.suggested}
     waiting = read_waiting(books.folder)
     resting = waiting.set_off - waiting.in_doubt
-    checker, instructions, wrong = Checker(books.folder, customers, today), [], list[str]()
+    checker = Checker(books.folder, customers, today)
+    instructions = []
+    wrong = list[str]()
     for claim in claims:
         [invoice] = read_invoices(books.folder, [number := claim.head.number])
         reference = end_to_end_id(number, 1 + max((each.attempt for each in claim.orders), default=1))
@@ -81,7 +84,8 @@ def plan_file(
 
 def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
     """Return the reason why no order may be made for an invoice, if any."""
-    item, awaited = claim.item(), claim.awaited
+    item = claim.item()
+    awaited = claim.awaited
     set_off = f": {money(abs(claim.set_off_cents))} is set off" if claim.set_off_cents else ""
     if is_debit and claim.open_cents <= 0:
         return f"nothing is left to collect{set_off}"
@@ -95,10 +99,12 @@ def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
 
 def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool, was_set_off: bool) -> str:
     """Return a warning that the clerk must clear before the order is made, if any."""
-    item, last = claim.item(), claim.orders[-1] if claim.orders else None
+    item = claim.item()
+    last = claim.orders[-1] if claim.orders else None
     if is_in_doubt:
         return "a movement in doubt may belong to it; assign that or set it aside"
-    customer, was_for_bank = it.customer, (can_collect if it.cents > 0 else can_pay_out)(it.invoice)
+    customer = it.customer
+    was_for_bank = (can_collect if it.cents > 0 else can_pay_out)(it.invoice)
     if last is None and was_for_bank and not was_set_off:
         return "its first bank file is not in the folder, so the bank may have paid it; put that file back"
     if last is not None and item.state is State.COLLECTING:

@@ -41,7 +41,8 @@ def with_balances(
     """
     if not new:
         return []
-    today, homes = new[0].issued_on, {each.home for each in new}
+    today = new[0].issued_on
+    homes = {each.home for each in new}
     checker = planning.Checker(folder, customers, today)
     heads = msgspec.convert(new, list[InvoiceHead], from_attributes=True)
     books = Receivables(folder, new[0].home if len(homes) == 1 else None, new=heads, terms=terms)

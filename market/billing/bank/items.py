@@ -50,7 +50,8 @@ class Receivables:
         terms: AccountTerms | None = None,
     ) -> None:
         INVOICES_FOLDER.require(folder)
-        self.folder, self.terms = folder, terms or read_terms(folder)
+        self.folder = folder
+        self.terms = terms or read_terms(folder)
         numbers = _numbers(folder, None if home is None else self.terms.homes_with(home))
         self.heads = {number: _read_head(folder, number) for number in numbers}
         self.heads |= {each.number: each for each in new}

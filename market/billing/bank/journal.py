@@ -214,7 +214,8 @@ class Journal:
         seen = {
             (each.iban, each.closing_cents) for each in balanced if each.opening_cents != each.closing_cents
         }
-        found, ibans = [], set[str]()
+        found = []
+        ibans = set[str]()
         for each in sorted(self._not_superseded(balanced), key=lambda each: each.last_day or date.min):
             if each.iban in ibans and (each.iban, each.opening_cents) not in seen:
                 found.append(each)
@@ -226,7 +227,8 @@ class Journal:
         """Leave out account reports that begin within a statement, because its balances reveal any gap."""
         if all(each.source is not MovementSource.REPORT for each in summaries):
             return summaries
-        statement, twins = MovementSource.STATEMENT, self.twin_sources()
+        statement = MovementSource.STATEMENT
+        twins = self.twin_sources()
         stated_days = {
             each.day
             for name, each in self.movements.items()

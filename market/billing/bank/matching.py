@@ -98,7 +98,8 @@ class Matcher:
         return list(dict.fromkeys([*printed, *numbers_in(rest)]))
 
     def _by_order(self, movement: Movement, order: Order) -> Decision:
-        claim, decision = self._books.claims[order.number], _for_order(movement, order)
+        claim = self._books.claims[order.number]
+        decision = _for_order(movement, order)
         if decision is None:
             return self._in_doubt(movement, Doubt.OTHER_AMOUNT, [order.number])
         if decision.is_return and not _proves_return(movement, order, decision.fee_cents):
@@ -175,7 +176,9 @@ def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
         is_own_transfer = movement.is_transfer and order.cents > 0
         if decision is not None and not decision.is_return and claims[0].awaited and not is_own_transfer:
             return decision
-    sign, left_cents, shares = 1 if movement.cents > 0 else -1, movement.cents, dict[int, int]()
+    sign = 1 if movement.cents > 0 else -1
+    left_cents = movement.cents
+    shares = dict[int, int]()
     for each in sorted(claims, key=lambda each: sign * each.unpaid_cents >= 0):  # credits are set off first
         shares[last := each.head.number] = sign * min(sign * each.unpaid_cents, max(sign * left_cents, 0))
         left_cents -= shares[last]

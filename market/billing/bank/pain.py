@@ -189,7 +189,8 @@ def _add_debits(batch: ET.Element, utility: Utility, chosen: list[Instruction], 
     _add(creditor, "Id", checks.creditor_id_of(utility))
     _add(creditor, "SchmeNm/Prtry", "SEPA")
     for each in chosen:
-        customer, payment = each.customer, ET.SubElement(batch, "DrctDbtTxInf")
+        customer = each.customer
+        payment = ET.SubElement(batch, "DrctDbtTxInf")
         assert customer.mandate is not None, "see `faults_of`"  # noqa: S101 - for the type checker
         _add(payment, "PmtId/EndToEndId", each.reference)
         _add(payment, "InstdAmt", _total([each])).set("Ccy", rules.CURRENCY)
@@ -216,7 +217,8 @@ def _add_payouts(batch: ET.Element, utility: Utility, chosen: list[Instruction])
     _add_bank(batch, "Dbtr", utility)
     _add(batch, "ChrgBr", "SLEV")
     for each in chosen:
-        customer, payment = each.customer, ET.SubElement(batch, "CdtTrfTxInf")
+        customer = each.customer
+        payment = ET.SubElement(batch, "CdtTrfTxInf")
         _add(payment, "PmtId/EndToEndId", each.reference)
         _add(payment, "Amt/InstdAmt", _total([each])).set("Ccy", rules.CURRENCY)
         if customer.bic:  # the payee's bank is the only one that may be left out
@@ -234,7 +236,8 @@ def _add_francs(batch: ET.Element, utility: Utility, chosen: list[Instruction]) 
     _add(member, "ClrSysId/Cd", "CHBCC")
     _add(member, "MmbId", stdnum.iban.compact(utility.iban)[4:9])  # the bank's number, so no BIC is needed
     for each in chosen:
-        customer, payment = each.customer, ET.SubElement(batch, "CdtTrfTxInf")
+        customer = each.customer
+        payment = ET.SubElement(batch, "CdtTrfTxInf")
         address = swiss.swiss_address(customer, utility)
         assert address is not None, "see `faults_of`"  # noqa: S101 - for the type checker
         _add(payment, "PmtId/EndToEndId", each.reference)

@@ -87,7 +87,9 @@ class Checker:
     """Dates and validates payments, using the current customers and all earlier bank files."""
 
     def __init__(self, folder: Path, customers: Customers, today: date) -> None:
-        self.customers, self.today, self.orders = customers, today, read_orders(folder)
+        self.customers = customers
+        self.today = today
+        self.orders = read_orders(folder)
         self.earlier = last_collections(self.orders)
         self._shared = shared_mandates(customers.homes)
         self._unapproved = customers.unapproved if isinstance(customers, MarketCustomers) else {}
@@ -98,7 +100,8 @@ class Checker:
 
         A debit on another day, or under another mandate, needs a new notice.
         """
-        customer, day = self._customer(invoice), rules.banking_day(invoice.due_on)
+        customer = self._customer(invoice)
+        day = rules.banking_day(invoice.due_on)
         first = rules.earliest_day(self.today, is_debit=cents > 0)
         if cents > 0:
             utility, mandates = self.customers.utility, (customer.mandate, invoice.customer.mandate)
@@ -130,7 +133,8 @@ class Checker:
 
         A customer who has been removed has no mandate: it may have been withdrawn since the invoice.
         """
-        found, then = self.customers.homes.get(invoice.home), invoice.customer
+        found = self.customers.homes.get(invoice.home)
+        then = invoice.customer
         if found is None or ((found.since or date.min) > invoice.last and found.name != then.name):
             return replace(then, mandate=None)
         return found
@@ -146,7 +150,8 @@ def preview(
 
 def unbanked(folder: Path, terms: AccountTerms | None = None) -> list[IssuedInvoice]:
     """Return the invoices whose payments wait, and those that have had no bank files yet, by number."""
-    done, waiting = last_banked(folder), read_waiting(folder)
+    done = last_banked(folder)
+    waiting = read_waiting(folder)
     numbers = set(waiting.numbers)
     if waiting.set_off:  # a payment or a return may have ended a set-off
         claims = Receivables(folder, terms=terms).claims
@@ -161,8 +166,11 @@ def make_plan(
 
     Pass `books` if the claims of these invoices have been read already.
     """
-    plan, waiting, banked = PaymentPlan(), read_waiting(folder), last_banked(folder)
-    ordered, ended = {each.number for each in checker.orders}, BlockingReturns(folder, checker.orders)
+    plan = PaymentPlan()
+    waiting = read_waiting(folder)
+    banked = last_banked(folder)
+    ordered = {each.number for each in checker.orders}
+    ended = BlockingReturns(folder, checker.orders)
     if books is None:
         stored = issued_numbers(folder)
         new = [each for each in invoices if each.number not in stored]

@@ -191,7 +191,8 @@ def unpaid_on_ledger(folder: Path) -> Callable[[int, bool], int]:
             return 0
         claims = books.case_of(number)
         if is_of_home:
-            party_id, cases = claims[0].head.party_id, books.cases_of(books.account_of(claims[0].head.home))
+            party_id = claims[0].head.party_id
+            cases = books.cases_of(books.account_of(claims[0].head.home))
             claims = [each for case in cases for each in case if each.head.party_id == party_id]
         return sum(_unpaid_nano(books, each) for each in claims)
 
@@ -213,7 +214,9 @@ def unposted_by_party(folder: Path) -> dict[str, int | None]:
 
     It is None for a party whose debt was paid from credit that release 0.2.0 kept, which is never posted.
     """
-    books, waiting, done = Receivables(folder), waiting_numbers(folder), last_banked(folder)
+    books = Receivables(folder)
+    waiting = waiting_numbers(folder)
+    done = last_banked(folder)
     found = Counter[str]()
     for debt in _debts(books, _read_tallies(folder)):
         found[debt.party_id] += debt.whole_nano - debt.tally.counted_nano
@@ -250,7 +253,8 @@ async def _count(client: LedgerClient, debt: Debt) -> str:
     except Refused as refusal:
         why = str(refusal)
     if left_nano := wanted_nano - debt.tally.counted_nano:
-        verb, home = "counted" if left_nano > 0 else "taken back", split_party(debt.party_id)[1]
+        verb = "counted" if left_nano > 0 else "taken back"
+        home = split_party(debt.party_id)[1]
         return f"{home}: {money(to_cents(abs(left_nano)))} is not {verb} on the ledger yet: {why}"
     debt.tally.wanted_nano = wanted_nano
     return ""

@@ -77,11 +77,13 @@ class RedatedFile(NamedTuple):
 
 def list_files(folder: Path, *, today: date) -> list[BankFile]:
     """Return the files for the bank, the latest first. May raise `BillingError`."""
-    books, found = Receivables(folder), []
+    books = Receivables(folder)
+    found = []
     by_file = sorted(books.orders.values(), key=lambda each: each.file)
     for name, group in groupby(by_file, key=lambda each: each.file):
         orders = list(group)
-        day, cents = min(each.day for each in orders), sum(each.cents for each in orders)
+        day = min(each.day for each in orders)
+        cents = sum(each.cents for each in orders)
         is_booked = _is_booked(books, orders)
         last = rules.hand_in_by(day, is_debit=cents > 0)
         first = min(max(each.day for each in orders) - timedelta(days=rules.DEBIT_AHEAD_DAYS), last)
@@ -124,7 +126,8 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
         raise BillingError(f"{name[:80]!r} is none of the files in {BANK}; name one such as debits-1-200.xml")
     if _is_booked(books, list(orders.values())):
         raise BillingError(f"{name}: the bank has booked it; handing it in again would pay twice")
-    checker, renewal = Checker(folder, customers, today), RedatedFile(name, [], [], [], b"")
+    checker = Checker(folder, customers, today)
+    renewal = RedatedFile(name, [], [], [], b"")
     checker.earlier = last_collections(each for each in checker.orders if each.file != name)
     for invoice in read_invoices(folder, orders):
         order, claim = orders[invoice.number], books.claims[invoice.number]
@@ -150,7 +153,8 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
 
 def renew(folder: Path, renewal: RedatedFile) -> None:
     """Replace a file by its re-dated version, or remove it if no payment is left; under the lock."""
-    waiting, file = read_waiting(folder), folder / BANK / renewal.name
+    waiting = read_waiting(folder)
+    file = folder / BANK / renewal.name
     numbers = waiting.numbers | {each.invoice.number for each in renewal.waiting}
     write_waiting(folder, replace(waiting, numbers=numbers))  # takes effect once the file lacks them
     update_owed(folder, numbers - waiting.numbers, numbers)

@@ -43,7 +43,8 @@ def contradict(one: Movement, other: Movement) -> bool:
     """Tell whether two movements name different accounts, end-to-end IDs or invoices."""
     if any(a and b and a != b for a, b in ((one.iban, other.iban), (one.end_to_end_id, other.end_to_end_id))):
         return True
-    ours, theirs = _invoices(one), _invoices(other)
+    ours = _invoices(one)
+    theirs = _invoices(other)
     return bool(ours and theirs and ours.isdisjoint(theirs))
 
 
@@ -61,7 +62,8 @@ def same_payments(new: Iterable[Movement], known: Iterable[Movement]) -> Iterato
 def _pairs(new: list[Movement], known: list[Movement]) -> Iterator[tuple[Movement, Movement]]:
     """Pair movements of one day and amount."""
     for evidence in EVIDENCE:
-        waiting, paired = defaultdict[Hashable, deque[Movement]](deque), set[str]()
+        waiting = defaultdict[Hashable, deque[Movement]](deque)
+        paired = set[str]()
         for each in known:
             waiting[evidence(each)].append(each)
         for each in new:

@@ -68,7 +68,8 @@ async def reserve_for_run(
 
 def _credits(books: Receivables) -> Iterator[Reservation]:
     """Yield reservations for credits still on the ledger that are, or may be, set off against a debt."""
-    waiting, done = waiting_numbers(books.folder), last_banked(books.folder)
+    waiting = waiting_numbers(books.folder)
+    done = last_banked(books.folder)
     for number, claim in books.claims.items():
         head, nano = claim.head, -claim.head.payment.ledger_nano
         may_pay = claim.set_off_cents or head.corrects or books.terms.set_off_until is None

@@ -75,7 +75,8 @@ def doubt_waiting(folder: Path, copy: Path | None = None, *, also: Set[int] = fr
 
     This applies to the payments that wait in the folder or in a copy, and to the invoice numbers in `also`.
     """
-    own, other = read_waiting(folder), read_waiting(copy) if copy else WaitingList()
+    own = read_waiting(folder)
+    other = read_waiting(copy) if copy else WaitingList()
     numbers, set_off = own.numbers | other.numbers | also, own.set_off | other.set_off
     write_waiting(folder, replace(own, numbers=numbers, set_off=set_off, in_doubt=numbers | set_off))
 

@@ -33,7 +33,8 @@ def changes_in(case: Case) -> Iterator[WriteOffChange]:
         then = {each.head.number: each for each in (case if day == max(days) else _as_of(case, day))}
         for claim in waived:
             number = claim.head.number
-            before, now = so_far[number], then[number].written_off_cents if number in then else 0
+            before = so_far[number]
+            now = then[number].written_off_cents if number in then else 0
             if now != before:
                 note = "; ".join(each.note for on, each in claim.waived if on == day)
                 yield WriteOffChange(claim, day, now - before, _vat(claim, now) - _vat(claim, before), note)

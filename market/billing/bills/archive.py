@@ -84,7 +84,8 @@ class ProvenRow(Record, frozen=True, kw_only=True):
 async def copy_period(client: LedgerClient, ref: PeriodRef) -> PeriodCopy:
     """Read all rows of a closed period; the client must be its utility or an auditor."""
     asked = PageOfRows(organisation=ref.organisation, slot_start_s=ref.slot_start_s)
-    hashes, leaves = list[bytes](), defaultdict[str, list[Leaf]](list)
+    hashes = list[bytes]()
+    leaves = defaultdict[str, list[Leaf]](list)
     async for row in list_all_async(client, "metering:list_rows", asked, whole(Row)):
         leaves[_home_of(row)].append(Leaf(index=len(hashes), row=row))
         hashes.append(merkle.leaf_hash(encode(row)))
@@ -123,7 +124,8 @@ class WithArchive:
     """
 
     def __init__(self, client: LedgerClient, copies: Copies) -> None:
-        self._client, self._copies = client, copies
+        self._client = client
+        self._copies = copies
         self._loaded: tuple[PeriodRef, MemoryReader] | None = None
 
     async def submit(self, function: str, arguments: Record, result_type: type[T], /) -> Receipt[T]:
@@ -146,8 +148,10 @@ class WithArchive:
 
     async def _state(self, function: str, arguments: Record, refusal: Refused) -> MemoryReader:
         """Load the archived rows needed to answer a query that the ledger has refused."""
-        organisation, start_s = str(refusal.details["organisation"]), int(refusal.details["slot_start_s"])
-        ref, homes = PeriodRef(organisation=organisation, slot_start_s=start_s), [COMMUNITY]
+        organisation = str(refusal.details["organisation"])
+        start_s = int(refusal.details["slot_start_s"])
+        ref = PeriodRef(organisation=organisation, slot_start_s=start_s)
+        homes = [COMMUNITY]
         if self._loaded is not None and self._loaded[0] == ref:
             return self._loaded[1]
         if function in OF_ONE_HOME:

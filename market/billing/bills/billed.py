@@ -146,9 +146,11 @@ async def _read_period(
         )
         for version in {each.sums for each in bills.values()}
     }
-    served, found = await read_served(client, ref), dict[str, BilledPeriod]()
+    served = await read_served(client, ref)
+    found = dict[str, BilledPeriod]()
     for each in statements:
-        bill, known = bills.get(each.party_id), found.get(each.party_id)
+        bill = bills.get(each.party_id)
+        known = found.get(each.party_id)
         if bill is not None and (known is None or known.statement.digest != bill.digest):
             found[each.party_id] = BilledPeriod(
                 each, period, sums[bill.sums], trades[each.party_id], bill, served.get(each.party_id, ())

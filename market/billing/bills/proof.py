@@ -181,7 +181,8 @@ def make_proof(
         served = [(SERVICES, key) for key in _served(client, wanted.kept)]
         state = client.prove_state([*wanted.keys, *served], known)
         if wanted.is_in(state):
-            archived, is_capped = wanted.archived, any(each.gain_cap for each in statements)
+            archived = wanted.archived
+            is_capped = any(each.gain_cap for each in statements)
             return BillProof(
                 format=4 if _has_joint(state, archived) else 3 if is_capped else 2 if archived else 1,
                 periods=periods,
@@ -286,7 +287,8 @@ def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
     """Yield the state keys of the grid events, and the home's promises, that paid or charged the home."""
     if not statements or client.describe().rules_version < GRID_SERVICES_OFFERED:
         return
-    home, starts = statements[0].party_id, {each.slot_start_s for each in statements}
+    home = statements[0].party_id
+    starts = {each.slot_start_s for each in statements}
     asked = PageOfEvents(organisation=statements[0].period.organisation, from_s=min(starts))
     for event in list_all(client, "services:list_events", asked, whole(GridEvent)):
         if event.period_start_s > max(starts):
@@ -370,7 +372,8 @@ class _Findings:
 
     def add(self, proven: ProvenPeriod) -> None:
         """Check a period's statement and tariff against its proven bill, and record the findings."""
-        billed, statement = self._billed(proven.statement), proven.statement
+        billed = self._billed(proven.statement)
+        statement = proven.statement
         period, bill = billed.period, billed.bill
         if period.tariff_digest and period.tariff_digest != digest_of(proven.tariff):
             raise ProofInvalid("a tariff is not the one whose hash the ledger has")

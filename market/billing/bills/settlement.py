@@ -106,7 +106,8 @@ async def settle(
         asked = SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=sums_version)
         sums = await client.evaluate("metering:read_sums", asked, whole(Sums))
         rows = [row for row, home in enumerate(energy) if not leave_out(sums, home, period)]
-        statements, energy = [statements[row] for row in rows], [energy[row] for row in rows]
+        statements = [statements[row] for row in rows]
+        energy = [energy[row] for row in rows]
     billing = await asyncio.to_thread(Billing, period, sums)
     if cap := await read_gain_cap(client, ref):
         capped = await asyncio.to_thread(_with_cap, cap, billing, statements, energy)

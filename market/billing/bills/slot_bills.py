@@ -151,9 +151,12 @@ def _without_trades(billing: Billing, price_rows: Ints, home: HomeEnergy) -> Slo
     """Compute the same bills as `_by_contract` for a home without trades, but for all slots at once."""
     shortfall, surplus, inside, fee = price_rows
     metered, shared = (np.array(each, dtype=np.int64) for each in (home.metered_wh, billing.shares(home)))
-    tariff, rebate = metered * np.where(metered > 0, shortfall, surplus), _rebate_nano(shared, price_rows)
+    tariff = metered * np.where(metered > 0, shortfall, surplus)
+    rebate = _rebate_nano(shared, price_rows)
     joint, joint_rebate, joint_price = _joint(billing, price_rows, home)
-    shared_wh, rebate, nothing = whole_wh(shared + joint), rebate + joint_rebate, np.zeros_like(metered)
+    shared_wh = whole_wh(shared + joint)
+    rebate = rebate + joint_rebate
+    nothing = np.zeros_like(metered)
     return SlotBills(
         metered_wh=metered,
         agreed_wh=nothing,
@@ -208,7 +211,9 @@ def _by_contract(billing: Billing, price_rows: Ints, home: HomeEnergy) -> SlotBi
     else:
         shared = np.array(billing.shares(home), dtype=np.int64)
         rebate = _rebate_nano(shared, price_rows)
-        agreed_nano, shared_wh, cost = paid, whole_wh(shared), np.array(billing.costs_nano(home))
+        agreed_nano = paid
+        shared_wh = whole_wh(shared)
+        cost = np.array(billing.costs_nano(home))
         unkept = undone = missed = unmatched = np.zeros_like(metered)
     joint, _, joint_price = _joint(billing, price_rows, home)
     return SlotBills(

@@ -67,12 +67,14 @@ def split_keys(party_id: str, slot_start_s: int) -> list[tuple[str, str]]:
 
 def check_split_proof(proof: SplitProof, genesis_hash: bytes) -> SplitVerdict:
     """Recompute the bill of a proof; raise `ProofInvalid` if it proves nothing."""
-    statement, stated = proof.statement, proof.statement.bill()
+    statement = proof.statement
+    stated = proof.statement.bill()
     try:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
         state = {(each.contract, each.key): each.value.encode() for each in proof.state.values}
         own, period = (state[each] for each in split_keys(statement.party_id, statement.slot_start_s))
-        bill, split = decode(own, SplitBill), decode(period, OfficialSplit)
+        bill = decode(own, SplitBill)
+        split = decode(period, OfficialSplit)
     except (ChainError, MalformedRecord) as error:
         raise ProofInvalid(str(error)) from error
     except KeyError as error:

@@ -66,8 +66,11 @@ class CorrectedPrices:
     def apply(self, tariff: Tariff, month: HomeMonth, billed: Sequence[BilledPeriod]) -> HomeMonth:
         """Return a home's month by the corrected `tariff`; `month` is what `billed` makes by `before`."""
         starts_s = month.delivered.starts_s
-        old, new, days = self.before.prices(starts_s), tariff.prices(starts_s), tariff.calendar(starts_s).day
-        paid_nano, gained_nano = month.delivered.neighbours_nano, np.zeros_like(starts_s)
+        old = self.before.prices(starts_s)
+        new = tariff.prices(starts_s)
+        days = tariff.calendar(starts_s).day
+        paid_nano = month.delivered.neighbours_nano
+        gained_nano = np.zeros_like(starts_s)
         for is_joint in (False, True):
             shared_wh, old_gain = _shared(month, billed, is_joint=is_joint)
             buys = shared_wh > 0
@@ -116,7 +119,8 @@ def _shared(month: HomeMonth, billed: Sequence[BilledPeriod], *, is_joint: bool)
     They are those shared with other utilities' homes if `is_joint`, and otherwise with its own utility's.
     """
     starts_s = month.delivered.starts_s
-    shared_wh, gain = np.zeros_like(starts_s), np.zeros_like(starts_s)
+    shared_wh = np.zeros_like(starts_s)
+    gain = np.zeros_like(starts_s)
     for each in billed:
         if (at := int(np.searchsorted(starts_s, each.period.slot_start_s))) == starts_s.size or starts_s[
             at

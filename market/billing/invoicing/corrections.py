@@ -61,7 +61,8 @@ class InvoicedMonth:
 
     def changes_by(self, now: IssuedInvoice) -> list[Difference]:
         """Return a correction's bookkeeping entries; a new VAT treatment reverses the old amounts."""
-        difference, whole = self.difference_to(now), whole_of(now)
+        difference = self.difference_to(now)
+        whole = whole_of(now)
         if not is_taxed_otherwise(self.latest.invoice, now.invoice):
             return [difference]
         back = {name: getattr(difference, name) - getattr(whole, name) for name in (*TOTALS, "ledger_nano")}

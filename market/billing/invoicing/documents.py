@@ -37,7 +37,9 @@ def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
     BillingError : an invoice is damaged, however old it is
     """
     INVOICES_FOLDER.require(folder)
-    found, latest, deducted = list[IssuedInvoice](), dict[str, IssuedInvoice](), set[int]()
+    found = list[IssuedInvoice]()
+    latest = dict[str, IssuedInvoice]()
+    deducted = set[int]()
     for file in (folder / ISSUED).glob("*.json"):
         try:
             issued = decode(file.read_bytes(), IssuedInvoice)
@@ -68,7 +70,8 @@ class _MonthsHead(_PartHead):
 
 def invoiced_months(folder: Path) -> dict[str, set[date]]:
     """Return the first days of the months that have an invoice, by home. May raise `BillingError`."""
-    found, decoder = defaultdict[str, set[date]](set), msgspec.json.Decoder(_MonthsHead)
+    found = defaultdict[str, set[date]](set)
+    decoder = msgspec.json.Decoder(_MonthsHead)
     for file in (folder / ISSUED).glob("*.json"):
         try:
             head = decoder.decode(file.read_bytes())
@@ -94,7 +97,8 @@ def invoices_of(folder: Path, home: str) -> list[IssuedInvoice]:
 def _without_pdf(folder: Path, _changed_ns: tuple[int, ...]) -> dict[str, list[int]]:
     """Return, by home, the numbers of the invoices whose PDF is missing. Such invoices are still valid."""
     # List the numbers first, because an invoice's PDF is written before its record.
-    found, numbers = defaultdict[str, list[int]](list), issued_numbers(folder)
+    found = defaultdict[str, list[int]](list)
+    numbers = issued_numbers(folder)
     drawn = {file.stem.rpartition("-")[2] for file in folder.glob("????-??/*.pdf")}
     for number in (each for each in numbers if str(each) not in drawn):
         # One home's damaged file must not break the pages of other homes.
@@ -129,7 +133,8 @@ def write_document(
     from market.billing.pdf.invoice_pdf import draw_invoice  # loads slowly, and readers do not need it
 
     path = pdf_of(folder, issued)
-    table, sent = path.with_suffix(".csv"), folder / ISSUED / f"{issued.number}.json"
+    table = path.with_suffix(".csv")
+    sent = folder / ISSUED / f"{issued.number}.json"
     if sent.exists():
         raise KeyFileError(f"{sent}: exists already; make the month's invoices again")
     state_format(folder)

@@ -141,7 +141,8 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     NoPrice : the tariff does not cover the month
     """
     figures = [slot_bills(each.period, each.sums, each.statement.energy(each.trades)) for each in billed]
-    slots, first = SlotBills.joined(figures), billed[0].period
+    slots = SlotBills.joined(figures)
+    first = billed[0].period
     starts = np.concatenate(
         [np.arange(each.period.slot_start_s, each.period.end_s, first.slot_s) for each in billed]
     )

@@ -130,21 +130,31 @@ class Issuer:
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
-        self.invoiced_later, self.waiting_months = set[str](), set[date]()
+        self.invoiced_later = set[str]()
+        self.waiting_months = set[date]()
         self._others: dict[str, list[IssuedInvoice]] = defaultdict(list)
         self._number = after_number
         for each in sorted(issued, key=lambda each: each.number):
             (self.sent if each.months else self._others)[each.home].append(each)
             self._number = max(self._number, each.number)
-        self._customers, self._accounts, self._today = customers, dict(accounts), today
-        self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
-        self._pays_rest, self._terms, self._through = pays_rest, terms or InvoiceTerms(), through
-        self._unpaid_nano, self._holds_estimates, self._ranges = unpaid_nano, holds_estimates, ranges
+        self._customers = customers
+        self._accounts = dict(accounts)
+        self._today = today
+        self._carry_below_cents = carry_below_cents
+        self._meters_of = meters_of
+        self._pays_rest = pays_rest
+        self._terms = terms or InvoiceTerms()
+        self._through = through
+        self._unpaid_nano = unpaid_nano
+        self._holds_estimates = holds_estimates
+        self._ranges = ranges
         self._gathered: dict[tuple[str, tuple[date, date]], list[MonthFigures]] = defaultdict(list)
         self._incomplete: set[tuple[str, tuple[date, date]]] = set()
         self._small: dict[str, list[_Small]] = defaultdict(list)
         self._corrected: dict[str, list[MonthFigures]] = defaultdict(list)
-        self._credit_rule, self._last_stored, self._dated_on = credit_rule, self._number, dated_on
+        self._credit_rule = credit_rule
+        self._last_stored = self._number
+        self._dated_on = dated_on
 
     def add(
         self, month: Month, *, without: Container[str] = (), held: Mapping[str, list[str]] | None = None
@@ -163,7 +173,9 @@ class Issuer:
         }
         for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
             by_home.setdefault(each.statement.home, []).append(each)
-        count, wrong, days = len(self.new), dict[str, list[str]](), list[Sequence[DayFigures]]()
+        count = len(self.new)
+        wrong = dict[str, list[str]]()
+        days = list[Sequence[DayFigures]]()
         shares = FeeShares.of(month, self._customers.homes, self.sent)
         meters = self._split_meters(month, by_home, held or {})
         if self._terms.span("", month.first, None)[1] <= self._through:  # report a meter that nobody pays for
@@ -171,7 +183,8 @@ class Issuer:
         for home in sorted(
             home for home in by_home if home not in without and home not in month.other_meters
         ):
-            before, span = standing_of(self.sent[home], month.first), self._span(home, month.first)
+            before = standing_of(self.sent[home], month.first)
+            span = self._span(home, month.first)
             self._issue_corrections(home, through=months_later(month.first, -1))
             if before is None and span[1] > self._through and home in self._customers.homes:
                 self._ask_instalment(home, month)
@@ -205,7 +218,8 @@ class Issuer:
     def _split_meters(
         self, month: Month, billed: Mapping[str, list[BilledPeriod]], held: Mapping[str, list[str]]
     ) -> MeterShares:
-        shares, homes = MeterShares(), self._customers.homes
+        shares = MeterShares()
+        homes = self._customers.homes
         days = member_days(month, homes, self.sent) if month.other_meters else {}
         for meter in sorted(month.other_meters):
             found = held.get(meter) or bill_home(month, meter, homes.get(meter), billed.get(meter, ()), None)
@@ -279,7 +293,9 @@ class Issuer:
 
         It includes the small differences of the invoice's other months.
         """
-        pending, small, sent = self._corrected[home], self._small.get(home, []), self.sent[home]
+        pending = self._corrected[home]
+        small = self._small.get(home, [])
+        sent = self.sent[home]
         while pending and (invoice := first_invoice_of(sent, pending[0].first)).months[-1] <= through:
             months = [each for each in pending if each.first in invoice.months]
             months += [
@@ -293,7 +309,8 @@ class Issuer:
 
     def _vat_of(self, home: str, month: MonthFigures) -> tuple[object, ...]:
         """Return the VAT terms of a month; only months with equal terms can share a document."""
-        utility, customer = self._customers.utility, self._customer(home, month.first)
+        utility = self._customers.utility
+        customer = self._customer(home, month.first)
         treatments = [chosen(party.vat_treatments, month.first) for party in (utility, customer)]
         return charged_percent(utility, month.tariff, month.first), customer.owes_vat, treatments
 
@@ -338,13 +355,16 @@ class Issuer:
     def _issue(self, home: str, months: Sequence[MonthFigures], small: Sequence[_Small] = ()) -> None:
         """Issue an invoice of some months, or a correction of some months of one invoice."""
         standings = [standing_of(self.sent[home], each.first) for each in months]
-        figures, differences = [each.packed.unpack() for each in months], [each.difference for each in small]
+        figures = [each.packed.unpack() for each in months]
+        differences = [each.difference for each in small]
         drafts = [self._draft(home, *each) for each in zip(months, figures, standings, strict=True)]
-        draft, before = join_months(drafts), standings[0]
+        draft = join_months(drafts)
+        before = standings[0]
         if len({each.corrects for each in drafts}) > 1:  # earlier corrections had only some of the months
             draft = change(draft, corrects=first_invoice_of(self.sent[home], months[0].first).number)
         own = [old.difference_to(new) for old, new in zip(standings, drafts, strict=True) if old]
-        changes, open_nano = [*(own or [whole_of(draft)]), *differences], sum(e.open_nano for e in figures)
+        changes = [*(own or [whole_of(draft)]), *differences]
+        open_nano = sum(e.open_nano for e in figures)
         held_nano = sum(map(_estimated_earnings_nano, figures)) if self._holds_estimates else 0
         payment = self._payment(
             home,
@@ -374,7 +394,8 @@ class Issuer:
         """Return a month's invoice under the next number, so far without its payment."""
         days = [each.day for each in figures.days]
         days = days or ([before.latest.first, before.latest.last] if before else days_of(month.first))
-        tariff, customer = month.tariff, self._customer(home, month.first)
+        tariff = month.tariff
+        customer = self._customer(home, month.first)
         alone = with_same_shares(make_invoice(tariff, _alone(figures.delivered)), figures.invoice)
         draft = IssuedInvoice(
             format=INVOICES_FOLDER.version,
@@ -401,7 +422,8 @@ class Issuer:
         )
         if figures.split is None:
             return draft
-        metered, total_cents = metered_by_split(figures.split, tariff.zone), figures.invoice.total_cents
+        metered = metered_by_split(figures.split, tariff.zone)
+        total_cents = figures.invoice.total_cents
         name = ", ".join(filter(None, (tariff.name, chosen(customer.tariffs, month.first))))
         return change(draft, by_official_split=True, metered=metered, alone_cents=total_cents, tariff=name)
 
@@ -425,19 +447,22 @@ class Issuer:
 
     def _deducted(self, home: str, last: date) -> list[Difference]:
         """Return the open instalments to deduct from an invoice whose last month is `last`."""
-        first, customer = self._span(home, last)[0], self._customers.homes[home]
+        first = self._span(home, last)[0]
+        customer = self._customers.homes[home]
         own = (each for each in self._open_instalments(home) if first <= each.first.replace(day=1) <= last)
         return [negated(whole_of(each)) for each in own if _is_there(customer, each.first)]
 
     def _ask_instalment(self, home: str, month: Month) -> None:
         """Request the instalment for a month that is not invoiced yet, unless that was done before."""
-        customer, cents = self._customers.homes[home], self._terms.instalment_cents(home, month.first)
+        customer = self._customers.homes[home]
+        cents = self._terms.instalment_cents(home, month.first)
         if not _is_there(customer, month.first):
             return
         self.invoiced_later.add(home)
         asked = (each.first for each in self._others[home] if each.kind is DocumentKind.INSTALMENT)
         if cents and all(day.replace(day=1) != month.first for day in asked):
-            heading, tariff = self._heading(home, f"{month.organisation}.{home}"), month.tariff
+            heading = self._heading(home, f"{month.organisation}.{home}")
+            tariff = month.tariff
             percent = charged_percent(heading.utility, tariff, month.first)
             self._add(
                 make_instalment(heading, month.first, cents, vat_percent=percent, currency=tariff.currency)
@@ -448,7 +473,8 @@ class Issuer:
         for home in sorted(self._others.keys() & self._customers.homes.keys()):
             for each in self._open_instalments(home):
                 if not _is_there(self._customers.homes[home], each.first):
-                    heading, changes = self._heading(home, each.party_id), [whole_of(each)]
+                    heading = self._heading(home, each.party_id)
+                    changes = [whole_of(each)]
                     self._add(make_cancellation(heading, each, changes, is_reissued=False))
 
     def _payment(

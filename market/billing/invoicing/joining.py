@@ -24,7 +24,8 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
     last = months[-1]
     if len(months) == 1:
         return last
-    invoices, metered = [each.invoice for each in months], [each.metered for each in months if each.metered]
+    invoices = [each.invoice for each in months]
+    metered = [each.metered for each in months if each.metered]
     invoice = dataclasses.replace(
         last.invoice,
         charges=_lines(months, "charges"),

@@ -23,7 +23,8 @@ def with_late_prices(
 ) -> HomeMonth:
     """Reprice a month with `tariff`; it was first computed from `billed` with the tariff `on_ledger`."""
     before, starts_s = month.delivered, month.delivered.starts_s
-    new, old = tariff.prices(starts_s), on_ledger.prices(starts_s)
+    new = tariff.prices(starts_s)
+    old = on_ledger.prices(starts_s)
     drawn, fed_in = new.utility - old.utility, new.feed_in - old.feed_in
     is_changed = (drawn != 0) | (fed_in != 0)
     if not is_changed.any():
@@ -34,7 +35,8 @@ def with_late_prices(
     shared_nano = np.where(before.neighbours_wh == 0, 0, shared_wh * np.where(shared_wh > 0, drawn, fed_in))
     added_nano = before.from_utility_wh * drawn - before.fed_in_wh * fed_in + shared_nano
     delivered = replace(before, neighbours_nano=before.neighbours_nano + shared_nano)
-    invoice, days = make_invoice(tariff, delivered, lines_of(month.served)), tariff.calendar(starts_s).day
+    invoice = make_invoice(tariff, delivered, lines_of(month.served))
+    days = tariff.calendar(starts_s).day
     by_day = {day: int(added_nano[days == day].sum()) for day in set(days[is_changed].tolist())}
     return replace(
         month,

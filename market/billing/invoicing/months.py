@@ -103,7 +103,8 @@ def bill_home(
     invoiced = {each.day for each in before.days} if before else set()
     days = [day for day in days_of(month.first) if day in invoiced or day not in month.left_out]
     days = [day for day in days if customer.is_there(day)]
-    own, outside = list[BilledPeriod](), list[BilledPeriod]()
+    own = list[BilledPeriod]()
+    outside = list[BilledPeriod]()
     readings = month.by_tariff.get(home, {})
     for each in periods:
         if (first := month.day(each.period.slot_start_s)) in days and first not in readings:
@@ -133,7 +134,9 @@ def bill_home(
 
 def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
     """Return the days that periods cover from their start to their end."""
-    days, from_s, end_s = set[date](), 0, 0
+    days = set[date]()
+    from_s = 0
+    end_s = 0
     for each in periods:
         if each.period.slot_start_s != end_s:
             from_s = each.period.slot_start_s

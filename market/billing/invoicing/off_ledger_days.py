@@ -81,7 +81,8 @@ def with_other_days(
         """Merge the month's values with those of the added days (default: zero), in time order."""
         return np.asarray(np.concatenate([own, *more, np.zeros_like(starts_s)])[order])
 
-    first_s, ledger = int(min(starts_s, default=0)), month.delivered
+    first_s = int(min(starts_s, default=0))
+    ledger = month.delivered
     delivered = replace(
         ledger,
         slot_start_s=first_s,

@@ -64,7 +64,8 @@ def split_payment(
     unpaid_nano : what is still to come to the account, such as the ledger's part of an unpaid invoice that
         this one corrects. A credit note takes so much back whatever the account holds
     """
-    ledger_nano, undone_nano = billed_nano - left_nano, max(min(unpaid_nano, -billed_nano), 0)
+    ledger_nano = billed_nano - left_nano
+    undone_nano = max(min(unpaid_nano, -billed_nano), 0)
     if not has_bank:  # only those earnings leave the account that pay for VAT and charges
         charges_nano = (total_cents + set_off_cents) * NANO_PER_CENT - billed_nano
         ledger_nano = max(ledger_nano, min(-charges_nano, 0) - undone_nano)

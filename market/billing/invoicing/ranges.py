@@ -122,7 +122,9 @@ class NumberRanges:
         """Assign a new document its printed numbers; `changes` are an invoice's bookkeeping entries."""
         if not all(self._prefixes):
             return new
-        sides, year, extras = self._sides(new, changes), new.document_date.year, new.extras
+        sides = self._sides(new, changes)
+        year = new.document_date.year
+        extras = new.extras
         own = self._next(sides, new.number, year)
         self._note(new.number, year, own)
         others = {new.corrects, extras.cancels, extras.first_corrects}
@@ -139,7 +141,8 @@ class NumberRanges:
         """Tell whether a document is an invoice, and whether it is a credit note; it can be both."""
         if new.extras.cancels is not None:
             old = self._known.get(new.extras.cancels, PrintedNumbers())
-            charges, credits_ = bool(old.invoice), bool(old.credit_note)
+            charges = bool(old.invoice)
+            credits_ = bool(old.credit_note)
         elif new.kind is DocumentKind.INVOICE:
             charges = bool(new.invoice.charges) or any(each.net_cents or each.vat_cents for each in changes)
             credits_ = new.invoice.has_supplies or any(each.income_cents for each in changes)
@@ -176,7 +179,8 @@ def _printed(prefix: str, year: int, serial: int) -> str:
 
 
 def _heads(folder: Path) -> list[_Head]:
-    found, decoder = [], msgspec.json.Decoder(_Head)
+    found = []
+    decoder = msgspec.json.Decoder(_Head)
     for file in (folder / ISSUED).glob("*.json"):
         try:
             found.append(decoder.decode(file.read_bytes()))

@@ -31,8 +31,10 @@ def vat_status(customer: Customer, first: date, invoiced_as: Customer | None) ->
 
 def self_billed(month: HomeMonth, customer: Customer, utility: Utility, first: date) -> HomeMonth | list[str]:
     """Apply both parties' VAT treatments and the producer's VAT to a month, or return why that fails."""
-    ours, theirs = chosen(utility.vat_treatments, first), chosen(customer.vat_treatments, first)
-    invoice, needed = month.invoice, dict[str, object]()
+    ours = chosen(utility.vat_treatments, first)
+    theirs = chosen(customer.vat_treatments, first)
+    invoice = month.invoice
+    needed = dict[str, object]()
     if ours and TREATMENTS[ours].percent != invoice.vat_percent:  # a day's proof has the tariff's rate
         return [f"{ours} has another rate than the tariff's vat_percent; correct one of them"]
     if theirs and month.split is None:
@@ -45,7 +47,8 @@ def self_billed(month: HomeMonth, customer: Customer, utility: Utility, first: d
     elif customer.owes_vat:
         if ours and not invoice.vat_percent and invoice.has_supplies:
             return ["owes VAT, and the community's rate is 0; choose its VAT treatment"]
-        invoice, remedy = with_producer_vat(invoice), "add that, or turn owes_vat off"
+        invoice = with_producer_vat(invoice)
+        remedy = "add that, or turn owes_vat off"
         needed = {"its vat_id": customer.vat_id}
     if invoice.has_supplies and (needed or invoice.self_billed):
         needed |= {"its address": customer.address, "the utility's address": utility.address}

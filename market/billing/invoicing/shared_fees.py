@@ -43,7 +43,8 @@ class FeeShares:
         Shares are rounded down to cents. The remaining cents go to the members who lost most by that, and
         among equals in the order of their names.
         """
-        lines, all_days = defaultdict[str, list[InvoiceLine]](list), days_of(month.first)
+        lines = defaultdict[str, list[InvoiceLine]](list)
+        all_days = days_of(month.first)
         members = member_days(month, customers, sent) if month.tariff.shared_fees else {}
         for fee in month.tariff.shared_fees or ():
             days = [
@@ -54,10 +55,8 @@ class FeeShares:
             counts = {
                 home: count for home, own in sorted(members.items()) if (count := len({*days} & {*own}))
             }
-            cents, total = (
-                to_cents(Fraction(fee.per_month) * NANO * len(days) / len(all_days)),
-                sum(counts.values()),
-            )
+            cents = to_cents(Fraction(fee.per_month) * NANO * len(days) / len(all_days))
+            total = sum(counts.values())
             exact_nano = [cents * NANO_PER_CENT * count // total for count in counts.values()]
             for home, share in zip(counts, cents_adding_up(exact_nano, cents), strict=True):
                 name = f"{fee.name}, {month.first:%Y-%m}"

@@ -65,7 +65,8 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
 
 def _joined(tables: Sequence[str]) -> bytes:
     """Return the rows of some tables in one; cells are empty in a month that lacks their column."""
-    readers, text = [csv.DictReader(each.splitlines()) for each in tables], io.StringIO()
+    readers = [csv.DictReader(each.splitlines()) for each in tables]
+    text = io.StringIO()
     used = {*COLUMNS, *(name for each in readers for name in each.fieldnames or ())}
     columns = [name for name in (*COLUMNS, *SPOT_COLUMNS, *LATER_COLUMNS) if name in used]
     table = csv.DictWriter(text, columns, lineterminator="\n")
@@ -77,7 +78,8 @@ def _joined(tables: Sequence[str]) -> bytes:
 def _month_table(figures: HomeMonth, tariff: Tariff) -> str:
     """Return a month's table. It is built column by column, which is quicker; no cell needs quotes."""
     delivered = figures.delivered
-    starts_s, neighbours_wh = delivered.starts_s.tolist(), delivered.neighbours_wh
+    starts_s = delivered.starts_s.tolist()
+    neighbours_wh = delivered.neighbours_wh
     traded = zip(delivered.neighbours_nano.tolist(), neighbours_wh.tolist(), strict=True)
     cells = (
         _time_cells(tuple(starts_s), tariff.zone),
@@ -144,7 +146,8 @@ def _spot_columns(tariff: Tariff, starts_s: Ints) -> dict[str, Sequence[str]]:
     days = {day: tariff.follows_spot(date.fromordinal(day)) for day in set(calendar.day.tolist())}
     if calendar.spot is None or not any(days.values()):
         return {}
-    prices, energy = tariff.prices_at(calendar), np.zeros_like(calendar.spot)
+    prices = tariff.prices_at(calendar)
+    energy = np.zeros_like(calendar.spot)
     for rates in by_name(tariff.charges):
         if any(rate.spot_factor is not None for rate in rates):
             energy += sum_of_rates([rates], calendar)

@@ -79,7 +79,8 @@ def with_discounts(tariff: Tariff, month: HomeMonth, discounts: Sequence[Sequenc
     lines = []
     for point, own in zip(month.split.points if month.split else (), discounts, strict=True):
         for discount in own if point.sign > 0 else ():
-            days, (energy, prices) = _ordinals(point.slots, tariff.zone), point.arrays()
+            days = _ordinals(point.slots, tariff.zone)
+            energy, prices = point.arrays()
             due = (discount.first <= days) & (days < discount.end)
             if amount_nano := int(sum((energy * prices)[due].tolist()) // MILLI * discount.percent / 100):
                 name = f"{discount.name} {discount.percent.normalize():f} %, {point.point}"
@@ -93,7 +94,8 @@ def with_discounts(tariff: Tariff, month: HomeMonth, discounts: Sequence[Sequenc
 
 def metered_by_split(statement: SplitStatement, zone: tzinfo) -> Metered:
     """Return a member's metering points, with the energy that it has received and given."""
-    bill, points = statement.bill(), statement.points
+    bill = statement.bill()
+    points = statement.points
     return Metered(
         meters=tuple(
             MeterUse(
@@ -128,7 +130,8 @@ def split_table(statements: Sequence[SplitStatement], zone: tzinfo) -> bytes:
 
 def _lines(point: PointStatement, tariff: Tariff) -> Iterator[InvoiceLine]:
     part, name = ("energy", RECEIVED) if point.sign > 0 else ("income", GIVEN)
-    days, prices = _ordinals(point.slots, tariff.zone), point.arrays()[1]
+    days = _ordinals(point.slots, tariff.zone)
+    prices = point.arrays()[1]
     windows = _windows(point, tariff) if len(point.nano_per_wh) > 1 else {}
     for each in (each for each in point.by_price() if each.milli_wh):
         own = {times: due[prices == each.nano_per_wh] for times, due in windows.items()}
@@ -151,7 +154,8 @@ def _windows(point: PointStatement, tariff: Tariff) -> dict[str, Bools]:
     rates: Sequence[Rate] = tariff.charges if point.sign > 0 else tariff.feed_in
     if any(each.grid_percent for each in rates):
         rates = (*rates, *(tariff.grid_prices or ()))
-    calendar, found = _calendar(point.slots, tariff.zone), dict[str, Bools]()
+    calendar = _calendar(point.slots, tariff.zone)
+    found = dict[str, Bools]()
     for each in (each for each in rates if each.part_of_week):
         found[each.part_of_week] = each.holds(calendar) | found.get(each.part_of_week, False)
     return found
@@ -170,7 +174,8 @@ def _ends_month(day: date) -> bool:
 def _days(statement: SplitStatement, zone: tzinfo, provisional: Container[date]) -> tuple[DayFigures, ...]:
     totals: dict[int, list[int]] = {}
     for each in statement.points:
-        days, (energy, prices) = _ordinals(each.slots, zone), each.arrays()
+        days = _ordinals(each.slots, zone)
+        energy, prices = each.arrays()
         firsts = np.flatnonzero(np.diff(days, prepend=-1))
         rows = np.add.reduceat([energy, energy * prices // MILLI], firsts, axis=1).T.tolist()
         for day, (milli_wh, nano) in zip(days[firsts].tolist(), rows, strict=True):

@@ -67,7 +67,8 @@ def draw_reminder(reminder: Reminder, logo: Logo | None = None) -> bytes:
 
 def _qr_bills(reminder: Reminder) -> dict[int, int]:
     """Return the amount of each overdue invoice's QR-bill, after deducting credits from the oldest."""
-    found, credit_cents = {}, -sum(min(each.open_cents, 0) for each in reminder.lines)
+    found = {}
+    credit_cents = -sum(min(each.open_cents, 0) for each in reminder.lines)
     for each in reminder.lines:
         if each.open_cents > credit_cents:
             found[each.number] = each.open_cents - credit_cents

@@ -116,7 +116,8 @@ class DueReminder(msgspec.Struct, frozen=True):
 
 def due_reminders(books: Receivables, customers: Customers, today: date) -> list[DueReminder]:
     """Return a reminder for each account whose overdue amount exceeds its credits."""
-    journal, earlier = books.journal, defaultdict[int, list[Reminder]](list)
+    journal = books.journal
+    earlier = defaultdict[int, list[Reminder]](list)
     for reminder in read_reminders(books.folder):
         for line in reminder.lines:
             earlier[line.number] += [reminder] if line.open_cents > 0 else []

@@ -47,9 +47,11 @@ class _Bar(NamedTuple):
 def draw_energy(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:
     """Write an invoice's energy totals and their chart; the invoice must have billed days."""
     paper.heading(words.say("Your energy"), room=CHART_HEIGHT + 28)
-    top, step = paper.y, WIDTH / len(FLOWS)
+    top = paper.y
+    step = WIDTH / len(FLOWS)
     for number, (flow, name, colour) in enumerate(SPLIT_FLOWS if issued.by_official_split else FLOWS):
-        x, energy_wh = LEFT + number * step, sum(getattr(day, flow) for day in issued.days)
+        x = LEFT + number * step
+        energy_wh = sum(getattr(day, flow) for day in issued.days)
         paper.set_fill_color(*colour)
         paper.rect(x, top, 1.2, 10.5, style="F")
         paper.set_xy(x + 3, top)
@@ -94,9 +96,11 @@ def _draw_chart(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> No
     paper.put(title, size=7.5, colour=PALE)
     bars = _month_bars(issued, words) if by_month else _day_bars(issued, words)
     top, left = paper.y + 7, LEFT + 10
-    coming, going = max(sum(bar.flows_wh[:2]) for bar in bars), max(sum(bar.flows_wh[2:]) for bar in bars)
+    coming = max(sum(bar.flows_wh[:2]) for bar in bars)
+    going = max(sum(bar.flows_wh[2:]) for bar in bars)
     scale = CHART_HEIGHT / max(coming + going, 1)
-    zero, step = top + coming * scale, (RIGHT - left) / max(bars[-1].place + 1, 4 if by_month else 10)
+    zero = top + coming * scale
+    step = (RIGHT - left) / max(bars[-1].place + 1, 4 if by_month else 10)
     paper.set_draw_color(*RULE)
     for mark_wh in _marks(coming, going):
         y = zero - mark_wh * scale
@@ -117,7 +121,8 @@ def _draw_chart(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> No
 
 def _day_bars(issued: IssuedInvoice, words: Wording) -> list[_Bar]:
     """Return a bar for each day; a quarter has room for only two dates in each month."""
-    bars, estimated = [], [each.day for each in issued.days if each.estimated]
+    bars = []
+    estimated = [each.day for each in issued.days if each.estimated]
     for each in issued.days:
         day, mark = each.day, "*" * each.estimated
         if issued.extras.months:

@@ -129,7 +129,8 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     for line in issued.invoice.charges:
         is_ours = issued.extras.kind is DocumentKind.INSTALMENT
         paper.row((words.name(line.name) if is_ours else line.name, words.cents(line.cents)), *AMOUNTS)
-    net, vat = Counter[Decimal](), Counter[Decimal]()
+    net = Counter[Decimal]()
+    vat = Counter[Decimal]()
     for each in changes:
         net[each.vat_percent] += each.net_cents
         vat[each.vat_percent] += each.vat_cents
@@ -188,7 +189,8 @@ def draw_instalments(paper: PdfDocument, issued: IssuedInvoice, words: Wording) 
         title = words.say("Invoice %(number)s", number=issued.printed(each.corrects))
         net, vat, total = map(words.cents, (-each.net_cents, -each.vat_cents, -each.total_cents))
         rows.append((f"{words.month(each.month)} ({title})", net, _rate(each.vat_percent, words), vat, total))
-    net_cents, vat_cents = sum(each.net_cents for each in deducted), sum(each.vat_cents for each in deducted)
+    net_cents = sum(each.net_cents for each in deducted)
+    vat_cents = sum(each.vat_cents for each in deducted)
     for name, net_sum, vat_sum in (
         (words.say("All instalments"), -net_cents, -vat_cents),
         (

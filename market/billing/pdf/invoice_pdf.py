@@ -57,7 +57,9 @@ class _Invoice(Letter):
 
     def __init__(self, issued: IssuedInvoice, table: str, *, is_draft: bool) -> None:
         words = Wording.of(issued.utility, issued.customer.language, issued.invoice.currency)
-        self.issued, self._table, title = issued, table, title_of(issued, words)
+        self.issued = issued
+        self._table = table
+        title = title_of(issued, words)
         super().__init__(
             issued.utility,
             issued.customer,
@@ -166,7 +168,8 @@ class _Invoice(Letter):
             self.link(LEFT, top, WIDTH, self.y - top, url)
 
     def _qr_bill(self) -> None:
-        issued, title = self.issued, title_of(self.issued, self.words)
+        issued = self.issued
+        title = title_of(self.issued, self.words)
         if self._is_draft:
             self.ln(2)
             self.note(self.words.say("The invoice will end with its QR-bill."))

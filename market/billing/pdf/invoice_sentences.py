@@ -17,7 +17,8 @@ MOST_DAYS: Final = 6
 
 def title_of(issued: IssuedInvoice, words: Wording) -> str:
     """Return the document's kind and number, such as Invoice 17."""
-    title, numbers = words.say(TITLES[issued.extras.kind], number=issued.printed_number), issued.numbers
+    title = words.say(TITLES[issued.extras.kind], number=issued.printed_number)
+    numbers = issued.numbers
     if numbers and issued.extras.kind is DocumentKind.INVOICE:
         parts = (
             numbers.invoice and words.say("Invoice %(number)s", number=numbers.invoice),

@@ -52,8 +52,12 @@ class Letter(PdfDocument):
         is_draft: bool = False,
     ) -> None:
         super().__init__(customer.language, text)
-        self.utility, self.customer, self.words = utility, customer, words
-        self._short_title, self._is_draft, self._has_foot = short_title, is_draft, True
+        self.utility = utility
+        self.customer = customer
+        self.words = words
+        self._short_title = short_title
+        self._is_draft = is_draft
+        self._has_foot = True
         self.set_creation_date(datetime.combine(day, time(), UTC))  # the same file each time
         self.set_title(title)
         self.set_author(printable(utility.name))

@@ -213,7 +213,8 @@ class PdfDocument(FPDF):
 
     def _lines(self, words: Sequence[str], width: float) -> Iterator[str]:
         line: list[str] = []
-        used, space = 0.0, self._width(" ")
+        used = 0.0
+        space = self._width(" ")
         for word in words:
             needed = self._width(word)
             if line and used + needed > width:

@@ -50,7 +50,8 @@ def _draw_svg(page: PdfDocument, root: ET.Element) -> None:
     """Draw the shapes as a picture, and the texts in Helvetica, one of the fonts that the standard allows."""
     _, _, width, height = map(float, root.attrib["viewBox"].split())
     mm = WIDTH / width
-    top, texts = PAGE_HEIGHT - height * mm, list[ET.Element]()
+    top = PAGE_HEIGHT - height * mm
+    texts = list[ET.Element]()
     for group in root.iter(f"{SVG}g"):
         for text in group.findall(f"{SVG}text"):
             texts.append(text)

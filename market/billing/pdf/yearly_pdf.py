@@ -28,7 +28,8 @@ def draw_yearly_statement(statement: YearlyStatement, today: date, logo: Logo | 
     """Return the PDF, addressed to the parties of the statement's `latest` document."""
     latest = statement.latest
     words = Wording.of(latest.utility, latest.customer.language, latest.invoice.currency)
-    title, vat_id = words.say("Yearly statement %(year)s", year=statement.year), senders_vat_id(latest, words)
+    title = words.say("Yearly statement %(year)s", year=statement.year)
+    vat_id = senders_vat_id(latest, words)
     with Letter(
         latest.utility,
         latest.customer,
@@ -83,11 +84,9 @@ def _draw_months(page: Letter, statement: YearlyStatement, words: Wording) -> No
 
 
 def _draw_account(page: Letter, statement: YearlyStatement, words: Wording) -> None:
-    first, last, balance_cents = (
-        date(statement.year, 1, 1),
-        date(statement.year, 12, 31),
-        statement.opening_cents,
-    )
+    first = date(statement.year, 1, 1)
+    last = date(statement.year, 12, 31)
+    balance_cents = statement.opening_cents
     page.band((words.say("Your account"), "", words.say("Amount"), words.say("Balance")), *ENTRIES)
     page.row(
         (words.short_span(first, first), words.say("Previous balance"), "", words.cents(balance_cents)),
@@ -95,7 +94,8 @@ def _draw_account(page: Letter, statement: YearlyStatement, words: Wording) -> N
     )
     for each in statement.entries:
         balance_cents += each.cents
-        day, name = words.short_span(each.day, each.day), _name(each, statement, words)
+        day = words.short_span(each.day, each.day)
+        name = _name(each, statement, words)
         page.row((day, name, words.cents(each.cents), words.cents(balance_cents)), *ENTRIES)
     closing = words.say("Balance in your favour") if balance_cents < 0 else words.say("Balance")
     page.row(

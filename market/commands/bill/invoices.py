@@ -67,7 +67,8 @@ def invoices(
     gap = require_resumed(to)
     if gap.may_cover(month):
         fail(f"--month {month:%Y-%m}: {LOST}")
-    terms, known = read_tariff(tariff), read_customers(customers)
+    terms = read_tariff(tariff)
+    known = read_customers(customers)
     warn_of_end(tariff, month.date())
     loaded = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
     if not loaded:

@@ -157,7 +157,8 @@ def settle_period(
     require_folder("--to", to, new=True)
     first, days = days_of(period)
     zone = read_tariff(tariff).zone
-    answers, connections_kw = Answers(layouts=tuple(layout or ())), parse_connections(connection_kw or ())
+    answers = Answers(layouts=tuple(layout or ()))
+    connections_kw = parse_connections(connection_kw or ())
     measured = read_billable(
         readings, answers, first, days, zone, connections_kw=connections_kw, leave_out_gaps=True
     )

@@ -18,7 +18,8 @@ from wattloom.terminal import fail, warn
 
 def audit_market(folder: Path, period: str, ledger: LedgerOptions) -> None:
     """Print the findings for each billed day of a month or a day; exit with 1 if anything is wrong."""
-    town, (first, count) = Town(folder), days_of(period)
+    town = Town(folder)
+    first, count = days_of(period)
     ledger = replace(ledger, town=folder, member=ledger.member or "auditor")
     unbilled, is_wrong = [], False
     with closing(town.records()) as records:

@@ -102,7 +102,8 @@ def _trusted_hash(genesis: str) -> bytes:
 
 
 def _lines(verdict: ProofResult) -> list[tuple[str, str]]:
-    bills, signed = verdict.bills, datetime.fromtimestamp(verdict.signed_s, UTC)
+    bills = verdict.bills
+    signed = datetime.fromtimestamp(verdict.signed_s, UTC)
     first, last = bills[0].day, bills[-1].day
     lines = [
         ("home", verdict.party_id),

@@ -81,7 +81,8 @@ def limit(
     if bool(import_kw or export_kw) == lift:
         fail("give --import-kw or --export-kw, or --lift without them")
     desk = Desk.of(ledger)
-    start_s, end_s = parsing.moment_s("START", start, desk.zone), parsing.moment_s("END", end, desk.zone)
+    start_s = parsing.moment_s("START", start, desk.zone)
+    end_s = parsing.moment_s("END", end, desk.zone)
     window = limits.window_of(start_s, end_s, import_kw, export_kw)
     found = desk.run(lambda client: limits.state_limits(client, desk.organisation, name, [window]))
     drawn, fed = ("no limit" if kw is None else f"{kw} kW" for kw in (import_kw, export_kw))
@@ -157,10 +158,8 @@ def _calendar(desk: Desk, zone: str | None, slot_minutes: int | None) -> SlotCal
         fail(f"--slot-minutes {slot_minutes}: write 15, 30 or 60")
     file = desk.ledger.town / SETTINGS
     known = parse_form(file.read_bytes(), _Slots) if file.is_file() else _Slots()
-    found, minutes = (
-        time_zone(zone) if zone else desk.zone,
-        slot_minutes or known.slot_minutes or (15 if known.tariff else None),
-    )
+    found = time_zone(zone) if zone else desk.zone
+    minutes = slot_minutes or known.slot_minutes or (15 if known.tariff else None)
     if found is None or minutes is None:
         fail(f"{file} does not tell the market's slots; give --time-zone and --slot-minutes")
     return SlotCalendar(found, 60 * minutes)

@@ -150,7 +150,8 @@ def announce(
 ) -> None:
     """Announce hours of demand response, or hours in which reserve stands ready, and lock their cost."""
     desk = Desk.of(ledger)
-    ref, wanted_w = desk.event(name, start), 0 if kw is None else parsing.power_w("--kw", kw)
+    ref = desk.event(name, start)
+    wanted_w = 0 if kw is None else parsing.power_w("--kw", kw)
     if kw is not None and not wanted_w:
         fail("--kw 0: wants nothing; leave it out to take all that homes offer")
     parsing.checked(Announce(programme_id=name, start_s=ref.start_s, duration_s=60 * minutes))

@@ -46,10 +46,12 @@ def openadr(
     secret = files.read_public(secret_file).decode("utf-8-sig", errors="replace").strip()
     if not secret or not secret.isprintable():
         fail(f"--secret-file {secret_file}: must hold the client secret, alone on one line")
-    server, desk = VtnClient(url, client_id, secret, token_url=token_url, ca=server_ca), Desk.of(ledger)
+    server = VtnClient(url, client_id, secret, token_url=token_url, ca=server_ca)
+    desk = Desk.of(ledger)
 
     async def follow(client: AsyncClient) -> list[str]:
-        follower, reported = Follower(server, client, desk.organisation, tell), list[str]()
+        follower = Follower(server, client, desk.organisation, tell)
+        reported = list[str]()
         while True:
             try:
                 problems = await follower.follow((await client.describe()).block_time_s)

@@ -133,7 +133,8 @@ def audit(ledger: LedgerOptions, days: Days = SHOWN_DAYS) -> None:
 
     The exit code is 1 if the ledger has other deliveries.
     """
-    desk, town = Desk.of(ledger, "auditor"), Town(ledger.town)
+    desk = Desk.of(ledger, "auditor")
+    town = Town(ledger.town)
     settled = [each for each in reversed(_overview(desk, days).events) if each.phase is Phase.SETTLED]
 
     async def check(client: AsyncClient) -> list[list[str]]:

@@ -103,7 +103,8 @@ def _keep(town: Town, *, replaces: bool) -> None:
 
 def _hand_over(town: Town, name: str, to: Path, *, replaces: bool) -> None:
     """Write a folder for `--town`: the key, the gateways with their root certificate, and the slot length."""
-    key, endpoint = town.certify_grid_operator(name), endpoint_of(town)
+    key = town.certify_grid_operator(name)
+    endpoint = endpoint_of(town)
     zone, gateways = (
         msgspec.json.encode(each).decode() for each in (town.settings.time_zone, endpoint.addresses)
     )

@@ -55,7 +55,8 @@ def run_check(home: HomeFolder, *, has_consent: bool, as_json: bool) -> bool:
 @contextmanager
 def _stop_signal() -> Iterator[threading.Event]:
     """Turn signals into an event, so that none cuts a write or the release short."""
-    stop, numbers = threading.Event(), (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    stop = threading.Event()
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
     before = [signal.signal(each, lambda *_: stop.set()) for each in numbers]
     try:
         yield stop

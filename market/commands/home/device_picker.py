@@ -40,7 +40,8 @@ def pick_devices(
 
     `given` is what options have answered, and `may_ask` tells whether a person is at a terminal.
     """
-    answers, advised = dict(given), {""}
+    answers = dict(given)
+    advised = {""}
     while (question := next_question(found, answers, known, folder, offers_forecasts=may_ask)) is not None:
         if question.advice not in advised:
             advised.add(question.advice)

@@ -135,7 +135,8 @@ def init(
     from market.at_home.folder import SETTINGS, HomeFolder
     from market.at_home.settings import read_settings
 
-    may_ask, given = sys.stdin.isatty() if ask is None else ask, _pairs(answers or [])
+    may_ask = sys.stdin.isatty() if ask is None else ask
+    given = _pairs(answers or [])
     of_tariff = {name: given.pop(name) for name in list(given) if name.startswith("tariff.")}
     market = _MarketOptions(portal, code, gateway or [], portal_ca, alone)
     devices = _DeviceOptions(home_assistant, evcc, token_file, given)

@@ -47,7 +47,8 @@ def approvals(
         if (request := next((each for each in waiting if each.number == number), None)) is None:
             fail(f"{number}: no such request waits; see `wattloom market approvals {folder}`")
         ledger = endpoint_of(town)
-        today, now_s = bank_today(town, records, ledger.clock), int(ledger.clock())
+        today = bank_today(town, records, ledger.clock)
+        now_s = int(ledger.clock())
         desk = ApprovalDesk(town, records, lambda: ledger, today, now_s, command_user())
         if reject:
             desk.reject(request)

@@ -261,7 +261,8 @@ def renew_keys(
     from market.town.key_faults import key_fault
     from market.town.ledger import resting_clock, running_ledger
 
-    town, issuer = Town(folder), None if authority is None else Authority.load(authority)
+    town = Town(folder)
+    issuer = None if authority is None else Authority.load(authority)
     town.require_log()
 
     async def main() -> "dict[str, RenewalResult]":

@@ -290,7 +290,8 @@ def _show_orders(folder: Path, found: LaterOrders, *, as_json: bool) -> None:
 
 
 def _row(each: Arrear) -> tuple[object, ...]:
-    item, state = each.item, str(each.item.state)
+    item = each.item
+    state = str(each.item.state)
     if item.state is State.RETURNED:
         state += f": {reason_in_words(item.reason)}"
     elif item.expected_on is not None:

@@ -72,7 +72,8 @@ def bank_files(
         fail("--not-handed-in needs the file: add --renew FILE")
     if renew is not None and (write or release):
         fail("--renew goes with neither --write nor --release; confirm it with --not-handed-in")
-    town, written = Town(folder), list[str]()
+    town = Town(folder)
+    written = list[str]()
     named = partial(name_invoices, town.invoices)
 
     def on_ledger(act: Callable[[LedgerClient], Awaitable[T]]) -> T:

@@ -78,7 +78,8 @@ def verify_log(folder: Folder, as_json: AsJson = False) -> None:
 
     The exit code is 1 if the log has been tampered with, or the ledger cannot be asked.
     """
-    town, problem = Town(folder), ""
+    town = Town(folder)
+    problem = ""
     try:
         heads = asyncio.run(_read_heads(town))
     except ClientError as error:

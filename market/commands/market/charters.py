@@ -104,7 +104,8 @@ def propose_charter(
 
     The charter takes its slots, time zone, currency and the time of its session from your settings.
     """
-    day, price = office.parse_day(first_day), office.parse_price(energy_price)
+    day = office.parse_day(first_day)
+    price = office.parse_price(energy_price)
     limits_kw = office.parse_limits(most_kw or ())
     with _desk(folder, write=write) as desk:
         charter = office.draft_charter(

@@ -82,7 +82,8 @@ def export_homes(
     as_json: AsJson = False,
 ) -> None:
     """Write all homes and customers to a CSV file, which `import-homes` reads again."""
-    town, separator = Town(folder), ";" if semicolons else ","
+    town = Town(folder)
+    separator = ";" if semicolons else ","
     _require_new(file)
     with closing(town.records()) as records:
         count = 0 if template else len(records.households())
@@ -148,7 +149,8 @@ def customer(
     as_json: AsJson = False,
 ) -> None:
     """Show a home's customer and invoices, or change name, address, bank account and mandate."""
-    town, cells = Town(folder), {}
+    town = Town(folder)
+    cells = {}
     columns = importing.customer_columns(town)
     for column, equals, text in (each.partition("=") for each in change or ()):
         if not equals or column not in columns:
@@ -158,7 +160,8 @@ def customer(
         if (household := records.household(home)) is None:
             fail(f"{home}: is not a home of this market; see wattloom market homes {folder}")
         if cells:
-            today, now_s = market_today(town, records), market_now_s(town, records)
+            today = market_today(town, records)
+            now_s = market_now_s(town, records)
             table = importing.one_row(home, cells)
             result = importing.import_homes(town, records, table, today=today, now_s=now_s, apply=write)
             is_saved = result.is_applied and result.changed
@@ -226,7 +229,10 @@ def invite_homes(
     from market.portal.people.inviting import InvitationMethod, Inviting, Mailed
     from market.portal.proxies import origin_of
 
-    town, now_s, written, mailed = Town(folder), int(time.time()), list[str](), Mailed([], {})
+    town = Town(folder)
+    now_s = int(time.time())
+    written = list[str]()
+    mailed = Mailed([], {})
     url = origin_of(url) if url else last_url(town)
     if write:
         town.require_log()

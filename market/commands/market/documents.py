@@ -90,7 +90,8 @@ def charge(
     from market.office.invoice_runs.single_documents import cents_of, percent_of
 
     with _desk(folder) as desk:
-        cents, on = cents_of(amount), day.date() if day else None
+        cents = cents_of(amount)
+        on = day.date() if day else None
         new = desk.charge(home, text, cents, vat_percent=percent_of(vat), day=on, write=write)
     _show(desk, new, write=write, as_json=as_json)
 
@@ -112,7 +113,8 @@ def credit(
     from market.office.invoice_runs.single_documents import cents_of, percent_of
 
     with _desk(folder) as desk:
-        cents, on = -cents_of(amount), day.date() if day else None
+        cents = -cents_of(amount)
+        on = day.date() if day else None
         number = None if invoice is None else find_number(desk.town.invoices, invoice)
         new = desk.charge(home, text, cents, vat_percent=percent_of(vat), day=on, invoice=number, write=write)
     _show(desk, new, write=write, as_json=as_json)

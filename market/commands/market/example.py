@@ -271,7 +271,9 @@ def _measure_history(example: Replayed, records: Records) -> None:
 
 def grid_script(example: Replayed, *, quiet_days: int = 0) -> GridScript:
     """Return a grid operator with an event each evening after `quiet_days`: demand response or reserve."""
-    settings, records, opens_s = example.town.settings, example.town.records(), example.start_s + HOUR_S
+    settings = example.town.settings
+    records = example.town.records()
+    opens_s = example.start_s + HOUR_S
     homes = [each.home for each in records.households() if each.battery or not each.is_hosted]
     records.close()
     steps = [
@@ -281,7 +283,8 @@ def grid_script(example: Replayed, *, quiet_days: int = 0) -> GridScript:
     steps += [ScriptStep(opens_s, HomeOptIn(home, name, OPT_IN_W)) for home in homes for name in PROGRAMMES]
     for number in range(quiet_days, example.days):
         midnight = settings.slots_of(example.first + timedelta(days=number)).start
-        name, start_s = list(PROGRAMMES)[number % 2], midnight + 18 * HOUR_S
+        name = list(PROGRAMMES)[number % 2]
+        start_s = midnight + 18 * HOUR_S
         steps.append(
             ScriptStep(midnight, Announce(programme_id=name, start_s=start_s, duration_s=2 * HOUR_S))
         )
@@ -318,7 +321,8 @@ def cooled_homes(example: Replayed) -> list[str]:
 
 def let_in(example: Replayed, home_account: str = NAME) -> None:
     """Create the example's portal accounts: for the home with most PV surplus, a cooled home, and staff."""
-    records, accounts = example.town.records(), Accounts.of(example.town)
+    records = example.town.records()
+    accounts = Accounts.of(example.town)
     home = _sunny_first(example, records)[0]
     wanted = [(home_account, Role.HOME, home), (STAFF, Role.STAFF, "")]
     wanted += [(COOLED, Role.HOME, each) for each in cooled_homes(example)[:1]]

@@ -223,7 +223,8 @@ def readings(
 
 
 def _silent_row(silent: SilentMeter) -> tuple[object, ...]:
-    since, counts = min([*silent.missing, *silent.estimated]), (len(silent.estimated), len(silent.missing))
+    since = min([*silent.missing, *silent.estimated])
+    counts = (len(silent.estimated), len(silent.missing))
     return silent.home, "/".join(silent.meters), since, *counts, silent.next_estimate or ""
 
 

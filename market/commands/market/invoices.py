@@ -70,7 +70,8 @@ def invoices(
         fail("--write goes with neither --list nor --search; run them one after the other")
     if drafts is not None:
         _require_folder_for_drafts(drafts, folder, is_preview=not (write or is_list or search))
-    town, planned = Town(folder), list["IssuedInvoice"]()
+    town = Town(folder)
+    planned = list["IssuedInvoice"]()
     with closing(town.records()) as records:
         if is_list or search:
             listed = read_listed(town, find_invoices(town, records, search or ""))
@@ -158,7 +159,8 @@ def _show_run(run: "RunReport", town: Town) -> None:
         return
     if parts := [f"{money(cents)} {words}" for way, words in WAYS.items() if (cents := run.cents_by(way))]:
         typer.echo(f"after set-off: {', '.join(parts)}")
-    collected, paid = money(run.to_collect_cents), money(run.to_pay_out_cents)
+    collected = money(run.to_collect_cents)
+    paid = money(run.to_pay_out_cents)
     summary = f"{len(run.invoices)} invoices: {collected} to collect, {paid} to pay out"
     typer.echo(f"{summary}; nothing is written without --write" if run.is_preview else summary)
 

@@ -98,7 +98,9 @@ def mail(
     """
     from market.office.mailing import PostRoom, mailings_of  # loads slowly
 
-    town, found, problem = Town(folder), list[Mailing](), ""
+    town = Town(folder)
+    found = list[Mailing]()
+    problem = ""
     with closing(town.records()) as records:
         room = PostRoom(town, records, market_now_s(town, records) if town.is_simulated else int(time.time()))
         if send:

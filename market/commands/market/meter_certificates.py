@@ -73,7 +73,8 @@ def meter_settings(
         fail(f"{meter}: has no meter.key; name the folder that `wattloom identity issue-meter` has made")
     if (file := meter / "meter.toml").exists():
         fail(f"{file}: exists already; edit it, or remove it first")
-    settings, ledger = town.settings, endpoint_of(town)
+    settings = town.settings
+    ledger = endpoint_of(town)
     own = settings.meters.address or enrolment.USUAL_ADDRESS
     services = [
         (own, f"{enrolment.IDENTITY}/tls/tls-ca.pem"),

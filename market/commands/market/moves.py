@@ -105,7 +105,8 @@ def change_meter(
     Files that were left out for the new meter are taken again. To correct a change, enter the same meter at
     another time, or another meter at the same time.
     """
-    town, request = Town(folder), MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
+    town = Town(folder)
+    request = MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
     town.require_full_supply(BY_IMPORT)
     with closing(town.records()) as records:
         outcome = moves.change_meter(

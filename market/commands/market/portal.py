@@ -78,7 +78,8 @@ def portal(
     from wattloom import logs
 
     logs.configure()
-    origin, proxies = url and origin_of(url), [proxy_network(each) for each in trusted_proxy or ()]
+    origin = url and origin_of(url)
+    proxies = [proxy_network(each) for each in trusted_proxy or ()]
     host, _, port = address.rpartition(":")
     if origin.startswith("https:") and not proxies and host.strip("[]") not in (*THIS_MACHINE, "localhost"):
         warn("visitors behind a proxy on another host share one rate limit; name it with --trusted-proxy")
@@ -137,7 +138,8 @@ def invite(
     from market.office.change_log import command_user, log_invitations
     from market.portal.people.accounts import OFFICE, Accounts, Role
 
-    town, becomes = Town(folder), Role(role)
+    town = Town(folder)
+    becomes = Role(role)
     if permission and (lost or becomes is not Role.STAFF):
         fail("--permission: is only for a new account with --role staff; change others on the page Users")
     accounts = Accounts.of(town)
@@ -244,7 +246,8 @@ def _server(
     from market.town.ledger import endpoint_of
     from wattloom.monitoring import serving_metrics
 
-    host, port = address.rpartition(":")[0].strip("[]"), int(address.rpartition(":")[2])
+    host = address.rpartition(":")[0].strip("[]")
+    port = int(address.rpartition(":")[2])
     if not (is_bound or can_listen(address)):
         fail(
             f"--address {address}: the port is in use, or the host is not this machine; choose another port",
@@ -252,7 +255,8 @@ def _server(
         )
     url = origin or f"http://localhost:{port}"
     (town.path / LAST_URL).write_text(url, encoding="utf-8")
-    records, opens_s = town.records(), 0 if demo is None else demo.opens_s
+    records = town.records()
+    opens_s = 0 if demo is None else demo.opens_s
 
     def last_s() -> int:
         entry = records.last_entry()

@@ -29,7 +29,8 @@ def proof(
     from market.town.proofs import latest_invoice, prove_bills, prove_split
     from network.client import NotAnswered
 
-    town, (first, days) = Town(folder), days_of(period)
+    town = Town(folder)
+    first, days = days_of(period)
     if not town.mode.has_daily_bills:
         try:
             by_split = prove_split(town, endpoint_of(town), home, first.replace(day=1))

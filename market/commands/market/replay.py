@@ -188,7 +188,8 @@ def _changes(homes: "Sequence[Household]") -> str:
 
 
 def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
-    ways, saved = found.ways, float(found.saved.sum())
+    ways = found.ways
+    saved = float(found.saved.sum())
     by_sharing = ways["alone"].total - ways["sharing"].total
     by_coordination = ways["sharing"].total - ways["market"].total
     if found.perfect_in_groups:
@@ -224,7 +225,9 @@ def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
     _show_ways(found)
     if found.limits.slots:
         typer.echo(found.limits.sentence)
-    paid, invoiced, unit = _money(ways["market"].paid), _money(found.invoiced_cents / 100), found.currency
+    paid = _money(ways["market"].paid)
+    invoiced = _money(found.invoiced_cents / 100)
+    unit = found.currency
     typer.echo(f"{days}: {len(found.homes)} homes paid {paid} {unit}, and {_outcome(saved)} {unit}")
     typer.echo(f"with VAT and fixed charges, their invoices come to {invoiced} {unit}")
     typer.echo(

@@ -56,7 +56,8 @@ async def show(
 
     `progress` is called after each duty of the past, with the duty's note. Then `is_open` is called.
     """
-    first, from_s = examples[0], example.shown_from_s(examples[0], state.past_days)
+    first = examples[0]
+    from_s = example.shown_from_s(examples[0], state.past_days)
     slots = first.town.settings.slots_of(first.first)
     has_story = state.past_days > 1  # on the first day, no meter has a key for a receipt yet
 
@@ -76,9 +77,11 @@ async def show(
         )
         for ledger, simulation in zip(ledgers, together.simulations, strict=True):
             ledger.set_result(simulation.endpoint)
-        markets, replay_until = together.markets, partial(together.run_until, on_duty=count, only=is_needed)
+        markets = together.markets
+        replay_until = partial(together.run_until, on_duty=count, only=is_needed)
         offers_s = from_s - LEAD_S - DAY_S if has_story else from_s
-        seller, buyer = (markets[0], example.cast_of(first)[0]), (markets[-1], _neighbour(examples[-1]))
+        seller = (markets[0], example.cast_of(first)[0])
+        buyer = (markets[-1], _neighbour(examples[-1]))
         if network is not None and has_story:
             with together.hurrying(offers_s - DAY_S):
                 await replay_until(offers_s - DAY_S)
@@ -185,7 +188,8 @@ def _to_try(state: DemoState, markets: Sequence[Market]) -> Notes:
 
 async def _debts(market: Market) -> Notes:
     """Name the statement between the utilities that is due, as its page shows it."""
-    notes, own = Notes(), market.settings.organisation
+    notes = Notes()
+    own = market.settings.organisation
     today = datetime.fromtimestamp((await market.utility.describe()).block_time_s, UTC).date()
     month = (today.replace(day=1) - timedelta(days=1)).replace(day=1)
     async for debt in list_all_async(market.utility, "accounts:list_debts", PageOfOrganisations(), Debt):

@@ -54,7 +54,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     from market.town.readings.inbox import file_notes
 
     town = Town(folder)
-    checks, (notes, noted) = town_checks(town), file_notes(town, FILES)
+    checks = town_checks(town)
+    notes, noted = file_notes(town, FILES)
     facts = _facts(town, {each.key: each for each in checks}) | {
         "meter_files_with_notes": noted,
         "meter_files": [
@@ -83,7 +84,8 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
 
     from market.service.health.release import RUNS_TOO_OLD
 
-    customers, release = checks.get("market.customers"), checks.get("market.release")
+    customers = checks.get("market.customers")
+    release = checks.get("market.release")
     runs = RUNS_TOO_OLD if release is not None and release.state is State.FAILING else "runs"
     facts: dict[str, Any] = {
         "organisation": town.settings.organisation,
@@ -278,7 +280,8 @@ def bills(
     town = Town(folder)
     town.require_full_supply("see `wattloom market readings` and `wattloom market invoices`")
     database = open_views(town)
-    views, zone = Views(database), town.settings.zone
+    views = Views(database)
+    zone = town.settings.zone
     known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}
     try:
         with closing(town.records()) as records:

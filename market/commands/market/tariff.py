@@ -30,7 +30,8 @@ def change_tariff(
     town.require_full_supply(f"add the new prices to {town.settings.tariff}, each with its valid_from")
     read_tariff(file)  # names a file that is missing or too large
     with closing(town.records()) as records:
-        text, today = tariff_file(file).read_bytes(), bank_today(town, records, time.time)
+        text = tariff_file(file).read_bytes()
+        today = bank_today(town, records, time.time)
         found = enter_tariff(town, records, text, shown_as=str(file), today=today, apply=write)
     if as_json:
         show_json(found)

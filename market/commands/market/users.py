@@ -71,7 +71,8 @@ def remove_user(
         if not dry_run:
             log_removal(records, command_user(), removal)
         has_keys = keeps_keys(town, records, removal.account)
-    account, done = removal.account, "would remove" if dry_run else "removed"
+    account = removal.account
+    done = "would remove" if dry_run else "removed"
     typer.echo(
         f"{done} {spelled_out(account.name)} ({', '.join(filter(None, (account.role.value, account.home)))})"
     )

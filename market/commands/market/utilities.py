@@ -61,9 +61,11 @@ def utilities(
         paid_by, write = book, True
     if (write or paid_by is not None or amount is not None) and None in (month, paid_by, amount):
         fail("to book a payment, give --month, --paid-by, --amount and --write")
-    town, first = Town(folder), None if month is None else parse_month(month)
+    town = Town(folder)
+    first = None if month is None else parse_month(month)
     cents = None if amount is None else parse_cents(amount)
-    own, endpoint = town.settings.organisation, endpoint_of(town)
+    own = town.settings.organisation
+    endpoint = endpoint_of(town)
     officer = "bank" if write else "auditor"
     try:
         with endpoint.blocking_client(town.member(officer), patience_s=PATIENCE_S) as client:

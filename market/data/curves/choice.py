@@ -37,7 +37,8 @@ def choose_series(recording: Recording) -> None:
             recording.findings.understood(f"column {each.column}", "values, as the kind of each row says")
         if each.fault is not None:
             recording.leave_out(each.home, each.fault)
-    counted, used = set(map(id, kept)), {each.home for each in kept}
+    counted = set(map(id, kept))
+    used = {each.home for each in kept}
     recording.series = {
         key: each for key, each in recording.series.items() if each.name is None or id(each) in counted
     }
@@ -50,7 +51,8 @@ def _name(raw: RawSeries) -> Name:
 
 
 def _in_words(raw: RawSeries) -> str:
-    name, unit = _name(raw), raw.unit or "an unknown unit"
+    name = _name(raw)
+    unit = raw.unit or "an unknown unit"
     direction = "use less generation" if name.net else "use" if raw.channel is Channel.LOAD else "generation"
     form = (
         f"running total in {unit}"
@@ -88,7 +90,8 @@ class _Home:
     """Chooses among the series of one home."""
 
     def __init__(self, recording: Recording, series: Sequence[RawSeries]) -> None:
-        self._recording, self._series = recording, list(series)
+        self._recording = recording
+        self._series = list(series)
 
     def chosen(self) -> list[RawSeries]:
         """Return the series to use."""
@@ -146,7 +149,8 @@ class _Home:
             [each for each in rivals if bool(_name(each).register) is wanted] for wanted in (False, True)
         )
         if wholes and any(_overlap(part, whole) for part in parts for whole in wholes):
-            whole_kwh, parts_kwh = _sum_kilo(wholes), _sum_kilo(parts)
+            whole_kwh = _sum_kilo(wholes)
+            parts_kwh = _sum_kilo(parts)
             is_total = all(_name(each).total for each in wholes) and parts_kwh <= whole_kwh
             if not is_total and abs(whole_kwh - parts_kwh) > SAME_SUM * whole_kwh:
                 self._ask(rivals, "may be included in the total column, or additional to it")
@@ -154,7 +158,8 @@ class _Home:
             self._drop("a register that the total includes", lambda each: any(each is part for part in parts))
             rivals = wholes
         for one, other in combinations(rivals, 2):
-            first, second = _name(one).register, _name(other).register
+            first = _name(one).register
+            second = _name(other).register
             add_up = first != second and dict(first).keys() == dict(second).keys()
             if not add_up and one.register != other.register and _overlap(one, other) > 0:
                 self._ask([one, other], f"has the same direction and times as {one.subject}")
@@ -162,7 +167,8 @@ class _Home:
 
     def _doubt(self, raw: RawSeries) -> None:
         """Ask or warn if a series may be one appliance, is a residual, or has unknown words in its name."""
-        name, findings = _name(raw), self._recording.findings
+        name = _name(raw)
+        findings = self._recording.findings
         if name.device and len(self._series) > 1:
             self._ask([raw], "may be of one appliance")
         elif name.rest:
@@ -182,7 +188,8 @@ class _Home:
         by_kind = len({each.kind for each in rivals}) > 1
         texts = {id(each): each.kind if each.kind and by_kind else each.column for each in rivals}
         for each in sorted(rivals, key=_is_little_known)[::-1]:
-            text, role = texts[id(each)], "use" if each.channel is Channel.LOAD else "generation"
+            text = texts[id(each)]
+            role = "use" if each.channel is Channel.LOAD else "generation"
             added = " ".join(read_options(name, role)[0] for name in dict.fromkeys(texts.values()))
             ignored, other, own = read_options(
                 text, "ignore", "generation" if role == "use" else "use", f"{role}, home NAME"
@@ -216,6 +223,7 @@ def _is_rest_of(one: RawSeries, other: RawSeries) -> bool:
 
 
 def _is_less_exact(one: RawSeries, other: RawSeries) -> bool:
-    first, second = _name(one), _name(other)
+    first = _name(one)
+    second = _name(other)
     is_same = first.register == second.register or not first.register or not second.register
     return _form(one) > _form(other) and is_same and first.unknown >= second.unknown and not second.device

@@ -28,7 +28,8 @@ def zone_of(recording: Recording) -> tzinfo:
     """
     if recording.zone is not None:
         return time_zone(recording.zone)
-    changing, offsets = None, set[int]()
+    changing = None
+    offsets = set[int]()
     for series in recording.series.values():
         offsets_s = np.asarray(series.offset_s)
         if (bare := offsets_s == NO_OFFSET).any():

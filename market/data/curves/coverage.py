@@ -47,7 +47,8 @@ def coverage_warnings(found: MeterFile) -> list[str]:
 
 
 def _spans(home: MeteredHome) -> list[tuple[FloatArray, int]]:
-    first, end = min(each.start_s for each in home.series), max(each.end_s for each in home.series)
+    first = min(each.start_s for each in home.series)
+    end = max(each.end_s for each in home.series)
     return [(each.between(first, end).values, each.step_s) for each in home.series]
 
 

@@ -30,7 +30,8 @@ def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
         problem += ", but does not say that it is generation"
         options = ["--direction generation", "--direction use"]
     elif is_meant and len(use) == len(series) and first.home == recording.default_home:
-        problem, options = f"{problem}, but is named as use", read_options(text, "generation", "use")
+        problem = f"{problem}, but is named as use"
+        options = read_options(text, "generation", "use")
     else:
         remedy = f"if it is generation, give {read_options(text, 'generation')[0]}"
         recording.findings.warn(
@@ -42,14 +43,17 @@ def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
 
 
 def _follows_the_sun(series: Sequence[RawSeries]) -> bool:
-    sums, counts = np.zeros(24), np.zeros(24)
+    sums = np.zeros(24)
+    counts = np.zeros(24)
     for each in series:
-        hours, values = np.asarray(each.clock_s) // 3600 % 24, np.asarray(each.values)
+        hours = np.asarray(each.clock_s) // 3600 % 24
+        values = np.asarray(each.values)
         values = np.abs(np.diff(values, prepend=values[:1])) if each.counter else values
         known = ~np.isnan(values)
         sums += np.bincount(hours[known], values[known], 24)
         counts += np.bincount(hours[known], minlength=24)
-    night, noon = sums[list(NIGHT_HOURS)].sum(), sums[list(NOON_HOURS)].sum()
+    night = sums[list(NIGHT_HOURS)].sum()
+    noon = sums[list(NOON_HOURS)].sum()
     return bool(counts[list(NIGHT_HOURS)].any() and noon > 0 and night < NIGHT_SHARE * noon)
 
 
@@ -61,11 +65,10 @@ def doubt_file(recording: Recording) -> None:
     series = [each for each in recording.series.values() if each.channel in (Channel.LOAD, Channel.PV)]
     if not series:
         return
-    first, channels = series[0], {each.channel for each in series}
-    text, wanted = (
-        first.kind or first.column,
-        Channel.LOAD if given.direction is FlowDirection.USE else Channel.PV,
-    )
+    first = series[0]
+    channels = {each.channel for each in series}
+    text = first.kind or first.column
+    wanted = Channel.LOAD if given.direction is FlowDirection.USE else Channel.PV
     if given.direction and not recording.used_direction and channels != {wanted}:
         other = next(each for each in series if each.channel is not wanted)
         option = read_options(other.kind or other.column, given.direction)[0]

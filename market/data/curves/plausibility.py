@@ -75,11 +75,13 @@ def check_power(
     if np.isnan(series.values).all():
         return
     if (negative := series.values < 0).any():
-        place, remedy = int(negative.argmax()), "give use and generation in columns of their own"
+        place = int(negative.argmax())
+        remedy = "give use and generation in columns of their own"
         problem = f"{series.values[place]:g} kWh is negative"
         raise recording.fail(int(series.lines[place]) or None, column, problem, remedy)
     place = int(np.nanargmax(series.values))
-    line, peak_kw = int(series.lines[place]) or None, series.values[place] * 3600 / series.step_s
+    line = int(series.lines[place]) or None
+    peak_kw = series.values[place] * 3600 / series.step_s
     peak = f"{series.values[place]:g} kWh in {series.step_s // 60} minutes"
     by_unit = "name the column by its unit, such as load_wh or load_kw"
     if pv_kw is not None and peak_kw > pv_kw * PV_OVER_RATING:
@@ -115,13 +117,16 @@ def check_meaning(
     recording: Recording, series: TimeSeries, zone: tzinfo, *, connection_kw: float | None
 ) -> None:
     """Refuse undeclared running totals and Wh labelled as kWh; standard formats are exempt."""
-    raw, known = series.raw, np.flatnonzero(~np.isnan(series.values))
+    raw = series.raw
+    known = np.flatnonzero(~np.isnan(series.values))
     if raw.counter or raw.home in recording.specified or not known.size:
         return
     midnights_s = _midnights_s(series.start_s, series.end_s, zone)
     days = np.searchsorted(midnights_s, series.start_s + known * series.step_s, side="right")
-    values, is_first = series.values[known], np.diff(days, prepend=-1) != 0
-    firsts, changes = np.flatnonzero(is_first), np.where(is_first, 0.0, np.diff(values, prepend=0.0))
+    values = series.values[known]
+    is_first = np.diff(days, prepend=-1) != 0
+    firsts = np.flatnonzero(is_first)
+    changes = np.where(is_first, 0.0, np.diff(values, prepend=0.0))
     rises = np.add.reduceat(changes > 0, firsts, dtype=np.int64)
     if (grows := (np.minimum.reduceat(changes, firsts) >= 0) & (rises >= COUNTED)).any():
         line = int(series.lines[known[firsts[grows.argmax()]]])
@@ -133,7 +138,8 @@ def check_meaning(
         return
     if (whole := large & np.logical_and.reduceat(values % 1 == 0, firsts)).any():
         day = int(whole.argmax())
-        line, day_kwh = int(series.lines[known[firsts[day]]]), np.add.reduceat(values, firsts)[day]
+        line = int(series.lines[known[firsts[day]]])
+        day_kwh = np.add.reduceat(values, firsts)[day]
         problem = f"{raw.home} has {day_kwh:.0f} kWh a day in whole numbers, as if in Wh"
         remedy = f"name the column load_wh if it is Wh, else give --connection-kw {raw.home}=KW"
         raise recording.fail(line, raw.column, problem, remedy)

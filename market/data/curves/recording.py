@@ -167,16 +167,27 @@ class Recording:
         leave_out_faults: bool = False,
         weather: bool = False,
     ) -> None:
-        self.file, self.answers, self.given = file, answers, answers
+        self.file = file
+        self.answers = answers
+        self.given = answers
         self.faults: dict[str, DataError] | None = {} if leave_out_faults else None
-        self.zone, self.label, self.sums_repeated_hour = answers.time_zone, answers.label, False
+        self.zone = answers.time_zone
+        self.label = answers.label
+        self.sums_repeated_hour = False
         self.notation = Notation(None)
         self.series: dict[tuple[str, Channel, str, int], RawSeries] = {}
-        self.findings, self.part, self.default_home = FileFindings(), "", file.name.split(".")[0]
-        self.specified, self.corrected_s = set[str](), dict[str, set[int]]()
-        self.weather, self.questions, self.extent = weather, list[Unclear](), tuple[Moment, ...]()
-        self.meanings, self.used_meanings = dict(map(self._meaning, answers.meanings)), set[str]()
-        self.used_direction, self.states_connections = False, False
+        self.findings = FileFindings()
+        self.part = ""
+        self.default_home = file.name.split(".")[0]
+        self.specified = set[str]()
+        self.corrected_s = dict[str, set[int]]()
+        self.weather = weather
+        self.questions = list[Unclear]()
+        self.extent = tuple[Moment, ...]()
+        self.meanings = dict(map(self._meaning, answers.meanings))
+        self.used_meanings = set[str]()
+        self.used_direction = False
+        self.states_connections = False
         self.messages: dict[str, list[SeriesDelivery]] = {}
         self.created_s: dict[str, int] = {}
         self._count = 0
@@ -314,8 +325,10 @@ class Recording:
 
     def raw_series(self, line: int, value: Value, *, home: str, register: str, length_s: int) -> RawSeries:
         """Return or create the series of a home's register; raise `DataError` if the unit differs."""
-        home, channel = home or value.home or self.default_home, value.channel
-        series, unit = self.series.get((home, channel, register, length_s)), value.unit or self.answers.unit
+        home = home or value.home or self.default_home
+        channel = value.channel
+        series = self.series.get((home, channel, register, length_s))
+        unit = value.unit or self.answers.unit
         if series is None:
             counter = value.counter or value.name in self.answers.counter
             series = RawSeries(home, channel, register, value.name, unit, counter, length_s, self.part)

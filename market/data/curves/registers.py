@@ -27,7 +27,8 @@ def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> Time
     """
     if len(registers) < 2:
         return next(iter(registers), None)
-    first_s, end_s = min(each.start_s for each in registers), max(each.end_s for each in registers)
+    first_s = min(each.start_s for each in registers)
+    end_s = max(each.end_s for each in registers)
     step_s = math.gcd(*(each.step_s for each in registers), *(each.start_s - first_s for each in registers))
     recording.count(max(0, len(registers) * (end_s - first_s) // step_s - 1_000_000))
     by_name: dict[str, list[TimeSeries]] = {}
@@ -44,7 +45,8 @@ def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> Time
             is_due = (each.start_s <= starts_s) & (starts_s < each.end_s)
             missing |= is_due & ~has_value
             if not is_due.all():
-                home, name = each.raw.home, each.raw.register or each.raw.column
+                home = each.raw.home
+                name = each.raw.register or each.raw.column
                 text = f"{home}: register {name} covers only a part of the time; the others count alone there"
                 recording.findings.warn(text, home=home)
     longest = max(registers, key=lambda each: each.step_s)
@@ -57,7 +59,8 @@ def in_steps(series: TimeSeries, step_s: int, *, like_s: int) -> TimeSeries:
         return series
     start_s, end_s = series.start_s - (series.start_s - like_s) % step_s, series.end_s
     fine = _spread(series, math.gcd(series.step_s, step_s, series.start_s - start_s))
-    whole, shape = fine.between(start_s, end_s + (like_s - end_s) % step_s), (-1, step_s // fine.step_s)
+    whole = fine.between(start_s, end_s + (like_s - end_s) % step_s)
+    shape = (-1, step_s // fine.step_s)
     return replace(
         whole,
         step_s=step_s,
@@ -81,11 +84,13 @@ def _spread(series: TimeSeries, step_s: int) -> TimeSeries:
 
 def _joined(recording: Recording, pieces: Sequence[TimeSeries]) -> TimeSeries:
     """Join the pieces of a register whose interval length changed."""
-    first_s, end_s = min(each.start_s for each in pieces), max(each.end_s for each in pieces)
+    first_s = min(each.start_s for each in pieces)
+    end_s = max(each.end_s for each in pieces)
     parts = [each.between(first_s, end_s) for each in pieces]
     counts = (~np.isnan([each.values for each in parts])).sum(axis=0)
     if (counts > 1).any():
-        line, raw = max(int(each.lines[counts.argmax()]) for each in parts), pieces[0].raw
+        line = max(int(each.lines[counts.argmax()]) for each in parts)
+        raw = pieces[0].raw
         problem = f"{raw.home} has this time twice, in intervals of different length"
         raise recording.fail(line, raw.column, problem, "keep the rows of one length")
     return _sum(parts, counts == 0)

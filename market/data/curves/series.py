@@ -60,7 +60,8 @@ class TimeSeries:
         first, last = (start_s - self.start_s) // self.step_s, (end_s - self.start_s) // self.step_s
         if (first, last) == (0, self.values.size):
             return replace(self, start_s=start_s)
-        before, after = max(-first, 0), max(last - self.values.size, 0)
+        before = max(-first, 0)
+        after = max(last - self.values.size, 0)
         cut = slice(max(first, 0), max(last, 0))
         return replace(
             self,
@@ -97,7 +98,8 @@ def place_in_time(recording: Recording, raw: RawSeries, zone: tzinfo) -> TimeSer
     raw = on_time(recording, raw, STEPS_S)
     if recording.sums_repeated_hour:
         raw = split_repeated_hour(raw, zone)
-    times, values = instants(raw, zone, recording.label), np.array(raw.values, dtype=np.float64)
+    times = instants(raw, zone, recording.label)
+    values = np.array(raw.values, dtype=np.float64)
     is_ordered = (np.diff(times.at_s) > 0).all()  # otherwise sort, with the best of equal times first
     order = (
         np.arange(values.size) if is_ordered else np.lexsort((np.isnan(values), times.skipped, times.at_s))
@@ -116,14 +118,13 @@ def place_in_time(recording: Recording, raw: RawSeries, zone: tzinfo) -> TimeSer
         raise recording.fail(line, None, problem, "give times of equal distance")
     size = int(places[-1]) + 1
     if size > max(MOST_SPARSE * places.size, 100_000):
-        line, problem = int(lines[np.diff(places).argmax() + 1]), "is far away from the rows before"
+        line = int(lines[np.diff(places).argmax() + 1])
+        problem = "is far away from the rows before"
         raise recording.fail(line, None, problem, "correct the date")
     recording.count(size - places.size)
-    grid, sources, marks = (
-        np.full(size, np.nan),
-        np.zeros(size, dtype=np.int32),
-        np.zeros(size, dtype=np.int8),
-    )
+    grid = np.full(size, np.nan)
+    sources = np.zeros(size, dtype=np.int32)
+    marks = np.zeros(size, dtype=np.int8)
     grid[places], sources[places], marks[places] = values, lines, qualities
     repeats = int((~np.delete(rows.skipped, once)).sum())
     series = TimeSeries(raw.emptied(), int(at_s[0]), step_s, grid, sources, marks, repeats)
@@ -147,7 +148,8 @@ def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> In
         value, is_skipped = rows.values[place], rows.skipped[place]
         if np.isnan(value) or value == rows.values[place - 1] or (is_skipped and value == 0.0):
             continue
-        line, other = int(rows.lines[place]), int(rows.lines[place - 1])
+        line = int(rows.lines[place])
+        other = int(rows.lines[place - 1])
         if is_skipped:
             problem = f"the clock of {zone} skipped this time; the meter's own may never change"
             raise recording.ask(line, raw.column, problem, "--time-zone +01:00")

@@ -47,15 +47,19 @@ class Cells:
     def __init__(
         self, recording: Recording, header: Header, roles: Roles, columns: Sequence[ValueColumn]
     ) -> None:
-        self._recording, self._header, self._roles = recording, header, roles
+        self._recording = recording
+        self._header = header
+        self._roles = roles
         self.places = [at for column in columns for at in column.places]
         self._quality_places = [column.quality for column in columns for _ in column.places]
-        self._number_of, self._quality_of = Memo(self._number), Memo(self._quality)
+        self._number_of = Memo(self._number)
+        self._quality_of = Memo(self._quality)
         self._bad: dict[tuple[int, int], tuple[int, int, str]] = {}
 
     def read(self, columns: Samples, groups: Ints, lines: Ints) -> tuple[FloatArray, npt.NDArray[np.int8]]:
         """Return values and qualities, (R, P); non-numeric cells become gaps, which `fault` reports."""
-        count, roles = len(lines), self._roles
+        count = len(lines)
+        roles = self._roles
         if len(self._number_of) > MOST_REMEMBERED:
             self._number_of.clear()
         values = np.array([self._number_of.of(columns[at], count, np.float64) for at in self.places]).T
@@ -101,7 +105,8 @@ class Cells:
             return np.nan if text.lower() in GAPS else np.inf
 
     def _quality(self, cell: str) -> int:
-        codes, text = self._header.layout.quality or {}, clean(cell)
+        codes = self._header.layout.quality or {}
+        text = clean(cell)
         said = None if (key := key_for(codes, text)) is None else codes[key]
         if said == "zero" or (said is None and fold(text) in ZERO_WORDS):
             return ZERO

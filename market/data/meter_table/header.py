@@ -62,7 +62,8 @@ def find_header(recording: Recording, head: Sequence[Line]) -> Header:
     if first >= len(head):
         raise _no_rows(recording)
     titles = [cell for _, cells in head[:first] for cell in cells[:2] if cell]
-    place, layout = candidates[0], Layout()
+    place = candidates[0]
+    layout = Layout()
     for layouts in (list(described_in(recording.answers.layouts)), built_in()):
         found = ((at, recognise(layouts, head[at][1], titles)) for at in candidates)
         if known := [(at, each) for at, each in found if each is not None]:

@@ -38,7 +38,10 @@ class Meanings:
     """Resolves the meaning of values, and records a question where it is ambiguous."""
 
     def __init__(self, recording: Recording, header: Header, titles: Titles, roles: Roles) -> None:
-        self._recording, self._header, self._titles, self._roles = recording, header, titles, roles
+        self._recording = recording
+        self._header = header
+        self._titles = titles
+        self._roles = roles
         self._energy = [each for each in roles.values if each.fixed is None]
         self._named = {each.name.channel for each in self._energy if not each.name.net} - {None}
         self._plain = [each for each in self._energy if _is_energy(each.name) or each.home]
@@ -91,8 +94,11 @@ class Meanings:
     ) -> ValueSource | None:
         if column.fixed is not None:
             return ValueSource(column.name, column)
-        findings, kind = self._recording.findings, ", ".join(filter(None, kinds))
-        rows, stated, whole = self._kind(kinds), read_name(unit), self._titles.whole
+        findings = self._recording.findings
+        kind = ", ".join(filter(None, kinds))
+        rows = self._kind(kinds)
+        stated = read_name(unit)
+        whole = self._titles.whole
         if other := rows.other or stated.other or (whole.other if not column.described else ""):
             subject = f"rows {kind}" if rows.other else f"rows in {unit}" if stated.other else column.subject
             findings.ignored(subject, other)
@@ -120,7 +126,8 @@ class Meanings:
 
     def _kind(self, kinds: Sequence[str]) -> Name:
         """Return the combined meaning of the cells that give a row's kind."""
-        name, table = Name(), self._header.layout.rows
+        name = Name()
+        table = self._header.layout.rows
         for cell in (", ".join(filter(None, kinds)), *reversed(kinds)):
             if (meaning := said_of(self._recording, table, cell)) is not None:
                 is_gas = any(
@@ -136,7 +143,8 @@ class Meanings:
 
     def _with_rows(self, column: ValueColumn, rows: Name, kinds: Sequence[str], line: int) -> Name | None:
         """Combine the meanings of column and row kind; the kind's direction overrides `consumption`."""
-        name, kind = column.name, ", ".join(filter(None, kinds))
+        name = column.name
+        kind = ", ".join(filter(None, kinds))
         if len(self._named) == 2 and name.channel:
             return name | Name(register=rows.register)
         is_described = any(family == "described" for family, _ in rows.register)

@@ -31,8 +31,13 @@ class OddRows:
         values: Sequence[int],
         home: int | None,
     ) -> None:
-        self._recording, self._times, self._keys, self._values = recording, times, keys, values
-        self._width, self._home, self._prefix = len(header.names), home, header.layout.home_prefix
+        self._recording = recording
+        self._times = times
+        self._keys = keys
+        self._values = values
+        self._width = len(header.names)
+        self._home = home
+        self._prefix = header.layout.home_prefix
         heads = (header.names, *(cells for _, cells in header.titles))
         self._heads = {tuple(filter(None, cells)) for cells in heads}
         self._footer: DataError | None = None
@@ -66,7 +71,8 @@ class OddRows:
         return (home := clean(row[self._home])) and self._prefix + home
 
     def _without_time(self, line: int, row: Sequence[str], *, is_below: bool) -> None:
-        cells, findings = [*map(clean, row), *[""] * (self._width - len(row))], self._recording.findings
+        cells = [*map(clean, row), *[""] * (self._width - len(row))]
+        findings = self._recording.findings
         filled = tuple(filter(None, cells))
         if not filled or filled in self._heads:  # blank, or a repeated header of concatenated files
             return

@@ -75,7 +75,8 @@ def read_part_name(member: str, sheet: str, *, beside_use: bool) -> PartName:
     """Interpret a member's path and a sheet's name; the innermost name takes precedence."""
     found = PartName()
     if sheet:  # its other words may be a month or a home, so they leave the direction open
-        said, is_plain = _read(sheet, beside_use=beside_use), not read_name(sheet).unknown
+        said = _read(sheet, beside_use=beside_use)
+        is_plain = not read_name(sheet).unknown
         found = said._replace(home="", directions=said.directions if is_plain else frozenset())
     for said in (_read(piece, beside_use=beside_use) for piece in _pieces(member)):
         found = PartName(
@@ -106,9 +107,12 @@ def _pieces(path: str) -> list[str]:
 
 
 def _read(text: str, *, beside_use: bool) -> PartName:
-    said, rest, words = Name(), text, list(WORD.finditer(text))
+    said = Name()
+    rest = text
+    words = list(WORD.finditer(text))
     for word in reversed(words):
-        name, folded = read_name(word[0]), fold(word[0])
+        name = read_name(word[0])
+        folded = fold(word[0])
         is_place = ALSO_OF_PLACES.fullmatch(folded) and word is not words[-1]
         if not (name.unknown or is_place) and (name.directions or name.energy or name.device):
             rest = rest[: word.start()] + rest[word.end() + 1 :]

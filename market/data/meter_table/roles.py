@@ -144,8 +144,12 @@ class Columns:
         samples: Samples,
         said: Mapping[int, Meaning],
     ) -> None:
-        self._recording, self._header, self._titles = recording, header, titles
-        self._samples, self._said, self._roles = samples, said, Roles()
+        self._recording = recording
+        self._header = header
+        self._titles = titles
+        self._samples = samples
+        self._said = said
+        self._roles = Roles()
         self._labels = header.labels
 
     def roles(self, times: RowTimes) -> Roles:
@@ -174,7 +178,8 @@ class Columns:
 
     def _quality_of(self, column: ValueColumn) -> int | None:
         """Return the values' quality column: the only one, the adjacent one, or one after all values."""
-        codes, last = self._roles.qualities, max(each.places[-1] for each in self._roles.values)
+        codes = self._roles.qualities
+        last = max(each.places[-1] for each in self._roles.values)
         if len(codes) > 1:
             codes = [at for at in codes if at == column.places[-1] + 1 or at > last + 1]
         if column.fixed is None and column.name.channel is not Channel.PV:
@@ -304,7 +309,8 @@ class Columns:
         text = names[at]
         if not text and above != Name() and any(line > self._header.line for line, _ in self._header.titles):
             text = next((name for name in reversed(names[:at]) if name), "")  # a cell that spans columns
-        name, said = read_name(text), described_name(meaning, label)
+        name = read_name(text)
+        said = described_name(meaning, label)
         if said.directions:
             name = said | Name(unit=name.unit or above.unit, counter=name.counter, meter_id=name.meter_id)
         else:

@@ -57,9 +57,11 @@ class RowTimes:
         samples: Samples,
         first_rows: Samples,
     ) -> None:
-        self._recording, self._header = recording, header
+        self._recording = recording
+        self._header = header
         self.start, self.end, self.label, self._numbered_s, self.zones = columns
-        self._usual_s, self._closes_day = 0, False
+        self._usual_s = 0
+        self._closes_day = False
         zone = time_zone(recording.zone or "UTC")
         self._cells = TimeCells(columns, header.names, samples, recording.answers.dates, zone)
         recording.answers = replace(recording.answers, dates=self._cells.order)
@@ -85,7 +87,8 @@ class RowTimes:
 
     def fault(self, line: int, cells: Sequence[str]) -> DataError:
         """Return the error that explains why a row's time is invalid."""
-        name, parts = self._header.names[self.start[-1]], [clean(cells[at]) for at in self.start]
+        name = self._header.names[self.start[-1]]
+        parts = [clean(cells[at]) for at in self.start]
         text = self._cells.text(parts).strip()
         try:
             self._recording.moment(line, name, parts[0] if self._numbered_s else text)
@@ -96,7 +99,8 @@ class RowTimes:
 
     def _learn(self, when: When, different: int) -> None:
         """Infer from the first rows the usual interval length, and whether 00:00 ends or starts a day."""
-        clock_s, lengths = when.clock_s[when.is_time], Counter(when.length_s[when.is_time].tolist())
+        clock_s = when.clock_s[when.is_time]
+        lengths = Counter(when.length_s[when.is_time].tolist())
         if not clock_s.size:
             return
         self._usual_s = max(lengths.most_common(1)[0][0], 0)

@@ -54,14 +54,13 @@ class RowReader:
         home: str,
         samples: Samples,
     ) -> None:
-        self._recording, self._header, self._times, self._roles, self._meanings = (
-            recording,
-            header,
-            times,
-            roles,
-            meanings,
-        )
-        self._home, self._columns = home, meanings.columns
+        self._recording = recording
+        self._header = header
+        self._times = times
+        self._roles = roles
+        self._meanings = meanings
+        self._home = home
+        self._columns = meanings.columns
         self._cells = Cells(recording, header, roles, self._columns)
         self._keys = [at for at in (roles.home, roles.unit) if at is not None] + roles.kinds
         self._one_home = (
@@ -75,7 +74,8 @@ class RowReader:
 
     def record(self, blocks: Iterable[Block]) -> None:
         """Record every row."""
-        batches, count = list[_Batch](), 0
+        batches = list[_Batch]()
+        count = 0
         kept_per_row = sum(len(each.places) for each in self._columns if each.fixed is None)
         for block in blocks:
             if (batch := self._batch(block)) is not None:
@@ -109,7 +109,8 @@ class RowReader:
             return None
         if count < lines.size:
             kept = wanted.tolist()
-            columns, lines = [list(compress(column, kept)) for column in columns], lines[wanted]
+            columns = [list(compress(column, kept)) for column in columns]
+            lines = lines[wanted]
         keys = [columns[at] for at in self._keys]
         cells = keys[0] if len(keys) == 1 else zip(*keys, strict=True) if keys else repeat((), count)
         groups = self._group_of.of(cells, count, np.int64)
@@ -144,10 +145,13 @@ class RowReader:
         batches.clear()
         keys = batch.groups * 4_096 + batch.length_s
         order = np.argsort(keys, kind="stable")
-        batch, edges = _Batch(*(each[order] for each in batch)), np.flatnonzero(np.diff(keys[order])) + 1
+        batch = _Batch(*(each[order] for each in batch))
+        edges = np.flatnonzero(np.diff(keys[order])) + 1
         for begin, end in pairwise([0, *edges.tolist(), keys.size]):
             rows = _Batch(*(each[begin:end] for each in batch))
-            (home, unit, kinds), line, first = self._groups[rows.groups[0]], int(rows.lines[0]), 0
+            home, unit, kinds = self._groups[rows.groups[0]]
+            line = int(rows.lines[0])
+            first = 0
             if (home := self._home_of(home, line)) is None:
                 continue
             for column in self._columns:
@@ -181,13 +185,16 @@ class RowReader:
 
     def _add_series(self, source: ValueSource, home: str, rows: _Batch) -> None:
         name, column, recording = source.name, source.column, self._recording
-        clock_s, offset_s, lines, values = rows.clock_s, rows.offset_s, rows.lines, rows.values.ravel()
-        qualities, line, length_s = rows.qualities.ravel(), int(rows.lines[0]), int(rows.length_s[0])
+        clock_s = rows.clock_s
+        offset_s = rows.offset_s
+        lines = rows.lines
+        values = rows.values.ravel()
+        qualities = rows.qualities.ravel()
+        line = int(rows.lines[0])
+        length_s = int(rows.length_s[0])
         if len(column.places) > 1 and self._times.shifts is not None:
-            clock_s, lines = (
-                (clock_s[:, None] + self._times.shifts[0]).ravel(),
-                lines.repeat(len(column.places)),
-            )
+            clock_s = (clock_s[:, None] + self._times.shifts[0]).ravel()
+            lines = lines.repeat(len(column.places))
             offset_s = np.tile(self._times.shifts[1], len(rows.lines))
         channels = {column.fixed or name.channel or Channel.LOAD: values}
         if name.net and not name.counter:
@@ -195,7 +202,8 @@ class RowReader:
         for channel, numbers in channels.items():
             cells = [clock_s, offset_s, numbers, lines, qualities]
             if channel in (Channel.RATING, Channel.CONNECTION):  # constants, so keep only the first value
-                cells, length_s = [each[~np.isnan(numbers)][:1] for each in cells], 0
+                cells = [each[~np.isnan(numbers)][:1] for each in cells]
+                length_s = 0
             fault = self._cells.fault(column, int(rows.groups[0]))
             if column.fixed is not None and fault is not None:
                 recording.leave_out(home or recording.default_home, fault)

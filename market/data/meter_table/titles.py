@@ -43,10 +43,15 @@ class Titles:
     def __init__(
         self, header: Header, findings: FileFindings, *, sheet: str, named: PartName, zones: Mapping[int, str]
     ) -> None:
-        self.whole, self.home, self.unclear, self.hint_generation = Name(), "", "", False
-        self.above, self.homes = [Name()] * len(header.names), [""] * len(header.names)
+        self.whole = Name()
+        self.home = ""
+        self.unclear = ""
+        self.hint_generation = False
+        self.above = [Name()] * len(header.names)
+        self.homes = [""] * len(header.names)
         self._rank = 99
-        self.described, self.whole = named.described, Name(directions=named.directions)
+        self.described = named.described
+        self.whole = Name(directions=named.directions)
         self.hints = dict.fromkeys(named.hint, "the name of its sheet or file")
         check_factors(
             findings, f"line {header.line}", [name for name in header.names if read_name(name).unit]
@@ -61,7 +66,8 @@ class Titles:
             if check_factors(findings, f"line {line}", cells, below):
                 reason = "a factor, which is not applied"
             if keys:
-                meanings, keys = [self._fact(*pair) for pair in zip(keys, cells, strict=False)], ()
+                meanings = [self._fact(*pair) for pair in zip(keys, cells, strict=False)]
+                keys = ()
             elif len({cell for cell in filled if _is_key(cell)}) > 1 and len(filled) > 2:
                 meanings, keys = ["names of the next line's values"], cells
             elif (not cells[0] and len(header.names) > 2) or len(filled) > 2:
@@ -81,7 +87,8 @@ class Titles:
 
     def _hint(self, cells: Sequence[str]) -> str:
         """Record the directions that a line mentions, unless it names a person; return a description."""
-        key, text = fold(cells[0].partition(":")[0]), "; ".join(cells)
+        key = fold(cells[0].partition(":")[0])
+        text = "; ".join(cells)
         is_pair = len(cells) > 1 or ":" in text
         is_name = PERSONAL.search(key) or (home_rank(key) is not None and not key.startswith("anlage"))
         found = frozenset() if is_pair and is_name and len(cells) < 3 else suggested(text)
@@ -92,7 +99,8 @@ class Titles:
 
     def _fact(self, key: str, value: str) -> str:
         """Apply a key and value, or a free title; return a description of what was understood."""
-        name, rank = read_name(value), home_rank(key)
+        name = read_name(value)
+        rank = home_rank(key)
         if rank is None and not key and value == name.meter_id and len(value) >= FULL_METER_ID:
             rank = 50
         if rank is not None and value:

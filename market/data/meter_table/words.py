@@ -52,12 +52,14 @@ class Name:
         """Merge two meanings; this one's unit and meter ID take precedence."""
         joined = {}
         for name in self.__slots__:
-            mine, theirs = getattr(self, name), getattr(more, name)
+            mine = getattr(self, name)
+            theirs = getattr(more, name)
             joined[name] = mine | theirs if isinstance(mine, frozenset) else mine or theirs
         return Name(**joined)
 
 
-USE, GENERATION = frozenset({Channel.LOAD}), frozenset({Channel.PV})
+USE = frozenset({Channel.LOAD})
+GENERATION = frozenset({Channel.PV})
 NOT_ELECTRICITY, NO_ENERGY = "not electricity", "another quantity than energy"
 SHARE = Name(other="a share of the energy, which the total includes")
 REACTIVE = Name(other="reactive or apparent, not active energy")
@@ -216,7 +218,8 @@ def _meant(word: re.Match[str]) -> Name:
 
 
 def _obis(code: re.Match[str]) -> Name:
-    quantity, suffix = int(code["quantity"]), code["suffix"] or "G.01"
+    quantity = int(code["quantity"])
+    suffix = code["suffix"] or "G.01"
     if code["medium"] not in (None, "1"):
         return Name(other=NOT_ELECTRICITY)
     if 3 <= quantity <= 10:

@@ -127,11 +127,15 @@ class Deliveries:
     def __init__(
         self, file: Path, findings: FileFindings, leave_out: Callable[[str, DataError], None]
     ) -> None:
-        self.file, self.findings, self.leave_out = file, findings, leave_out
-        self.part, self.zone = "", "UTC"
+        self.file = file
+        self.findings = findings
+        self.leave_out = leave_out
+        self.part = ""
+        self.zone = "UTC"
         self.all: list[SeriesDelivery] = []
         self.unwanted: Collection[SeriesKind] = ()
-        self._count, self._values = 0, Counter[tuple[str, PointDirection]]()
+        self._count = 0
+        self._values = Counter[tuple[str, PointDirection]]()
 
     def fail(
         self, problem: str, remedy: str = AGAIN, *, line: int | None = None, column: str | None = None
@@ -164,7 +168,8 @@ class Deliveries:
         self.part, self._count = "", 0
         self._require_values(by_point)
         for (point, direction), own in sorted(by_point.items()):
-            start_s, end_s = min(each.start_s for each in own), max(each.end_s for each in own)
+            start_s = min(each.start_s for each in own)
+            end_s = max(each.end_s for each in own)
             kinds = dict.fromkeys(each.kind for each in own)
             self.require_room(values := len(kinds) * (end_s - start_s) // STEP_S)
             self._count += values

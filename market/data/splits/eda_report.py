@@ -77,7 +77,8 @@ def read_eda_report(
     DataError : a row is cut off, or its time is unclear
     """
     found.zone, found.findings.layout = zone, NAME
-    rows, head = _rows(blocks), dict[str, Line]()
+    rows = _rows(blocks)
+    head = dict[str, Line]()
     for line, cells in rows:
         if SERIAL_DAY.fullmatch(first := clean(cells[0])) or is_moment(first):
             rows = chain([(line, cells)], rows)
@@ -89,7 +90,9 @@ def read_eda_report(
     if not (columns := [each for each in _columns(found, head) if each.kind not in found.unwanted]):
         return
     width = len(head[POINT][1]) if not is_sheet else 0
-    lines, moments, pieces = list[int](), list[Moment](), list[EnergyCurve]()
+    lines = list[int]()
+    moments = list[Moment]()
+    pieces = list[EnergyCurve]()
     rows = _whole_rows(found, rows, max(each.quality_at or each.at for each in columns) + 1, width)
     while some := list(islice(rows, max(1, BLOCK_CELLS // len(columns)))):
         found.require_room((len(lines) + len(some)) * len(columns))
@@ -122,7 +125,8 @@ def _columns(found: Deliveries, head: dict[str, Line]) -> Iterator[_ReportColumn
             continue
         if point.upper() == "MM" or not (point or title):
             continue
-        point, words = ungrouped(point), fold(title[:200].lower())
+        point = ungrouped(point)
+        words = fold(title[:200].lower())
         kind = next((kind for pattern, kind in KINDS.items() if re.search(pattern, words)), None)
         if words.startswith("keine daten"):
             found.findings.warn(f"{point} has no values", home=point)
@@ -146,7 +150,8 @@ def _columns(found: Deliveries, head: dict[str, Line]) -> Iterator[_ReportColumn
             found.leave_out(column, found.fail(flaw[1], DOWNLOAD, line=head[flaw[0]][0], column=column))
             continue
         has_codes = at + 1 < len(cells) and cells[at + 1][0].upper() == "MM"
-        quality_at, name = at + 1 if has_codes else None, name.removesuffix(" null")[:200]
+        quality_at = at + 1 if has_codes else None
+        name = name.removesuffix(" null")[:200]
         yield _ReportColumn(at, quality_at, point, PointDirection[direction.upper()], kind, name)
 
 
@@ -217,7 +222,8 @@ def _numbers(found: Deliveries, rows: Sequence[Line], columns: Sequence[_ReportC
             if cell.lower() not in GAPS:
                 kwh[at] = Notation("," if "," in cell else ".").read(cell[:100])
         except NotANumber as failure:
-            line, column = rows[at // len(columns)][0], columns[at % len(columns)]
+            line = rows[at // len(columns)][0]
+            column = columns[at % len(columns)]
             found.leave_out(
                 column.point, found.fail(str(failure), DOWNLOAD, line=line, column=column.subject)
             )
@@ -271,7 +277,8 @@ def _deliver(
                 table.milli_wh[own, place],
                 table.quality[own, place],
             )
-            column, stated_s = columns[place], created_s * (created_s > int(last_s))
+            column = columns[place]
+            stated_s = created_s * (created_s > int(last_s))
             found.add(
                 SeriesDelivery(point, direction, column.kind, start_s, curve, stated_s, name=column.name)
             )

@@ -55,11 +55,14 @@ def read_message(found: Deliveries, text: str) -> None:
     NoReadings : it has no quarter hours of a metering point's active energy
     DataError : it is broken, or marked as a test
     """
-    root, before = _parsed(found, text), len(found.all)
+    root = _parsed(found, text)
+    before = len(found.all)
     if root.tag == "ConsumptionRecord":
-        name, has_faults = "Austria's ConsumptionRecord (CR_MSG)", _read_consumption_record(found, root)
+        name = "Austria's ConsumptionRecord (CR_MSG)"
+        has_faults = _read_consumption_record(found, root)
     elif root.tag.startswith("Validated"):
-        name, has_faults = SDAT, _read_sdat(found, root)
+        name = SDAT
+        has_faults = _read_sdat(found, root)
     else:
         name, has_faults = "Switzerland's SDAT with sums (E31)", False
     if len(found.all) == before and not has_faults:
@@ -74,7 +77,8 @@ def _parsed(found: Deliveries, text: str) -> Element:
     def refuse(*_declaration: object) -> None:
         raise found.fail("declares a document type", "remove it")
 
-    parser, builder = expat.ParserCreate(), TreeBuilder()
+    parser = expat.ParserCreate()
+    builder = TreeBuilder()
     parser.buffer_text = True
     parser.StartElementHandler, parser.EndElementHandler = builder.start, builder.end
     parser.CharacterDataHandler = builder.data
@@ -118,7 +122,8 @@ def _curve(
     if unit not in KWH_PER_UNIT:
         raise found.fail(f"is in {unit[:40]!r}, not in KWH", column=subject)
     found.require_room(slots)
-    curve, seen = EnergyCurve.blank(slots), np.zeros(slots, bool)
+    curve = EnergyCurve.blank(slots)
+    seen = np.zeros(slots, bool)
     for at, text, quality in values:
         if not 0 <= at < slots or seen[at]:
             raise found.fail(f"has value {at + 1} twice, or outside of its period", column=subject)
@@ -126,7 +131,8 @@ def _curve(
         if quality is not Quality.MISSING:
             if not DECIMAL.fullmatch(text) or (kwh := float(text) * KWH_PER_UNIT[unit]) > MOST_KWH:
                 raise found.fail(f"value {at + 1}, {text!r}, is no energy from 0 to 1 GW", column=subject)
-            curve.milli_wh[at], curve.quality[at] = round(kwh * MILLI_WH_PER_KWH), quality
+            curve.milli_wh[at] = round(kwh * MILLI_WH_PER_KWH)
+            curve.quality[at] = quality
     return curve
 
 
@@ -135,7 +141,8 @@ def _read_consumption_record(found: Deliveries, root: Element) -> bool:
     if root.find("MarketParticipantDirectory[@DocumentMode='SIMU']") is not None:
         raise found.fail("is marked as a test (DocumentMode SIMU)", "ask for the real message")
     found.zone, created_s = "Europe/Vienna", _created_s(found, root, "DocumentCreationDateTime")
-    point, community = ungrouped(_text(root, ".//MeteringPoint")), _text(root, ".//ECID")
+    point = ungrouped(_text(root, ".//MeteringPoint"))
+    community = _text(root, ".//ECID")
     series = [(energy, data) for energy in root.iter("Energy") for data in energy.iterfind("EnergyData[EP]")]
     if series and not point:
         raise found.fail("names no MeteringPoint")
@@ -171,14 +178,16 @@ def _positions(found: Deliveries, subject: str, data: Element) -> tuple[int, Ene
         values.append(
             (start_s // STEP_S, _text(each, "BQ"), METHODS.get(_text(each, "MM"), Quality.PROVISIONAL))
         )
-    first, last = min(values)[0], max(values)[0]
+    first = min(values)[0]
+    last = max(values)[0]
     placed = ((at - first, text, quality) for at, text, quality in values)
     return first * STEP_S, _curve(found, subject, last + 1 - first, placed, data.get("UOM", ""))
 
 
 def _read_sdat(found: Deliveries, root: Element) -> bool:
     """Add an SDAT message's series; return whether a fault excluded any metering point."""
-    status, has_faults = _text(root, ".//InstanceDocument/Status") or "9", False
+    status = _text(root, ".//InstanceDocument/Status") or "9"
+    has_faults = False
     if status not in ROLES:
         raise found.fail(f"has the Status {status!r}, not 9 (original), 5 (replacement) or 1 (cancellation)")
     found.zone, created_s, role = "Europe/Zurich", _created_s(found, root, "Creation"), ROLES[status]
@@ -190,7 +199,8 @@ def _read_sdat(found: Deliveries, root: Element) -> bool:
         if name is None or product not in PRODUCTS:
             found.findings.ignored(f"product {product}", "no active energy that a member draws or feeds in")
             continue
-        point, community = ungrouped(_text(data, name)), _text(data, "Community/CommunityID")
+        point = ungrouped(_text(data, name))
+        community = _text(data, "Community/CommunityID")
         try:
             start_s, curve = _observations(found, f"{point} {product}", data, role)
         except DataError as fault:

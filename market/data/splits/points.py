@@ -106,7 +106,8 @@ class PointCurves:
 
     def participating(self) -> EnergyCurve:
         """Return the measured energy times the participation factor, or all of it if there is no factor."""
-        whole, part = self.measured(), self._curve(SeriesKind.PARTICIPATING)
+        whole = self.measured()
+        part = self._curve(SeriesKind.PARTICIPATING)
         has = part.quality != Quality.MISSING
         return EnergyCurve(
             np.where(has, part.milli_wh, whole.milli_wh), np.where(has, part.quality, whole.quality)
@@ -127,7 +128,8 @@ class PointCurves:
 
     def factor_percent(self) -> int | None:
         """Return the newest participation factor that the series show."""
-        whole, part = self.measured(), self._curve(SeriesKind.PARTICIPATING)
+        whole = self.measured()
+        part = self._curve(SeriesKind.PARTICIPATING)
         telling = np.flatnonzero((whole.milli_wh >= 1_000) & (part.quality != Quality.MISSING))
         return round(100 * part.milli_wh[telling[-1]] / whole.milli_wh[telling[-1]]) if telling.size else None
 

@@ -37,7 +37,8 @@ def read_split_file(file: Path, *, unwanted: Collection[SeriesKind] = ()) -> Spl
     NoReadings : it is none of these
     DataError : it cannot be read, or one of its metering points has a fault
     """
-    found, reasons = Deliveries(file, FileFindings(), _refuse), list[NoReadings]()
+    found = Deliveries(file, FileFindings(), _refuse)
+    reasons = list[NoReadings]()
     found.unwanted = unwanted
     with reading(file):
         for part in parts_of(file, Intake(streaming=REPORTS)):
@@ -124,7 +125,8 @@ def record_points(recording: Recording, found: Deliveries) -> None:
         if delivery.point not in undated:
             dated.append(delivery)
     for each in found.points():
-        (milli_wh, quality), channel = each.measured(), CHANNELS[each.direction]
+        milli_wh, quality = each.measured()
+        channel = CHANNELS[each.direction]
         starts_s = np.arange(each.start_s, each.end_s, STEP_S)
         wanted = np.broadcast_to(recording.wanted(starts_s), starts_s.shape)
         kwh = np.where(quality == Quality.MISSING, np.nan, milli_wh / MILLI_WH_PER_KWH)

@@ -66,9 +66,13 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
     ------
     DataError : the file or a segment is too long, or the last segment has no end
     """
-    release, end = signs[3].strip(), signs[5]
+    release = signs[3].strip()
+    end = signs[5]
     data = stream.read(max(table.READ_BYTES, 4))
-    decoder, rest, number, size = decoder_for(data), "", 1, 0
+    decoder = decoder_for(data)
+    rest = ""
+    number = 1
+    size = 0
     while data:
         if (size := size + len(data)) > table.MAX_BYTES:
             raise table.too_long(recording.file, table.MAX_BYTES)
@@ -91,7 +95,8 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
 
 def _rejoined(pieces: list[str], release: str, end: str) -> list[str]:
     """Rejoin the pieces that were split at an escaped segment terminator, which is ordinary text."""
-    texts, parts = list[str](), list[str]()
+    texts = list[str]()
+    parts = list[str]()
     for piece in pieces[:-1]:
         parts.append(piece)
         if (len(piece) - len(piece.rstrip(release))) % 2 == 0:
@@ -112,7 +117,8 @@ def parse_segment(text: str, signs: str) -> Segment:
     """Return the elements of one of `segment_texts`."""
     if _plain(signs).fullmatch(text):
         return Segment(tuple([tuple(each.split(signs[0])) for each in text.split(signs[1])]))
-    text, characters = text.lstrip(PADDING), Characters.from_str(signs)
+    text = text.lstrip(PADDING)
+    characters = Characters.from_str(signs)
     if signs[3] == " ":  # the sender uses no release character
         characters = characters.with_control_character("escape_character", "\uffff")
     if text.startswith("UNA"):

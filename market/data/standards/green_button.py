@@ -83,7 +83,8 @@ def record_green_button(recording: Recording, text: str) -> None:
     ------
     DataError : broken XML, readings without a type, or no intervals of electric energy
     """
-    resources, findings = read_feed(recording, text), recording.findings
+    resources = read_feed(recording, text)
+    findings = recording.findings
     if not any(each.kind == BLOCK and each.cells for each in resources):
         if name := known_xml(text):
             raise recording.fail(None, None, f"is {name}, which is not read", READABLE)
@@ -232,7 +233,8 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
 def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Resource]) -> _Series | str:
     """Return blocks as an energy series, or else the reason for ignoring them. May raise `DataError`."""
     said, subject = kind.fields, f"readings of {home} from line {blocks[0].line} on"
-    unit, flow = said.get("uom", ""), said.get("flowDirection", "0")
+    unit = said.get("uom", "")
+    flow = said.get("flowDirection", "0")
     if reason := _other_than_energy(said):
         recording.findings.ignored(subject, reason)
         return reason
@@ -242,7 +244,8 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
     if flow not in (*FLOWS, "0"):
         problem = f"{flow[:20]} is not forward (1), reverse (19) or net (4)"
         raise recording.fail(kind.line, "flowDirection", problem, "ask the utility what these readings are")
-    readings, channel = readings_of(recording, home, kind, blocks), FLOWS.get(flow, Channel.LOAD)
+    readings = readings_of(recording, home, kind, blocks)
+    channel = FLOWS.get(flow, Channel.LOAD)
     is_total = unit == WH and said.get("accumulationBehaviour") in RUNNING_TOTALS
     if not readings.is_regular.any() and not (is_total and (readings.length_s == 0).all()):
         reason = _too_long(int(np.median(readings.length_s)))
@@ -282,7 +285,8 @@ def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> lis
     """
     kept = []
     for each in series:
-        first_s, last_s = each.readings.start_s.min(), each.readings.start_s.max()
+        first_s = each.readings.start_s.min()
+        last_s = each.readings.start_s.max()
         better = [
             other.readings for other in series if other.channel is each.channel and other.rank < each.rank
         ]

@@ -105,11 +105,14 @@ class _Parser:
 
     def __init__(self, recording: Recording) -> None:
         self.resources: list[Resource] = []
-        self._recording, self._text, self._depth = recording, list[str](), 0
+        self._recording = recording
+        self._text = list[str]()
+        self._depth = 0
         self._links: dict[str, list[str]] = {}
         self._open: list[Resource] = []
         self._reading: dict[str, str] | None = None
-        self._qualities, self._line = list[str](), 0
+        self._qualities = list[str]()
+        self._line = 0
         self._parser = expat.ParserCreate()
         self._parser.buffer_text = True
         self._parser.StartElementHandler = self._begin
@@ -130,7 +133,8 @@ class _Parser:
 
     def _begin(self, name: str, attributes: dict[str, str]) -> None:
         self._text.clear()
-        element, line = name.rpartition(":")[2], self._parser.CurrentLineNumber
+        element = name.rpartition(":")[2]
+        line = self._parser.CurrentLineNumber
         self._depth += 1
         if self._depth > MAX_DEPTH:
             raise self._recording.fail(line, None, f"nests more than {MAX_DEPTH} elements", AGAIN)
@@ -148,7 +152,8 @@ class _Parser:
             self.resources.append(self._open[-1])
 
     def _end(self, name: str) -> None:
-        element, text = name.rpartition(":")[2], "".join(self._text).strip()
+        element = name.rpartition(":")[2]
+        text = "".join(self._text).strip()
         self._text.clear()
         self._depth -= 1
         if element in KINDS:

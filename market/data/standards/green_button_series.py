@@ -68,7 +68,8 @@ def _cells(recording: Recording, home: str, kind: Resource, block: Resource) -> 
         raise recording.fail(line, element, f"{text[:20]!r} is not a number", AGAIN)
     cells = np.array(block.cells).reshape(-1, 5)
     start_s, length_s = cells[:, 0], cells[:, 1]
-    first_s, span_s = _number(block, "start"), _number(block, "duration")
+    first_s = _number(block, "start")
+    span_s = _number(block, "duration")
     length_s[np.isnan(length_s)] = _number(kind, "intervalLength")
     length_s[length_s % 60 == 59] += 1  # some utilities end an interval with its last second
     if np.isnan(start_s).all():
@@ -112,14 +113,17 @@ class TimeGrid:
     """
 
     def __init__(self, recording: Recording, home: str, every: Readings) -> None:
-        self._recording, self._home = recording, home
+        self._recording = recording
+        self._home = home
         regular = every.chosen(every.is_regular)
         lengths_s = np.unique(regular.length_s).tolist()
-        self.fine_s, longest_s = math.gcd(*lengths_s), math.lcm(*lengths_s)
+        self.fine_s = math.gcd(*lengths_s)
+        longest_s = math.lcm(*lengths_s)
         self.step_s = self.fine_s
         like_s = int(regular.start_s[regular.length_s.argmax()])
         short = every.chosen(every.length_s <= MOST_BRIDGED_S)
-        first_s, end_s = int(short.start_s.min()), int((short.start_s + np.maximum(short.length_s, 1)).max())
+        first_s = int(short.start_s.min())
+        end_s = int((short.start_s + np.maximum(short.length_s, 1)).max())
         self.start_s = first_s - (first_s - like_s) % longest_s
         self.size = (end_s + (like_s - end_s) % longest_s - self.start_s) // self.fine_s
         recording.count(self.size)  # refuses before the memory is taken
@@ -144,7 +148,8 @@ class TimeGrid:
         differs = again & ~np.isnan(rows.kwh) & (np.abs(np.diff(rows.kwh, prepend=0.0)) > 1e-9)
         if (tied := differs & (np.diff(rows.qualities, prepend=-1) == 0)).any():
             place = int(tied.argmax())
-            when, other = _utc(rows.start_s[place]), rows.lines[place - 1]
+            when = _utc(rows.start_s[place])
+            other = rows.lines[place - 1]
             problem = f"repeats {when} of {self._home} with another value than line {other}"
             raise self._recording.fail(int(rows.lines[place]), "value", problem, "remove the wrong reading")
         if differs.any():
@@ -180,7 +185,8 @@ class TimeGrid:
             return
         shared = free if free.size else places
         flow.kwh[shared] = np.nan_to_num(flow.kwh[shared]) + kwh / shared.size
-        flow.qualities[shared], flow.lines[shared] = min(quality, Quality.PROVISIONAL), line
+        flow.qualities[shared] = min(quality, Quality.PROVISIONAL)
+        flow.lines[shared] = line
         self._warn(
             "readings of unusual duration are counted in the intervals that they touch, as provisional"
         )

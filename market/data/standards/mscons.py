@@ -46,7 +46,8 @@ class Mscons:
     """Reads one file or several, whose later messages may replace or cancel earlier ones."""
 
     def __init__(self, recording: Recording) -> None:
-        self._recording, self._findings = recording, recording.findings
+        self._recording = recording
+        self._findings = recording.findings
         self._curves: dict[str, list[RegisterCurve]] = {}
         self._messages: list[EdifactMessage] = []
         self._ignored: dict[str, str] = {}
@@ -55,7 +56,8 @@ class Mscons:
 
     def read(self, stream: IO[bytes], signs: str) -> None:
         """Parse one file's messages; raise `NoReadings` if none is MSCONS, or `DataError` if faulty."""
-        recording, kinds = self._recording, dict[str, None]()
+        recording = self._recording
+        kinds = dict[str, None]()
         rows = self._rows.setdefault(signs, SegmentRows(recording, signs))  # a zip file's members share times
         for message, item in _Interchanges(recording, signs).items(stream, rows):
             if item is not None:
@@ -74,7 +76,8 @@ class Mscons:
     def _take(self, message: EdifactMessage, item: "_Item") -> None:
         if message.kind != NAME or message.function == CANCELLATION:
             return
-        recording, register = self._recording, register_of(item.product)
+        recording = self._recording
+        register = register_of(item.product)
         subject = f"register {item.product[:35] or 'without a name'}"
         if item.location != METERING_POINT:
             self._ignore(f"LOC+{item.location[:3]}", "a profile or a sum, no metering point")
@@ -113,7 +116,8 @@ class Mscons:
 
     def finish(self) -> None:
         """Add all parsed meters to the recording. May raise `DataError`."""
-        recording, cancelled = self._recording, self._cancelled()
+        recording = self._recording
+        cancelled = self._cancelled()
         if not self._messages:
             return
         self._findings.layout = self._findings.layout or NAME
@@ -131,7 +135,8 @@ class Mscons:
 
     def _cancelled(self) -> set[EdifactMessage]:
         """Return the messages that others cancel, by their sender and document number."""
-        documents, cancelled = dict[tuple[str, str], list[EdifactMessage]](), set[EdifactMessage]()
+        documents = dict[tuple[str, str], list[EdifactMessage]]()
+        cancelled = set[EdifactMessage]()
         for message in self._messages:
             if message.function != CANCELLATION:
                 documents.setdefault((message.sender, message.document), []).append(message)
@@ -192,7 +197,8 @@ class _Interchanges:
     """Splits one file's segments into messages and line items, and checks the EDIFACT envelopes."""
 
     def __init__(self, recording: Recording, signs: str) -> None:
-        self._recording, self._signs = recording, signs
+        self._recording = recording
+        self._signs = signs
         self._header: Segment | None = None
         self._counts = {"UNH": 0, "UNG": 0}
         self._message: EdifactMessage | None = None
@@ -202,7 +208,8 @@ class _Interchanges:
         """Yield (message, item) per line item with values, then (message, None). May raise `DataError`."""
         line = 0
         for first, texts in segment_texts(self._recording, stream, self._signs):
-            rows, done = known.of(texts), 0
+            rows = known.of(texts)
+            done = 0
             for place in [*np.flatnonzero(rows["kind"] == OTHER).tolist(), rows.size]:
                 if done < place:
                     self._inside(first + done, "a value")
@@ -228,7 +235,8 @@ class _Interchanges:
         if tag in BETWEEN_MESSAGES:
             self._envelope(line, tag, segment)
             return
-        message, item = self._inside(line, tag), self._item
+        message = self._inside(line, tag)
+        item = self._item
         if tag in ENDS_ITEM and (item.blocks or item.flaw):
             if message.kind == NAME and not item.location:
                 raise self._recording.fail(line - 1, None, "no LOC names the meter of this value", AGAIN)
@@ -260,7 +268,8 @@ class _Interchanges:
             self._counts[tag] += 1
         if tag == "UNH":
             sender, made_s = ("", 0) if header is None else (header.at(2), _prepared_s(header))
-            part, kind = self._recording.part, segment.at(2)[:6]
+            part = self._recording.part
+            kind = segment.at(2)[:6]
             self._message, self._item = (
                 EdifactMessage(line, part, segment.at(1), kind, sender, made_s),
                 _Item(),
@@ -278,7 +287,10 @@ class _Interchanges:
                 self._recording.leave_out(meter, fault)
 
     def _detail(self, line: int, tag: str, segment: Segment, message: EdifactMessage) -> None:
-        item, qualifier, value, fail = self._item, segment.at(1), segment.at(1, 1), self._recording.fail
+        item = self._item
+        qualifier = segment.at(1)
+        value = segment.at(1, 1)
+        fail = self._recording.fail
         if tag == "BGM":
             message.document, message.function = segment.at(2), segment.at(3)
         elif tag == "RFF" and qualifier == "ACW":

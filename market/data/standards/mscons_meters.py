@@ -49,7 +49,9 @@ def register_of(product: str) -> Register | str:
     code = OBIS.match(product)
     if code is None:
         return "no OBIS code, so its direction is unknown"
-    quantity, kind, tariff = int(code["quantity"]), int(code["kind"]), int(code["tariff"])
+    quantity = int(code["quantity"])
+    kind = int(code["kind"])
+    tariff = int(code["tariff"])
     if code["medium"] not in (None, "1"):
         return NOT_ELECTRICITY
     if quantity not in DIRECTIONS:
@@ -108,12 +110,15 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve
     lengths_s = np.concatenate([each.values.lengths_s for each in curves])
     starts_s = np.concatenate([each.values.starts_s for each in curves])
     steps_s = np.flatnonzero(np.bincount(lengths_s)).tolist()
-    fine_s, step_s = math.gcd(*steps_s), math.lcm(*steps_s)
-    first_s, end_s = int(starts_s.min()) // step_s * step_s, (int(starts_s.max()) // step_s + 1) * step_s
+    fine_s = math.gcd(*steps_s)
+    step_s = math.lcm(*steps_s)
+    first_s = int(starts_s.min()) // step_s * step_s
+    end_s = (int(starts_s.max()) // step_s + 1) * step_s
     if (end_s - first_s) // fine_s > max(MOST_SPARSE * starts_s.size, 100_000):
         line = int(np.concatenate([each.values.flow.lines for each in curves])[starts_s.argmax()])
         raise recording.fail(line, "QTY", f"is far away from other values of {meter}", AGAIN)
-    grid, by_register = range(first_s, end_s, fine_s), dict[Register, list[RegisterCurve]]()
+    grid = range(first_s, end_s, fine_s)
+    by_register = dict[Register, list[RegisterCurve]]()
     for curve in sorted(curves, key=lambda each: each.version_s):
         by_register.setdefault(curve.register, []).append(curve)
     if len(by_register) > MAX_REGISTERS:
@@ -121,7 +126,8 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve
         raise recording.fail(
             curves[0].message.line, "PIA", problem, "ask for one load curve of each direction"
         )
-    whole, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
+    whole = Flow.blank(len(grid))
+    corrected = np.zeros(len(grid), dtype=bool)
     for rank in sorted({each.rank for each in by_register}):
         tariffs = dict[int, Flow]()
         for register in (each for each in by_register if each.rank == rank):
@@ -134,7 +140,8 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve
                 flow = flow.replaced(other.known, other)
             tariffs[register.tariff], corrected = flow, corrected | marks
         whole = _sum(list(tariffs.values())).replaced(whole.known, whole)
-    count, starts_s = step_s // fine_s, np.arange(first_s, end_s, step_s)
+    count = step_s // fine_s
+    starts_s = np.arange(first_s, end_s, step_s)
     return Joined(starts_s, step_s, whole.joined(count), starts_s[corrected.reshape(-1, count).any(axis=1)])
 
 
@@ -150,11 +157,14 @@ def _latest(
     recording: Recording, meter: str, curves: Sequence[RegisterCurve], grid: range
 ) -> tuple[Flow, Bools]:
     """Merge a register's curves so that newer values win; also return a mask of the corrected intervals."""
-    flow, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
-    writers, numbers = np.full(len(grid), -1), dict[EdifactMessage, int]()
+    flow = Flow.blank(len(grid))
+    corrected = np.zeros(len(grid), dtype=bool)
+    writers = np.full(len(grid), -1)
+    numbers = dict[EdifactMessage, int]()
     for curve in _merged(curves):
         places, new, marks = _on_grid(curve.values, grid)
-        number, recording.part = numbers.setdefault(curve.message, len(numbers)), curve.message.part
+        number = numbers.setdefault(curve.message, len(numbers))
+        recording.part = curve.message.part
         old = flow.at(places)
         differs = old.known & new.known & (old.kwh != new.kwh)
         twice = differs & (writers[places] == number)
@@ -192,5 +202,6 @@ def _on_grid(values: Values, grid: range) -> tuple[Ints, Flow, Bools]:
     sources = np.repeat(np.arange(shares.size), shares)
     places = places[sources] + np.arange(sources.size) - (np.cumsum(shares) - shares)[sources]
     order = np.argsort(places, kind="stable")
-    flow, sources = values.flow._replace(kwh=values.flow.kwh / shares), sources[order]
+    flow = values.flow._replace(kwh=values.flow.kwh / shares)
+    sources = sources[order]
     return places[order], flow.at(sources), values.corrected[sources]

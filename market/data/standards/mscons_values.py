@@ -65,7 +65,8 @@ class SegmentRows(dict[str, bytes]):
     """A cache that maps a segment's text to its packed `ROW`, and parses each text on first use."""
 
     def __init__(self, recording: Recording, signs: str) -> None:
-        self._recording, self._signs = recording, signs
+        self._recording = recording
+        self._signs = signs
 
     def of(self, texts: list[str]) -> Rows:
         """Return the rows of many segments."""
@@ -79,7 +80,10 @@ class SegmentRows(dict[str, bytes]):
 
     def _row(self, text: str) -> bytes | None:
         segment = parse_segment(text, self._signs)
-        tag, qualifier, value, form = segment.at(0), segment.at(1), segment.at(1, 1), segment.at(1, 2)
+        tag = segment.at(0)
+        qualifier = segment.at(1)
+        value = segment.at(1, 1)
+        form = segment.at(1, 2)
         if tag == "QTY":
             return self._quantity(qualifier, value, form)
         if tag == "DTM" and qualifier in TIMES:
@@ -128,11 +132,13 @@ def read_values(
     ------
     DataError : a value lacks a time, or its interval fits no grid
     """
-    kinds, numbers = np.ascontiguousarray(rows["kind"]), rows["number"]
+    kinds = np.ascontiguousarray(rows["kind"])
+    numbers = rows["number"]
     places = (kinds == QUANTITY).nonzero()[0]
     lines = lines[places].astype(np.int32)
     if kinds.tobytes() == USUAL * places.size:  # nearly always; a day's message has no time for more
-        starts_s, ends_s = numbers[1::3].astype(np.int64), numbers[2::3].astype(np.int64)
+        starts_s = numbers[1::3].astype(np.int64)
+        ends_s = numbers[2::3].astype(np.int64)
     elif START in kinds or END in kinds:
         times = [np.flatnonzero(kinds == kind) for kind in (START, END)]
         for found in times:
@@ -151,7 +157,8 @@ def read_values(
         text = f"{moved.sum()} intervals of {meter} are uneven, as when a meter's clock is set"
         advice = "they count in their order, as provisional"
         recording.findings.warn(f"line {lines[moved.argmax()]}: {text}; {advice}", home=meter)
-    lengths_s, corrected = (ends_s - starts_s).astype(np.int32), np.zeros(places.size, dtype=bool)
+    lengths_s = (ends_s - starts_s).astype(np.int32)
+    corrected = np.zeros(places.size, dtype=bool)
     corrected[places.searchsorted((kinds == CORRECTION).nonzero()[0]) - 1] = True
     hours = np.where(units != ENERGY if is_power else units == POWER, lengths_s / 3600, 1.0)
     return Values(starts_s, lengths_s, Flow(numbers[places] * hours, qualities, lines), corrected)
@@ -182,7 +189,8 @@ def _aligned(
 ) -> tuple[Ints, Ints, Bools]:
     """Align uneven intervals to a regular grid if their number fits; also return which values moved."""
     step_s = int(np.median(ends_s - starts_s))
-    even_starts_s, even_ends_s = starts_s.copy(), ends_s.copy()
+    even_starts_s = starts_s.copy()
+    even_ends_s = ends_s.copy()
     for run in np.split(np.arange(odd.size), np.flatnonzero(starts_s[1:] != ends_s[:-1]) + 1):
         if not odd[run].any():
             continue

@@ -64,7 +64,8 @@ class Nem12:
     """Reads one file or several, of which later ones may revise days of earlier ones."""
 
     def __init__(self, recording: Recording) -> None:
-        self._recording, self._findings = recording, recording.findings
+        self._recording = recording
+        self._findings = recording.findings
         self._meters: dict[str, list[Day]] = {}
         self._spans: dict[str, dict[str, range]] = {}
         self._ignored: dict[str, None] = {}
@@ -72,8 +73,10 @@ class Nem12:
         self._nmi = ""
         self._stream: Stream | None = None
         self._day: Day | None = None
-        self._flag, self._has_quality = "", np.zeros(0, dtype=bool)
-        self._skips, self._dates = False, Counter[str]()
+        self._flag = ""
+        self._has_quality = np.zeros(0, dtype=bool)
+        self._skips = False
+        self._dates = Counter[str]()
 
     def read(self, lines: Iterable[Line]) -> None:
         """Parse the records of one NEM12 file; `finish` records the meters. Raise `DataError`."""
@@ -170,7 +173,8 @@ class Nem12:
 
     def _begin_stream(self, line: int, cells: Sequence[str]) -> None:
         self._dates.clear()
-        recording, self._nmi = self._recording, "".join(cells[1:2])
+        recording = self._recording
+        self._nmi = "".join(cells[1:2])
         if len(cells) < STREAM_CELLS:
             raise recording.fail(line, None, f"has {len(cells)} cells where {STREAM_CELLS} belong", AGAIN)
         if not self._nmi:
@@ -184,7 +188,8 @@ class Nem12:
             problem = f"intervals of {cells[8][:20] or 'no'} minutes"
             raise recording.fail(line, "IntervalLength", problem, "ask for 5, 15 or 30")
         else:
-            self._stream, self._skips = stream._replace(step_s=60 * int(cells[8])), False
+            self._stream = stream._replace(step_s=60 * int(cells[8]))
+            self._skips = False
 
     def _begin_day(self, line: int, cells: Sequence[str], stream: Stream) -> None:
         recording, count = self._recording, DAY_S // stream.step_s
@@ -210,7 +215,8 @@ class Nem12:
         updated = "".join(cells[end + 3 : end + 4])
         flow = Flow(kwh, np.full(count, quality.value, np.int8), np.full(count, line, np.int32))
         self._day = Day(stream, number, updated.ljust(14, "0") if UPDATE.fullmatch(updated) else "", flow)
-        self._flag, self._has_quality = flag, np.zeros(count, dtype=bool)
+        self._flag = flag
+        self._has_quality = np.zeros(count, dtype=bool)
 
     def _day_number(self, line: int, text: str) -> int:
         """Return how many days after 1 January 1970 a date is."""
@@ -267,7 +273,8 @@ class Nem12:
         if not is_range or not 1 <= int(first) <= int(last) <= count:
             problem = f"intervals {first[:20]} to {last[:20]} are not within 1 to {count}"
             raise self._recording.fail(line, "StartInterval", problem, AGAIN)
-        places, quality = slice(int(first) - 1, int(last)), self._quality(line, flag.upper())
+        places = slice(int(first) - 1, int(last))
+        quality = self._quality(line, flag.upper())
         if (self._flag != VARIABLE or self._has_quality[places].any()) and (
             qualities[places] != quality
         ).any():

@@ -68,7 +68,8 @@ def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream |
     ------
     DataError : suffix and unit contradict each other, or the suffix names no direction
     """
-    suffix, unit = (cells[4] or cells[3]).upper(), cells[7].lower()
+    suffix = (cells[4] or cells[3]).upper()
+    unit = cells[7].lower()
     letter = suffix[:1] if re.fullmatch("[A-Z][0-9A-Z]", suffix) else ""
     if letter in CHANNELS and unit in KILOS:
         listed = frozenset(re.findall("[A-Z][0-9A-Z]", cells[2].upper()))
@@ -139,7 +140,9 @@ class _Meter:
     def __init__(
         self, recording: Recording, nmi: str, days: Sequence[Day], spans: Mapping[str, range]
     ) -> None:
-        self._recording, self._nmi, self._spans = recording, nmi, spans
+        self._recording = recording
+        self._nmi = nmi
+        self._spans = spans
         self.numbers = sorted({day.number for day in days})
         lengths_s = {day.stream.step_s for day in days}
         self.step_s = math.lcm(*lengths_s)
@@ -169,13 +172,15 @@ class _Meter:
             self._warn(f"lacks {absent} of its days, the first after {_named([after])}")
         parts: dict[Channel, list[Flow]] = {}
         for suffix in self._registers:
-            flow, channel = self._whole(suffix), CHANNELS[suffix[0]]
+            flow = self._whole(suffix)
+            channel = CHANNELS[suffix[0]]
             for direction, part in (flow.split() if channel is None else {channel: flow}).items():
                 parts.setdefault(direction, []).append(part)
         return {channel: reduce(Flow.plus, each) for channel, each in parts.items()}
 
     def _register(self, suffix: str, versions: Mapping[int, Sequence[Day]]) -> Flow:
-        blank, revised = Flow.blank(self._per_day), list[int]()
+        blank = Flow.blank(self._per_day)
+        revised = list[int]()
         flows = []
         for number in self.numbers:
             same_day = versions.get(number, ())
@@ -265,7 +270,8 @@ class _Meter:
 
     def _hands_over(self, old: Flow, new: Flow) -> bool:
         """Tell whether one register ends within a day of when another begins, as at a change of meter."""
-        ended, begun = np.flatnonzero(old.known), np.flatnonzero(new.known)
+        ended = np.flatnonzero(old.known)
+        begun = np.flatnonzero(new.known)
         if not ended.size or not begun.size or begun[0] <= ended[0] or begun[-1] <= ended[-1]:
             return False
         return bool(0 <= ended[-1] + 1 - begun[0] <= self._per_day)

@@ -127,17 +127,19 @@ def _date(found: re.Match[str], text: str, order: DateOrder | None) -> date:
     if found["year"]:
         year, month, day = (int(found[name]) for name in ("year", "month", "day"))
     elif found["name"]:
-        year, month, day = (
-            int(found["name_year"]),
-            _named_month(found["name"][:3], text),
-            int(found["name_day"]),
-        )
+        year = int(found["name_year"])
+        month = _named_month(found["name"][:3], text)
+        day = int(found["name_day"])
     elif found["second"].isalpha():
-        year, month, day = int(found["last"]), _named_month(found["second"], text), int(found["first"])
+        year = int(found["last"])
+        month = _named_month(found["second"], text)
+        day = int(found["first"])
     else:
         if found["s2"] == "-" and len(found["last"]) == 2:
             raise NotAMoment(f"{text!r} may begin or end with the year")
-        day, month, year = int(found["first"]), int(found["second"]), int(found["last"])
+        day = int(found["first"])
+        month = int(found["second"])
+        year = int(found["last"])
         if found["s2"] != "." and day != month:
             if order is None and max(day, month) <= 12:
                 raise UnknownOrder(f"{text!r} may begin with the day or with the month")

@@ -32,7 +32,8 @@ class Notation:
     """
 
     def __init__(self, mark: Mark | None, *, is_stated: bool = False) -> None:
-        self.mark, self.is_stated = mark, is_stated
+        self.mark = mark
+        self.is_stated = is_stated
 
     def read(self, text: str) -> float:
         """Return a cell's number. May raise `NotANumber`."""
@@ -55,7 +56,9 @@ def shown_mark(cells: Iterable[str]) -> Mark | None:
     0,5 decides it. So do 1,234 and 2,345 if every non-zero number has the mark, which is unlikely for a
     thousands separator.
     """
-    proven, likely, bare = set[str](), set[str](), False
+    proven = set[str]()
+    likely = set[str]()
+    bare = False
     for cell in cells:
         if either := EITHER.fullmatch(cell):
             likely.add(either[1])

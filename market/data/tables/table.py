@@ -63,9 +63,14 @@ class DataError(WattloomError):
             place.append(f"line {line}")
         if column is not None:
             place.append(f"column {column}")
-        problem, remedy = shortened(problem), shortened(remedy)
+        problem = shortened(problem)
+        remedy = shortened(remedy)
         super().__init__(f"{shortened(', '.join(place))}: {problem}; {remedy}")
-        self.file, self.line, self.column, self.problem, self.remedy = file, line, column, problem, remedy
+        self.file = file
+        self.line = line
+        self.column = column
+        self.problem = problem
+        self.remedy = remedy
         self.part = part
 
 
@@ -108,7 +113,8 @@ class FlatRows(Sequence[list[str]]):
     """Rows of equal width, stored in one flat list so that columns can be sliced cheaply."""
 
     def __init__(self, cells: list[str], width: int) -> None:
-        self._cells, self.width = cells, width
+        self._cells = cells
+        self.width = width
 
     def __len__(self) -> int:
         return len(self._cells) // self.width
@@ -190,14 +196,15 @@ def _unpacked(content: IO[bytes], start: bytes) -> IO[bytes]:
 
 def open_text(file: Path, content: Opener, *, most_bytes: int | None = None) -> IO[str]:
     """Open content as text, after a first pass that checks encoding and length. May raise `DataError`."""
-    decoder, is_utf8, size, unbroken = codecs.getincrementaldecoder("utf-8")(), True, 0, 0
+    decoder = codecs.getincrementaldecoder("utf-8")()
+    is_utf8 = True
+    size = 0
+    unbroken = 0
     most_bytes = most_bytes or MAX_BYTES
     with content() as stream:
         start = data = stream.read(READ_BYTES)
-        wide, is_markup = (
-            _utf16(start),
-            start.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe \r\n\t")[:1] in (b"<", b"{"),
-        )
+        wide = _utf16(start)
+        is_markup = start.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe \r\n\t")[:1] in (b"<", b"{")
         while data:
             size += len(data)
             unbroken = 0 if is_markup or b"\n" in data or b"\r" in data else unbroken + len(data)
@@ -242,11 +249,13 @@ def read_blocks(file: Path, text: Iterable[str]) -> Iterator[Block]:
     """Yield the rows of a text's lines, a block at a time; raise `DataError` for broken quotes."""
     lines = iter(text)
     head = list(islice(lines, LOOK_AT_LINES))
-    sign, before = _separator(head), 0
+    sign = _separator(head)
+    before = 0
     width = max((line.count(sign) + 1 for line in head), default=1)
     lines = chain(head, lines)
     while some := list(islice(lines, max(LOOK_AT_LINES, BLOCK_CELLS // width))):
-        joined, counts = "".join(some).replace("\r\n", "\n"), set(map(str.count, some, repeat(sign)))
+        joined = "".join(some).replace("\r\n", "\n")
+        counts = set(map(str.count, some, repeat(sign)))
         if len(counts) == 1 and '"' not in joined and "\r" not in joined:
             cells = joined.removesuffix("\n").replace("\n", sign).split(sign)
             block = Block(range(before + 1, before + 1 + len(some)), FlatRows(cells, counts.pop() + 1))
@@ -258,7 +267,9 @@ def read_blocks(file: Path, text: Iterable[str]) -> Iterator[Block]:
 
 def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int) -> Block:
     """Parse at least `least` lines with the full CSV rules, which allow line breaks inside quotes."""
-    reader, numbers, rows = csv.reader(lines, delimiter=sign, skipinitialspace=True), [], []
+    reader = csv.reader(lines, delimiter=sign, skipinitialspace=True)
+    numbers = []
+    rows = []
     try:
         for row in reader:
             rows.append(row)

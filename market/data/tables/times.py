@@ -69,7 +69,8 @@ class TimeCandidates:
     def __init__(
         self, names: Sequence[str], samples: Samples, free: Sequence[int], labels: Mapping[int, Label | None]
     ) -> None:
-        self._samples, self._given = samples, labels
+        self._samples = samples
+        self._given = labels
         self._names = {at: fold(names[at]) for at in free}
         self._labels = {at: labels[at] if at in labels else label_in(names[at]) for at in free}
         self.moments, self.dates, self._clocks = _by_content(
@@ -78,7 +79,8 @@ class TimeCandidates:
 
     def choose(self) -> TimeColumns | None:
         """Return the time columns, preferring start times to end times; None if there are none."""
-        start, end = self._labelled(Label.START) or self._labelled(None), self._labelled(Label.END)
+        start = self._labelled(Label.START) or self._labelled(None)
+        end = self._labelled(Label.END)
         if start and (self._labels[start[-1]] is Label.START or split_range(self._samples[start[-1]][0])[1]):
             end = end or tuple(at for at in self._clocks if self._labels[at] is Label.END)[:1]
             end = tuple(at for at in end if at not in start)
@@ -121,7 +123,9 @@ def _by_content(samples: Samples, is_named: Mapping[int, bool]) -> tuple[list[in
 
     Bare numbers count only in a column that is named as a time.
     """
-    moments, dates, clocks = list[int](), list[int](), list[int]()
+    moments = list[int]()
+    dates = list[int]()
+    clocks = list[int]()
     for at, named in is_named.items():
         cell = next(filter(has_time, samples[at][:50]), samples[at][0])  # spreadsheets drop 00:00
         if is_clock(cell):
@@ -161,7 +165,8 @@ class TimeCells:
         order: DateOrder | None,
         zone: tzinfo,
     ) -> None:
-        self._columns, self._zone = columns, zone
+        self._columns = columns
+        self._zone = zone
         named = named_zone(columns, names)
         self._zones = () if named else columns.zones
         self.places = (*columns.start, *columns.end, *self._zones)

@@ -60,7 +60,8 @@ def streamed_book(archive: zipfile.ZipFile, streaming: Streaming) -> StreamedBoo
             each["Id"]: posixpath.normpath(posixpath.join("/xl", each["Target"]))[1:]
             for each in _elements(links, "Relationship")
         }
-        strings, sheets = _strings(archive), dict[str, Iterator[Block] | None]()
+        strings = _strings(archive)
+        sheets = dict[str, Iterator[Block] | None]()
         for each in islice(_elements(book, "sheet"), MOST_SHEETS):
             blocks = _blocks(_rows(archive, paths[each["id"]], strings))
             first = list(islice(blocks, 1))
@@ -119,11 +120,14 @@ def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
         text = stream.read(READ_BYTES)
         if (start := re.search(r"<(\w+:)?sheetData\s*(/?)>", text)) is None:
             raise DamagedSheet("a sheet has no data")
-        prefix, text, is_whole = start[1], text[start.end() :], bool(start[2])
+        prefix = start[1]
+        text = text[start.end() :]
+        is_whole = bool(start[2])
         while not is_whole:
             text = text.replace(f"<{prefix}", "<").replace(f"</{prefix}", "</") if prefix else text
             text, end, _ = text.partition("</sheetData>")
-            is_whole, rows = bool(end), text.split("<row")
+            is_whole = bool(end)
+            rows = text.split("<row")
             text = "" if is_whole else "<row" * (len(rows) > 1) + rows.pop()
             yield from rows[1:]
             if not is_whole and (len(text) > MOST_ROW_BYTES or not (more := stream.read(READ_BYTES))):
@@ -133,7 +137,9 @@ def _row_texts(archive: zipfile.ZipFile, name: str) -> Iterator[str]:
 
 def _rows(archive: zipfile.ZipFile, name: str, strings: dict[str, str]) -> Iterator[tuple[int, list[str]]]:
     """Yield number and cells of each row that holds a text."""
-    line, markup, places = 0, "", _places("")
+    line = 0
+    markup = ""
+    places = _places("")
     for row in _row_texts(archive, name):
         attributes, _, row = row.partition(">")
         number = re.search(r"""\sr=["']([0-9]{1,9})""", attributes)
@@ -144,7 +150,8 @@ def _rows(archive: zipfile.ZipFile, name: str, strings: dict[str, str]) -> Itera
             [*(map(html.unescape, parts[1::2]) if "&" in row else parts[1::2]), ""], dtype=object
         )
         if (own := MARK.join(parts[::2]).replace(f'{line}"', '"')) != markup:
-            markup, places = own, _places(own)
+            markup = own
+            places = _places(own)
         try:
             texts[places.shared] = list(map(strings.__getitem__, texts[places.shared].tolist()))
             for first, count in places.runs:
@@ -163,7 +170,9 @@ class _TextPlaces(NamedTuple):
 
 
 def _places(markup: str) -> _TextPlaces:
-    of_columns, shared, runs = [-1] * MOST_COLUMNS, list[int](), list[tuple[int, int]]()
+    of_columns = [-1] * MOST_COLUMNS
+    shared = list[int]()
+    runs = list[tuple[int, int]]()
     column, at, width = -1, 0, 1
     for cell in markup.replace("<color", "").replace("<charset", "").split("<c")[1:]:
         stated, is_shared, count = _cell(cell) if len(cell) < 100 else _cell.__wrapped__(cell)
@@ -176,14 +185,16 @@ def _places(markup: str) -> _TextPlaces:
                 shared.append(at)
             if count > 1:
                 runs.append((at, count))
-            at, width = at + count, max(width, column + 1)
+            at = at + count
+            width = max(width, column + 1)
     return _TextPlaces(np.array(of_columns[:width], np.intp), np.array(shared, np.intp), runs)
 
 
 @lru_cache(maxsize=4 * MOST_COLUMNS)
 def _cell(markup: str) -> tuple[int | None, bool, int]:
     """Return a cell's zero-based column, whether it refers to a shared string, and its number of texts."""
-    attributes, column = dict(ATTRIBUTE.findall(markup.partition(">")[0])), 0
+    attributes = dict(ATTRIBUTE.findall(markup.partition(">")[0]))
+    column = 0
     for letter in re.sub("[^A-Z]", "", attributes.get("r", ""))[:4]:
         column = 26 * column + ord(letter) - ord("A") + 1
     return column - 1 if column else None, attributes.get("t") == "s", markup.count(MARK)

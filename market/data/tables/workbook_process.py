@@ -58,7 +58,8 @@ def formatted(value: str | int, code: str) -> str | None:
         if tokens[:point].count("0") > 1 or point < places[0]:
             return None
         tokens = tokens[:point] + tokens[places[-1] + 1 :]
-    digits, shown = str(value), []
+    digits = str(value)
+    shown = []
     for at, token in reversed(list(enumerate(tokens))):
         if token in PLACES:
             rest = "" if at == places[0] else digits[:-1]
@@ -118,9 +119,11 @@ def _shown_in_ods(archive: zipfile.ZipFile, sheet: str, height: int, width: int)
     row, name = 0, None
     for event, element in iterparse(archive.open("content.xml"), ("start", "end")):  # noqa: S314 - limited
         if event == "start" and element.tag == f"{table}table":
-            row, name = 0, element.get(f"{table}name")
+            row = 0
+            name = element.get(f"{table}name")
         elif event == "end" and element.tag == f"{table}table-row":
-            rows, column = range(row, row + int(element.get(f"{table}number-rows-repeated", 1))), 0
+            rows = range(row, row + int(element.get(f"{table}number-rows-repeated", 1)))
+            column = 0
             for cell in element if name == sheet else ():
                 columns = range(column, column + int(cell.get(f"{table}number-columns-repeated", 1)))
                 seen = "".join(part for line in cell.findall(f"{text}p") for part in line.itertext())
@@ -149,7 +152,8 @@ def _rows_as_shown(data: bytes, sheets: dict[str, Any]) -> Iterator[tuple[str, I
 
     book = None
     for name, sheet in sheets.items():
-        rows, shown = sheet.to_python(skip_empty_area=False), Shown()
+        rows = sheet.to_python(skip_empty_area=False)
+        shown = Shown()
         try:
             archive = zipfile.ZipFile(io.BytesIO(data))
             if rows and "content.xml" in archive.namelist():

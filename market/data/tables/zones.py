@@ -157,7 +157,9 @@ def civil_times(clock_s: Ints, zone: tzinfo) -> Times:
 
 def _met_before(places: Ints, clock_s: Ints) -> list[int]:
     """Return the indices whose local time has occurred before; a day may be sorted newest first."""
-    met, found, days = set[int](), [], clock_s // DAY_S
+    met = set[int]()
+    found = []
+    days = clock_s // DAY_S
     for day in np.unique(days[places]).tolist():
         of_day, repeated = clock_s[days == day], places[days[places] == day]
         ends_s = of_day if of_day[0] != of_day[-1] else clock_s

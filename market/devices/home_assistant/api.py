@@ -82,7 +82,8 @@ class HomeAssistant:
     def __init__(self, url: str, token_file: Path, ca: Path | None = None) -> None:
         if mistake := url_mistake(url):
             raise DeviceError(f"the URL of Home Assistant {mistake}")
-        self._url, self._token_file = url.rstrip("/"), token_file
+        self._url = url.rstrip("/")
+        self._token_file = token_file
         self._tls = tls_context(ca) if urlsplit(url).scheme == "https" else None
         self._token = self._read_token()
         self._refused_at: float | None = None

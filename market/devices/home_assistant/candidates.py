@@ -85,10 +85,8 @@ def _fitting(
             continue
         name = str(state.attributes.get("friendly_name", state.entity_id))
         text = f"{state.entity_id} {name}".lower().replace(" ", "_")
-        is_stated, hits = (
-            (setting, state.entity_id) in stated,
-            sum(word in text for word in role.words.split()),
-        )
+        is_stated = (setting, state.entity_id) in stated
+        hits = sum(word in text for word in role.words.split())
         candidate = Candidate(
             entity_id=state.entity_id,
             name=name,

@@ -142,7 +142,9 @@ class Control:
 
     def _temperature(self, entity: EntityState, target_c: float) -> float:
         """Return the thermostat's step nearest to the target, within the comfort band and its own range."""
-        normal, pump, degrees = float(self.normal[entity.entity_id]), self.household.heat_pump, self.degrees
+        normal = float(self.normal[entity.entity_id])
+        pump = self.household.heat_pump
+        degrees = self.degrees
         band = None if pump is None else pump.band(is_cooling=self.wiring.cools)
         normal_c = to_celsius(normal, degrees, entity.entity_id)
         if band is None or not band.low_c - 0.3 <= normal_c <= band.high_c + 0.3:
@@ -153,10 +155,12 @@ class Control:
         step = number(entity, "target_temp_step") or 0.5
         if degrees == "°F":  # the step is in the device's own unit, and Home Assistant shows whole °F
             step = math.ceil(step)
-        least, most = number(entity, "min_temp") or -math.inf, number(entity, "max_temp") or math.inf
+        least = number(entity, "min_temp") or -math.inf
+        most = number(entity, "max_temp") or math.inf
         low = max(from_celsius(band.low_c, degrees), normal - reach(normal), least)
         high = min(from_celsius(band.high_c, degrees), normal + reach(normal), most)
-        first, last = math.ceil(low / step - 1e-6), math.floor(high / step + 1e-6)
+        first = math.ceil(low / step - 1e-6)
+        last = math.floor(high / step + 1e-6)
         nearest = min(max(round(from_celsius(target_c, degrees) / step), first), last)
         return float(round(nearest * step, 2)) if first <= last else normal
 
@@ -191,7 +195,8 @@ class Control:
             raise DeviceError(f"{entity.entity_id} cannot be set to 0; choose an entity that can")
         if not step.to.endswith("$power"):
             return
-        watts, rated_w = self._watts_per_unit(entity), self._rated_w
+        watts = self._watts_per_unit(entity)
+        rated_w = self._rated_w
         if rated_w and entity.unit != "%":
             _check_scale(entity, watts, rated_w)
         if step.to[0] == "-" and number(entity, "min") == 0:

@@ -83,7 +83,8 @@ class Survey:
 def survey(api: HomeAssistant) -> Survey:
     """Look at a Home Assistant; raise `DeviceError` if it cannot be reached."""
     api.check()
-    states, registry = api.states(), list[RegistryEntry]()
+    states = api.states()
+    registry = list[RegistryEntry]()
     with (
         suppress(DeviceError, msgspec.ValidationError),
         api.commands() as ask,

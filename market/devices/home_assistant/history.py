@@ -61,7 +61,8 @@ def recorded_days(
         grid_w = power_w(
             settings.grid, settings.grid_minus, sign=1 if settings.grid_positive == "import" else -1
         )
-        sun_w, battery_w = power_w(settings.sun), dict.fromkeys(grid_w, 0.0)
+        sun_w = power_w(settings.sun)
+        battery_w = dict.fromkeys(grid_w, 0.0)
         if battery is not None:
             sign = 1 if battery.power_positive == "charging" else -1
             battery_w = power_w(battery.power, battery.power_minus, sign=sign)
@@ -99,7 +100,8 @@ def _day(steps: dict[int, Telemetry], slots: range) -> Reading:
 
 def _powers(ask: Ask, sensor: EntityState, days: Sequence[range]) -> Powers:
     """Return a sensor's means from its statistics, or else from its states. Both are in its present unit."""
-    scale, name = measured(replace(sensor, state="1"), WATTS) or 0.0, sensor.entity_id
+    scale = measured(replace(sensor, state="1"), WATTS) or 0.0
+    name = sensor.entity_id
     means: Powers = {}
     for period in ("hour", "5minute"):  # the finer ones are kept for fewer days
         answer = ask(
@@ -128,7 +130,8 @@ def _powers(ask: Ask, sensor: EntityState, days: Sequence[range]) -> Powers:
 
 def _means_of(states: list[_State], slots: range) -> Powers:
     """Return the mean of each step in which a sensor has had a value, sampled every `SAMPLE_S`."""
-    times_s, means = [each.at_s for each in states], Powers()
+    times_s = [each.at_s for each in states]
+    means = Powers()
     values = [None, *(_number(each.state) for each in states)]
     for start_s in range(slots.start, slots.stop, STEP_S):
         samples = (values[bisect_right(times_s, at_s)] for at_s in range(start_s, start_s + STEP_S, SAMPLE_S))

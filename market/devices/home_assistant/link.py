@@ -70,9 +70,14 @@ class HomeAssistantDevices:
         folder: Path,
         pace: float = 1.0,
     ) -> None:
-        self._api, self._settings, self._household, self._pace = api, settings, household, pace
-        self._folder, self._first = folder, FirstValues(folder)
-        self._wirings, battery = wirings_of(settings, folder), household().battery
+        self._api = api
+        self._settings = settings
+        self._household = household
+        self._pace = pace
+        self._folder = folder
+        self._first = FirstValues(folder)
+        self._wirings = wirings_of(settings, folder)
+        battery = household().battery
         has_modes_only = BATTERY in self._wirings and self._wirings[BATTERY].profile.modes_only
         if has_modes_only and battery is not None and not battery.has_modes_only:
             raise DeviceError("the battery takes no power; add modes_only = true to [battery] in home.toml")
@@ -84,7 +89,9 @@ class HomeAssistantDevices:
             for device in SET_POINT_OF
             if getattr(settings, device) is not None
         }
-        self._at_s, self._degrees, self._is_cooling = 0, "", False
+        self._at_s = 0
+        self._degrees = ""
+        self._is_cooling = False
         self._room_c: float | None = None
         self._absent: list[str] = []
         self._sources: dict[str, list[EntityState]] = {}
@@ -115,9 +122,11 @@ class HomeAssistantDevices:
             battery_w = -battery_w
         grid_w = grid_w if named.grid_positive == "import" else -grid_w
         car_w = self._measure("car_w", WATTS, car.power if car else None)
-        powers_w, sound = {BATTERY: battery_w, CAR: car_w}, [k for k in self._steerings if k not in faults]
+        powers_w = {BATTERY: battery_w, CAR: car_w}
+        sound = [k for k in self._steerings if k not in faults]
         faults |= faults_of(sound, lambda each: self._steerings[each].confirm(powers_w.get(each), grid_w))
-        is_plugged_in, self._room_c = self._is_plugged_in(), self._indoor_c()
+        is_plugged_in = self._is_plugged_in()
+        self._room_c = self._indoor_c()
         # Some chargers switch off, or their entities go, when the car leaves.
         present = {k: v for k, v in self._active().items() if k != CAR or is_plugged_in is not False}
         self._absent += [each for steering in present.values() for each in steering.entities.absent]
@@ -206,7 +215,8 @@ class HomeAssistantDevices:
         """Keep the package in the home's folder up to date, since warnings tell the family to install it."""
         found = [self._first.of(device).values for device in self._steerings]
         if found and found != self._packaged:
-            file, package = self._folder / PACKAGE, release_package(self._settings, self._folder).encode()
+            file = self._folder / PACKAGE
+            package = release_package(self._settings, self._folder).encode()
             with suppress(OSError, WattloomError):  # a full disk must not end the readings
                 if not file.exists() or file.read_bytes() != package:
                     files.replace(file, package, mode=files.PUBLIC)
@@ -259,7 +269,8 @@ class HomeAssistantDevices:
         return device in self._steerings and bool(self._steerings[device].entities.absent)
 
     def _stored_wh(self) -> float | None:
-        named, battery = self._settings.battery, self._household().battery
+        named = self._settings.battery
+        battery = self._household().battery
         if named is None or battery is None or self._is_absent(BATTERY):
             return None
         return self._measure("stored_wh", {**WATT_HOURS, "%": 10 * battery.capacity_kwh}, named.level)

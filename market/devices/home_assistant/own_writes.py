@@ -18,7 +18,8 @@ class OwnWrites:
     """One device's entry in the file of first values. Each method stores its change before it returns."""
 
     def __init__(self, first: FirstValues, device: str) -> None:
-        self._first, self._device = first, device
+        self._first = first
+        self._device = device
 
     @property
     def entity_ids(self) -> set[str]:

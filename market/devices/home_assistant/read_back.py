@@ -31,7 +31,9 @@ class WrittenEntities:
     """
 
     def __init__(self, api: HomeAssistant, wiring: Wiring) -> None:
-        self._api, self._wiring, self._restored = api, wiring, wiring.restored.keys()
+        self._api = api
+        self._wiring = wiring
+        self._restored = wiring.restored.keys()
         self._unconfirmed: dict[str, _Unconfirmed] = {}
         self.states: dict[str, EntityState] = {}
         self.expected: Values = {}
@@ -108,7 +110,8 @@ class WrittenEntities:
         return shown(entity, cools=self._wiring.cools)
 
     def _shows(self, entity_id: str, value: Value) -> bool:
-        until, pause_s = time.monotonic() + WAIT_S, 0.02
+        until = time.monotonic() + WAIT_S
+        pause_s = 0.02
         while True:
             self.states[entity_id] = self._api.state(entity_id)
             now = self._shown(self.states[entity_id])
@@ -117,7 +120,8 @@ class WrittenEntities:
                 return True
             if now is not None and not self._may_show(entity_id, now):
                 # The agent's write caused this value, so it is not a manual override.
-                error, self.expected[entity_id] = self._not_taken(entity_id), now
+                error = self._not_taken(entity_id)
+                self.expected[entity_id] = now
                 raise error
             if time.monotonic() > until:
                 return False

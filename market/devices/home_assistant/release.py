@@ -96,9 +96,11 @@ def release_package(settings: HomeAssistantSettings, folder: Path | None = None)
 
 def package_problems(api: HomeAssistant, settings: HomeAssistantSettings, folder: Path) -> list[str]:
     """Return a sentence for each device whose present automation is not loaded and switched on."""
-    first, problems = FirstValues(folder), []
+    first = FirstValues(folder)
+    problems = []
     for device, wiring in wirings_of(settings, folder).items():
-        timer, normal = api.find(timer_id(device)), packaged_values(wiring, first)
+        timer = api.find(timer_id(device))
+        normal = packaged_values(wiring, first)
         problem = package_problem(api, timer, wiring, normal)
         if problem or is_outdated(timer, wiring, normal):
             problems.append(f"{device_label(device)}: {problem or f'its automation is outdated; {INSTALL}'}")
@@ -107,7 +109,8 @@ def package_problems(api: HomeAssistant, settings: HomeAssistantSettings, folder
 
 def package_problem(api: HomeAssistant, timer: EntityState | None, wiring: Wiring, normal: Values) -> str:
     """Return why the installed release package makes it unsafe to steer a device; empty if it is safe."""
-    automation, name = api.find(automation_id(wiring.device)), _name_of(timer)
+    automation = api.find(automation_id(wiring.device))
+    name = _name_of(timer)
     has_script = name.startswith(_name_by_values(wiring, normal))
     script = api.find(script_id(wiring.device)) if has_script else automation
     if (
@@ -163,7 +166,8 @@ def _script(device: str, writes: list[EntityWrite]) -> dict[str, Any]:
 
 def _automation(wiring: Wiring, writes: list[EntityWrite]) -> dict[str, Any]:
     """Return an automation that retries until normal mode is confirmed: actions may fail silently."""
-    device, script = wiring.device, script_id(wiring.device)
+    device = wiring.device
+    script = script_id(wiring.device)
     is_free = f"is_state('{timer_id(device)}', 'idle')"
     # If the writes go to no entity with a state, the power sensor at least shows whether the device is
     # available.
@@ -215,7 +219,8 @@ def _is_needed(wiring: Wiring, write: EntityWrite, is_in_doubt: str) -> str:
 
     An entity is left alone if it shows a value that the agent never writes.
     """
-    entity_id, ours = write.entity_id, _is_ours(wiring, write)
+    entity_id = write.entity_id
+    ours = _is_ours(wiring, write)
     if not entity_id:
         return is_in_doubt
     if domain_of(entity_id) == "climate":  # writing its target would interrupt a thermostat's own schedule

@@ -210,8 +210,13 @@ class _Dialogue:
         *,
         takes_defaults: bool = False,
     ) -> None:
-        self._found, self._known, self._folder, self._takes_defaults = found, known, folder, takes_defaults
-        self.answers, self.asked, self._advice = dict(answers), list[SetupQuestion](), ""
+        self._found = found
+        self._known = known
+        self._folder = folder
+        self._takes_defaults = takes_defaults
+        self.answers = dict(answers)
+        self.asked = list[SetupQuestion]()
+        self._advice = ""
 
     def walk(self) -> SetupQuestion | None:
         try:
@@ -230,14 +235,16 @@ class _Dialogue:
         A sensor that a profile knows is only offered as the default, because the home may have a second
         inverter.
         """
-        fitting, suns = [each.entity_id for each in self._found.candidates.get("sun", ())], self._found.suns()
+        fitting = [each.entity_id for each in self._found.candidates.get("sun", ())]
+        suns = self._found.suns()
         among = sorted(fitting, key=lambda each: each not in suns)
         default = next((each for each in among if each in suns), None)
         self._entity("sun", "Solar power", among=among, default=default, is_optional=True)
 
     def _forecasts(self) -> None:
         """Offer the solar forecast, as the sensors of one integration, and an hourly weather forecast."""
-        states, given = self._found.states, self.answers.get("sun_forecast")
+        states = self._found.states
+        given = self.answers.get("sun_forecast")
         labels = {
             ",".join(ids): f"{kind}: {', '.join(ids)}"
             for kind, ids in solar_forecasts(states.values()).items()
@@ -302,10 +309,8 @@ class _Dialogue:
         before = (self._known.heat_pump and self._known.heat_pump.cooling) or Cooling()
         comforts = tuple(SetupChoice(each.value, each.value) for each in Comfort)
         for name, text in COOLING_MODEL.items():
-            default, choices = (
-                str(getattr(before, name.rpartition(".")[2])),
-                comforts * name.endswith("comfort"),
-            )
+            default = str(getattr(before, name.rpartition(".")[2]))
+            choices = comforts * name.endswith("comfort")
             self._ask(SetupQuestion(name=name, text=text, choices=choices, default=default, is_assumed=True))
 
     def _other_batteries(self) -> None:
@@ -433,7 +438,8 @@ class _Dialogue:
         for role, entity in profile.entities.items():
             if role in SENSORS:
                 continue
-            text, among = entity.label or role, self._fitting(profile, role)
+            text = entity.label or role
+            among = self._fitting(profile, role)
             options = profile.options(role) if entity.domain == "select" and not entity.written_by else []
             if entity_id := self._entity(
                 f"{device}.entities.{role}",
@@ -457,7 +463,8 @@ class _Dialogue:
     ) -> None:
         """Determine the value that a release restores: the current value, or ask if that is doubtful."""
         state = self._found.states[entity_id]
-        now, is_thermostat = shown(state), domain_of(entity_id) == "climate"
+        now = shown(state)
+        is_thermostat = domain_of(entity_id) == "climate"
         is_doubtful = now is None or any(is_same(now, typed(entity_id, each)) for each in not_normal)
         if not (is_doubtful or is_thermostat or self._found.is_steered(name.partition(".")[0])):
             self.answers.setdefault(name, as_text(now) if isinstance(now, float) else state.state)
@@ -478,7 +485,8 @@ class _Dialogue:
     def _fitting(self, profile: DeviceProfile, role: str) -> list[str]:
         """Return the entities of a role's domain, those of the profile's integration first."""
         domain = profile.entities[role].domain if role in profile.entities else "sensor"
-        matches, words = self._found.matches(profile, role), role.split("_")
+        matches = self._found.matches(profile, role)
+        words = role.split("_")
         fitting = [
             each for each in self._found.states if domain_of(each) == domain and ".wattloom_" not in each
         ]
@@ -538,10 +546,12 @@ class _Dialogue:
 
     def _ask(self, question: SetupQuestion) -> str:
         """Return the answer to a question; raise `_Open` if it has no valid one."""
-        name, values = question.name, [each.value for each in question.choices]
+        name = question.name
+        values = [each.value for each in question.choices]
         if self._takes_defaults and (question.default is not None or question.is_optional):
             self.answers.setdefault(name, question.default or "")
-        given, problem = self.answers.get(name), question.problem
+        given = self.answers.get(name)
+        problem = question.problem
         if given and values and given not in values and not problem:
             problem = f"is {given!r}; write one of {', '.join(values)}"
         is_open = bool(problem) or given is None or not (given or question.is_optional)

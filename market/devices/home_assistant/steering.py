@@ -60,7 +60,10 @@ class Steering:
     """
 
     def __init__(self, api: HomeAssistant, wiring: Wiring, first: FirstValues) -> None:
-        self._api, self._device, self._wiring, self._first = api, wiring.device, wiring, first
+        self._api = api
+        self._device = wiring.device
+        self._wiring = wiring
+        self._first = first
         self._roles = {
             entity_id: wiring.profile.entities[name] for name, entity_id in wiring.entity_ids.items()
         }
@@ -82,7 +85,8 @@ class Steering:
 
         A wrong `normal` in the settings looks the same.
         """
-        now, normal = self.entities.shown(), self._wiring.fixed
+        now = self.entities.shown()
+        normal = self._wiring.fixed
         return [
             f"{entity_id} shows {as_text(now[entity_id])}, and {as_text(normal[entity_id])} is normal"
             for entity_id in (self._abnormal() if self.is_by_hand else ())
@@ -91,7 +95,8 @@ class Steering:
     @property
     def warnings(self) -> list[str]:
         """Sentences on what a release would not restore; the device is steered all the same."""
-        packaged, warnings = packaged_values(self._wiring, self._first), self._doubts()
+        packaged = packaged_values(self._wiring, self._first)
+        warnings = self._doubts()
         if self._own.releases > 1:
             warnings.append(
                 f"the release of {device_label(self._device)} is not confirmed, and is repeated;"
@@ -108,7 +113,8 @@ class Steering:
     def read(self) -> None:
         """Refresh the entities' states; raise `Misbehaves` if a written value has not shown in time."""
         self._refresh()
-        self.is_by_hand, self._was_overridden = self.is_by_hand or self._was_overridden, False
+        self.is_by_hand = self.is_by_hand or self._was_overridden
+        self._was_overridden = False
         self.entities.require_in_time()
         self._require_needs()
 
@@ -162,7 +168,8 @@ class Steering:
         is_due = time.monotonic() + lasts_s + RENEW_EARLY_S > self._lapses_at
         if writes == self._sent and not is_due:
             return
-        self._sent, started_at = [], time.monotonic()
+        self._sent = []
+        started_at = time.monotonic()
         self._paused_at = started_at if self._device == CAR and not set_point else math.inf
         is_lapsing = self._wiring.profile.lasts_s is not None
         for write in writes:
@@ -191,7 +198,8 @@ class Steering:
                 present = [expected[entity_id]] if entity_id in expected else self._own.values_of(entity_id)
                 values.setdefault(entity_id, list(present)).append(write.value)
         self._own.note_writes(values, set_point)
-        self._is_releasing, self._awaited = False, set()
+        self._is_releasing = False
+        self._awaited = set()
 
     def _pause_again(self) -> None:
         """Write the pause again if the car is charging.
@@ -232,7 +240,8 @@ class Steering:
         unconfirmed = self.entities.unconfirmed
         known = {k for k, v in self.entities.expected.items() if is_same(v, normal.get(k))} - unconfirmed
         due = unconfirmed | again | (self._own.entity_ids - known if is_first else set())
-        is_certain, errors = not unconfirmed and not self.entities.absent, list[DeviceError]()
+        is_certain = not unconfirmed and not self.entities.absent
+        errors = list[DeviceError]()
         self._is_releasing = True
         self._awaited -= but
         try:
@@ -306,7 +315,8 @@ class Steering:
 
     def _give_way(self, changed: set[str]) -> None:
         """Yield to a manual override. If it ended the forced mode, restore the other entities at once."""
-        now, normal = self.entities.shown(), self._normal
+        now = self.entities.shown()
+        normal = self._normal
         has_ended = all(
             is_same(now[each], normal.get(each))
             or (domain_of(each) == "select" and now[each] not in self._wiring.options(each))

@@ -69,7 +69,8 @@ def is_same(one: Value | None, other: Value | None) -> bool:
 
 def action_for(entity_id: str, value: Value) -> tuple[str, dict[str, Any]]:
     """Return the action that gives an entity a value, and its data."""
-    domain, data = entity_id.partition(".")[0], {"entity_id": entity_id}
+    domain = entity_id.partition(".")[0]
+    data = {"entity_id": entity_id}
     if domain == "climate":
         return "climate.set_temperature", {**data, "temperature": value}
     if domain.endswith("number"):

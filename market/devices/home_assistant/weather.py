@@ -65,7 +65,8 @@ def solar_forecasts(states: Iterable[EntityState]) -> dict[str, list[str]]:
     for each in states:
         if each.entity_id.startswith("sensor.") and each.attributes.keys() & {SOLCAST, OPEN_METEO}:
             with suppress(DeviceError, ValueError):  # another sensor may have an attribute of that name
-                first_s, kind = min(_sun_w(each)), "Solcast" if SOLCAST in each.attributes else "Open-Meteo"
+                first_s = min(_sun_w(each))
+                kind = "Solcast" if SOLCAST in each.attributes else "Open-Meteo"
                 starts_s.setdefault(kind, {})[each.entity_id] = first_s
     return {
         kind: sorted(name for name, first_s in found.items() if first_s < min(found.values()) + OFFERED_S)

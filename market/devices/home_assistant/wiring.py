@@ -116,7 +116,8 @@ def reach(normal: float) -> float:
 def _joined(
     device: str, named: DeviceEntities, profile: DeviceProfile, entity_ids: Mapping[str, str], mark: str = ""
 ) -> Wiring:
-    table, wanted = f"devices.home_assistant.{device}", profile.entities.keys() - set(SENSORS)
+    table = f"devices.home_assistant.{device}"
+    wanted = profile.entities.keys() - set(SENSORS)
     if profile.device != device:
         raise DeviceError(f"[{table}]: the profile {named.profile} is for a {profile.device}; choose another")
     for part, given, known in (("entities", entity_ids, wanted), ("first", named.first, profile.restored)):

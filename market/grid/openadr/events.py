@@ -67,7 +67,8 @@ class RefusedEvent(GridError):
 
     def __init__(self, reason: str, *, end_s: int, spans: list[Span]) -> None:
         super().__init__(reason)
-        self.end_s, self.spans = end_s, spans
+        self.end_s = end_s
+        self.spans = spans
 
 
 class _Values(msgspec.Struct):
@@ -162,7 +163,8 @@ def _values(
         if each.units
     }
     for place, (start_s, end_s) in spans.items():
-        interval, field = (event.intervals or [])[place], f"intervals[{place}]"
+        interval = (event.intervals or [])[place]
+        field = f"intervals[{place}]"
         for period in (event.interval_period, interval.interval_period):
             if period and period.randomize_start and not is_zero(period.randomize_start):
                 raise GridError("intervalPeriod.randomizeStart: is not followed; leave it out")

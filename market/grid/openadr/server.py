@@ -61,11 +61,13 @@ class VtnClient:
     def __init__(
         self, url: str, client_id: str, secret: str, *, token_url: str = "", ca: Path | None = None
     ) -> None:
-        self._url, self._token = url.rstrip("/"), ""
+        self._url = url.rstrip("/")
+        self._token = ""
         self._token_url = token_url or f"{self._url}/auth/token"
         for each in (self._url, self._token_url):
             _require_safe(each)
-        self.client_id, self._secret = client_id, secret
+        self.client_id = client_id
+        self._secret = secret
         self._grants: dict[str, list[_Grant]] = {}
         try:
             context = ssl.create_default_context(cafile=ca)

@@ -63,7 +63,10 @@ class Follower:
     def __init__(
         self, server: VtnClient, client: LedgerClient, organisation: str, tell: Callable[[str], None]
     ) -> None:
-        self._server, self._client, self._organisation, self._tell = server, client, organisation, tell
+        self._server = server
+        self._client = client
+        self._organisation = organisation
+        self._tell = tell
         self._stated: dict[str, tuple[list[Window], Group]] = {}
         self._last_read: dict[str, list[Span]] = {}
         self._reported: set[tuple[str, str | None]] | None = None
@@ -80,11 +83,9 @@ class Follower:
         programs = await asyncio.to_thread(self._server.all_of, "programs", _Program)
         documents = await asyncio.to_thread(self._server.all_of, "events", dict[str, Any])
         board = await operator.read_board(self._client, self._organisation)
-        programmes, self._problems, self._news = (
-            {each.programme_id: each for each in board.programmes},
-            [],
-            [],
-        )
+        programmes = {each.programme_id: each for each in board.programmes}
+        self._problems = []
+        self._news = []
         present = {str(each.get("id")) for each in documents}
         self._last_read = {key: spans for key, spans in self._last_read.items() if key in present}
         await self._forget_changed(now_s)

@@ -71,12 +71,14 @@ def is_zero(duration: str | None) -> bool:
 
 def spans_of(event: OpenAdrEvent) -> dict[int, Span]:
     """Return the period of each non-empty interval, by its index; raise `GridError` naming the field."""
-    usual, spans = event.interval_period or IntervalPeriod(), dict[int, Span]()
+    usual = event.interval_period or IntervalPeriod()
+    spans = dict[int, Span]()
     if is_zero(event.duration):
         return spans
     end: datetime | None = None
     for place, interval in enumerate(event.intervals or ()):
-        own, field = interval.interval_period or IntervalPeriod(), f"intervals[{place}].intervalPeriod"
+        own = interval.interval_period or IntervalPeriod()
+        field = f"intervals[{place}].intervalPeriod"
         duration = own.duration or usual.duration
         if own.start and not own.is_in_year_one:
             start = _moment(f"{field}.start", own.start)

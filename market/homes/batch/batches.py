@@ -41,7 +41,8 @@ class ExchangeBatch:
         by_structure: defaultdict[bytes, list[int]] = defaultdict(list)
         for at, home in enumerate(homes):
             by_structure[home.structure].append(at)
-        self._warm, self._exact = warm and exact, exact
+        self._warm = warm and exact
+        self._exact = exact
         self._parts = [(np.array(at), _SameStructure([homes[i] for i in at])) for at in by_structure.values()]
         self._starts = np.cumsum([0, *(len(at) for at, _ in self._parts)]).tolist()
         self._shape = (len(homes), homes[0].trade.size)
@@ -58,7 +59,8 @@ class ExchangeBatch:
         anchors_kwh : (N, T)
         rho : $/kWh^2, above 0
         """
-        trades, proven = np.empty(self._shape), np.empty(self._shape[0], dtype=bool)
+        trades = np.empty(self._shape)
+        proven = np.empty(self._shape[0], dtype=bool)
         linear = prices_per_kwh - rho * anchors_kwh
         for at, part in self._parts:
             part.ask(linear[at], rho, warm=self._warm)
@@ -92,17 +94,16 @@ class ExchangeBatch:
     def _optimise(self, first: int, last: int) -> None:
         """Solve homes first..last, numbered consecutively across the groups of equal structure."""
         for start, (at, part) in zip(self._starts, self._parts, strict=False):
-            low, high = max(first - start, 0), min(last - start, len(at))
+            low = max(first - start, 0)
+            high = min(last - start, len(at))
             if low < high:
                 part.optimise(low, high, exact=self._exact)
 
 
 def optima(homes: Sequence[StandardForm], *, exact: bool = True) -> tuple[list[FloatArray], BoolArray]:
     """Return each home's cheapest plan (n,) for its fixed trade, and which plans are proven optimal."""
-    batch, nothing = (
-        ExchangeBatch(homes, warm=False, exact=exact),
-        np.zeros((len(homes), homes[0].trade.size)),
-    )
+    batch = ExchangeBatch(homes, warm=False, exact=exact)
+    nothing = np.zeros((len(homes), homes[0].trade.size))
     _, proven = batch.solve(nothing, nothing, 0.0)
     return batch.plans(), proven
 
@@ -155,7 +156,8 @@ class _SameStructure:
     def sensitivity(self) -> FloatArray:
         """Return the price sensitivity of the last answers, (N, T, T)."""
         homes, slots = self._free.shape
-        out, work = np.empty((homes, slots, slots, 1)), np.empty_like(self._values.q)
+        out = np.empty((homes, slots, slots, 1))
+        work = np.empty_like(self._values.q)
         places = self._places.astype(np.uint32)
         over_groups(
             sensitivities, homes, out, work, self._optima.factors, self._structure.pattern, places, ALONE
@@ -244,7 +246,8 @@ class KktBatch:
 
     def sensitivity(self) -> FloatArray:
         """Return E'K^-1 E, (N, T, T), E the unit vectors of the trades: how trades answer to lower prices."""
-        slots, width = self.trade.size, len(self._lanes)
+        slots = self.trade.size
+        width = len(self._lanes)
         out = np.empty((self._groups, slots, slots, width))
         work = np.empty((self._groups, self.n + self.p, width))
         places = self._structure.place[self.trade].astype(np.uint32)
@@ -254,7 +257,8 @@ class KktBatch:
 
     def _gradient(self, values: BatchValues, u: FloatArray, y: FloatArray) -> FloatArray:
         out = np.empty_like(values.q)
-        placed, multipliers = self._placed(u), to_lanes(y, self._lanes)
+        placed = self._placed(u)
+        multipliers = to_lanes(y, self._lanes)
         self._over(linear_algebra.gradients, out, self._structure.pattern, values, placed, multipliers)
         return self._unplaced(out)
 

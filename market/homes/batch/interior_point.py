@@ -55,7 +55,10 @@ def new_point(m: int, k: int) -> Point:
 def new_work(pattern: Pattern, m: int, k: int) -> Work:
     """Return the memory for one home's iterations."""
     factors = np.zeros((m + pattern.below.size, 1))
-    r, rc, w, shift = np.zeros((m, 1)), np.zeros((k, 1)), np.zeros((k, 1)), np.zeros((k, 1))
+    r = np.zeros((m, 1))
+    rc = np.zeros((k, 1))
+    w = np.zeros((k, 1))
+    shift = np.zeros((k, 1))
     return Work(factors, r, rc, w, shift, new_point(m, k))
 
 
@@ -73,7 +76,8 @@ def start(pattern: Pattern, values: BatchValues, at: Point, work: Work) -> None:
     _direction(pattern, values, work)
     least, most = 0.0, 0.0
     for i in range(k):
-        least, most = min(least, work.step.s[i, 0]), max(most, work.step.s[i, 0])
+        least = min(least, work.step.s[i, 0])
+        most = max(most, work.step.s[i, 0])
     product, sum_s, sum_y = 0.0, 0.0, 0.0
     for i in range(k):
         s, y = work.step.s[i, 0] - 1.5 * least, 1.5 * most - work.step.s[i, 0]

@@ -67,7 +67,8 @@ def factor(
     """
     _assemble(K, pattern, values, w, rho, delta, lanes)
     m, start, below, target = pattern.sign.size, pattern.start, pattern.below, pattern.target
-    L, scaled = K[m:], np.empty(len(lanes))
+    L = K[m:]
+    scaled = np.empty(len(lanes))
     product = 0
     for column in range(m):
         sign = pattern.sign[column]

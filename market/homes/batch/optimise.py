@@ -168,7 +168,8 @@ def optimise(
     phase, which takes the most time where a home has many best plans.
     """
     m, k = values.q.shape[1], values.d.shape[1]
-    at, memory = new_point(m, k), new_work(pattern, m, k)
+    at = new_point(m, k)
+    memory = new_work(pattern, m, k)
     for home in range(first, last):
         own = of_group(values, home)
         u, y, binding = optima.u[home], optima.y[home], optima.binding[home]

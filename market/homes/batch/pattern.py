@@ -90,11 +90,13 @@ class Structure:
     def of(cls, home: StandardForm) -> "Structure":
         """Analyse a home's sparsity structure by symbolic elimination; some milliseconds for a day's plan."""
         (n, p, k), (P, A, C) = home.sizes, home.entries
-        lower, (first, second) = P.row > P.column, _pairs(C.row, k)
+        lower = P.row > P.column
+        first, second = _pairs(C.row, k)
         row, column = np.r_[P.row[lower], A.row + n], np.r_[P.column[lower], A.column]
         pair_row, pair_column = C.column[first], C.column[second]
         elimination = eliminate(np.r_[row, pair_row], np.r_[column, pair_column], n + p)
-        place, L_column = elimination.place, np.repeat(np.arange(n + p), np.diff(elimination.start))
+        place = elimination.place
+        L_column = np.repeat(np.arange(n + p), np.diff(elimination.start))
         pattern = Pattern(
             sign=_by_place(np.r_[np.ones(n), -np.ones(p)], place),
             start=_index(elimination.start),

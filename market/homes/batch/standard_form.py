@@ -52,7 +52,8 @@ class Elimination:
     def _find(self, rows: IntArray, columns: IntArray) -> IntArray:
         m = self.place.size
         keys = np.repeat(np.arange(m), np.diff(self.start)) * m + self.below
-        low, high = np.minimum(rows, columns), np.maximum(rows, columns)
+        low = np.minimum(rows, columns)
+        high = np.maximum(rows, columns)
         return np.where(low == high, low, m + np.searchsorted(keys, low * m + high))
 
 
@@ -63,7 +64,8 @@ def eliminate(rows: IntArray, columns: IntArray, size: int) -> Elimination:
     Davis: Direct Methods for Sparse Linear Systems, SIAM 2006, chapter 4.
     """
     place = _minimum_degree(rows, columns, size)
-    low, high = np.minimum(place[rows], place[columns]), np.maximum(place[rows], place[columns])
+    low = np.minimum(place[rows], place[columns])
+    high = np.maximum(place[rows], place[columns])
     structure: list[set[int]] = [set() for _ in range(size)]
     for column, row in zip(low.tolist(), high.tolist(), strict=True):
         if row > column:
@@ -114,7 +116,8 @@ def _fixed_values(program: QuadraticProgram, at_most: Entries, equal: Entries) -
     factor = np.concatenate([program.G.data, program.A.data, -program.A.data])
     counts = factor != 0.0
     row, column, factor = row[counts], column[counts], factor[counts]
-    lower, upper = program.lower.copy(), program.upper.copy()
+    lower = program.lower.copy()
+    upper = program.upper.copy()
     tolerance = FORCING_TOLERANCE * (1.0 + np.abs(limit))
     while True:
         lows, highs = lower[column], upper[column]
@@ -167,7 +170,8 @@ class StandardForm:
 def standardise(program: QuadraticProgram, trade: slice | IntArray) -> StandardForm:
     """Return the standard form of a home's programme, whose trade stands in the columns `trade`."""
     n, k = program.c.size, program.h.size
-    below, above = np.flatnonzero(np.isfinite(program.lower)), np.flatnonzero(np.isfinite(program.upper))
+    below = np.flatnonzero(np.isfinite(program.lower))
+    above = np.flatnonzero(np.isfinite(program.upper))
     P, A, G = map(_entries, (program.P, program.A, program.G))
     bounds = below.size + above.size
     C = Entries(np.concatenate([G.row, np.arange(k, k + bounds)]), np.concatenate([G.column, below, above]))

@@ -89,7 +89,8 @@ class Hvac:
 
     def data(self, setting: HomeSetting, /) -> Data:
         """Return the parameters of the room's dynamics, comfort band and costs, relative to T_ref."""
-        h, a = setting.slot_h, self.decay(setting.slot_h)
+        h = setting.slot_h
+        a = self.decay(setting.slot_h)
         drift_k = (1.0 - a) * (self.outdoor_c - self.reference_c)
         drift_k[0] += a * (self.start_c - self.reference_c)
         lift_k = (1.0 - a) * self.resistance_k_per_kw / h

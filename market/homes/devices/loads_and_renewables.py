@@ -137,7 +137,8 @@ class Shiftable:
         if not data["windows"]:
             nothing = cp.Constant(np.zeros(setting.slots))
             return DeviceModel(net_demand_kwh=nothing, series={"used_kwh": nothing})
-        at, cost = slots_of(data["windows"]), cp.Constant(0.0)
+        at = slots_of(data["windows"])
+        cost = cp.Constant(0.0)
         use = cp.Variable(at.size)
         constraints = [use >= 0, use <= data["most_kwh"]]
         for number, within in enumerate(span_ranges(data["windows"])):

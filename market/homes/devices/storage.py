@@ -131,7 +131,8 @@ class Battery:
         """Raise `BadHome` unless reserve prices cover all slots and the final level can be reached."""
         if self.reserve_price_per_kwh is not None:
             checks.price_length("reserve_price_per_kwh", self.reserve_price_per_kwh, setting.slots)
-        end_kwh, most_kwh = self.target_share * self.capacity_kwh, self._most_kwh(setting)
+        end_kwh = self.target_share * self.capacity_kwh
+        most_kwh = self._most_kwh(setting)
         if end_kwh > most_kwh + TOLERANCE_KWH:
             raise BadHome(
                 field="end_share",
@@ -306,13 +307,15 @@ class ElectricVehicle:
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
         """Build the cvxpy model of the vehicle: level, charge and discharge during each stay at home."""
-        at, within = slots_of(data["stays"]), span_ranges(data["stays"])
+        at = slots_of(data["stays"])
+        within = span_ranges(data["stays"])
         if not at.size:
             nothing = cp.Constant(np.zeros(setting.slots))
             return DeviceModel(
                 nothing, series=dict.fromkeys(("charge_kwh", "discharge_kwh", "level_kwh"), nothing)
             )
-        charge, level = cp.Variable(at.size), cp.Variable(at.size)
+        charge = cp.Variable(at.size)
+        level = cp.Variable(at.size)
         discharge = cp.Variable(at.size) if data["discharges"] else cp.Constant(np.zeros(at.size))
         earlier = [before(level[stay], data["arrival_kwh"][number]) for number, stay in enumerate(within)]
         constraints = [

@@ -36,7 +36,8 @@ class WalledHvac(Hvac):
             outdoor_c=(1 - share) * self.outdoor_c + share * self.reference_c,
             resistance_k_per_kw=(1 - share) * self.resistance_k_per_kw,
         )
-        found, kept = dict(Hvac.data(rooms, setting)), float(np.exp(-setting.slot_h / self.wall_lag_h))
+        found = dict(Hvac.data(rooms, setting))
+        kept = float(np.exp(-setting.slot_h / self.wall_lag_h))
         start_k = np.zeros(setting.slots)
         start_k[0] = (self.start_c if self.wall_c is None else self.wall_c) - self.reference_c
         pull = (1 - found["decay"]) * share

@@ -32,7 +32,8 @@ def billed_to_erased(
                 billed[use.meter] += [(day, standing.latest.printed_number, use) for day in days]
     if not billed:
         return {}
-    found, points = {}, office.records.points()
+    found = {}
+    points = office.records.points()
     for home in office.records.households():
         own = points.get(home.home, ())
         meters = {home.meter, home.feed_in_meter, *(each.meter for each in home.former_meters)}
@@ -55,7 +56,8 @@ def _has_meter(
     home: Household, points: Sequence[MeteringPoint], use: MeterUse, day: date, slots: range
 ) -> bool:
     """Tell whether a home has the meter or metering point of `use` during that use, on the given day."""
-    start_s, end_s = max(slots.start, int(use.start.timestamp())), min(slots.stop, int(use.end.timestamp()))
+    start_s = max(slots.start, int(use.start.timestamp()))
+    end_s = min(slots.stop, int(use.end.timestamp()))
     if not points:
         return any(each.meter == use.meter for each in home.meters_between(start_s, end_s))
     direction = PointDirection.GENERATION if use.feed_in else PointDirection.CONSUMPTION

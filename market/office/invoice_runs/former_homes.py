@@ -53,7 +53,8 @@ async def report_former_homes(
     accounts : of the homes that are not erased, before the run
     unsettled : the homes with bills whose money has not moved, or which a restored ledger lacks
     """
-    town, end = office.town, months_later(run.through, 1)
+    town = office.town
+    end = months_later(run.through, 1)
     known = {each.home: each.until for each in office.records.households()}
     known |= {home: each.until or known.get(home) for home, each in customers.homes.items()}
     left = {home: until for home, until in known.items() if until and until < end}
@@ -79,7 +80,8 @@ async def report_former_homes(
         if accounts[town.party(home)].balance_nano < each.left_nano
     }
     if differing or withheld:
-        books, gap = await asyncio.to_thread(Receivables, town.invoices), read_gap(town.invoices)
+        books = await asyncio.to_thread(Receivables, town.invoices)
+        gap = read_gap(town.invoices)
         settled = differing.keys() - _with_open_payments(books, gap)
         uneven = await find_uneven(office, gap, books, {*settled, *withheld})
         for home in sorted(uneven):

@@ -44,7 +44,8 @@ def outdated_bills(
     town: Town, records: Records, day: date, billed: Iterable[BilledPeriod]
 ) -> Iterator[BilledPeriod]:
     """Yield those bills of a day that were computed from other readings than the stored ones."""
-    start_s, known = town.settings.slots_of(day).start, readings_of(town, records, day).known
+    start_s = town.settings.slots_of(day).start
+    known = readings_of(town, records, day).known
     for each in billed:
         reading = known.get(each.statement.home) if each.period.slot_start_s == start_s else None
         if reading is not None and reading.net_wh != list(each.statement.metered_wh.values):

@@ -144,11 +144,13 @@ async def read_month(
     """
     town, calendar = office.town, office.town.settings.calendar
     days = await _read_days(office, first, only)
-    tariff, from_day = _tariff_of(town, first).with_spot(prices), first_closed_day(town)
+    tariff = _tariff_of(town, first).with_spot(prices)
+    from_day = first_closed_day(town)
     left_out = {day for day in days.never_opened if is_by_hand or day < from_day}
     due = {calendar.day(start_s) for start_s in office.records.due_days()}
     exchange = ExchangeQuery(town, [*days.never_opened, *days.closed])
-    by_tariff, reasons = defaultdict[str, dict[date, TariffDay]](dict), dict[date, str]()
+    by_tariff = defaultdict[str, dict[date, TariffDay]](dict)
+    reasons = dict[date, str]()
     for day in sorted([*days.never_opened, *days.closed]):
         reasons[day] = NO_READINGS
         if not (unbilled := days.unbilled_homes(day)) or (day in left_out and day not in invoiced):
@@ -257,7 +259,8 @@ def _other_meters(office: Office, first: date) -> dict[str, tuple[str, Weights]]
     """Return a month's split meters. Invoices call one by its ID if it has its member's own name."""
     if not (split := weights_in(read_weights(office.town.invoices), first)):
         return {}
-    homes, customers = office.records.households(), homes_customers(office.town, office.records)
+    homes = office.records.households()
+    customers = homes_customers(office.town, office.records)
     names = {each.home: each.meter for each in homes}
     for meter in split.keys() & customers.keys():
         if customers[meter].name not in {customers[each].name for each in split[meter] if each in customers}:
@@ -269,7 +272,8 @@ def _outdated_days(
     office: Office, days: Sequence[date], billed: Sequence[BilledPeriod]
 ) -> tuple[set[tuple[str, date]], list[str]]:
     """Return the (home, day) pairs to bill by new readings, and warnings for those that need a clerk."""
-    outdated, warnings = set[tuple[str, date]](), list[str]()
+    outdated = set[tuple[str, date]]()
+    warnings = list[str]()
     for day in days:
         for each in outdated_bills(office.town, office.records, day, billed):
             home = each.statement.home
@@ -307,7 +311,8 @@ def awaiting_final(month: Month, days: Sequence[date]) -> list[str]:
 
 def _late_prices(office: Office, first: date) -> dict[date, DayPrices]:
     """Return the real spot prices of the month's days that were billed at a substitute, stored or fetched."""
-    town, days = office.town, days_of(first)
+    town = office.town
+    days = days_of(first)
     stored = {day: found for day in days if (found := town.spot_prices.read(day, Stage.LATE))}
     return stored | ask_late(town, [day for day in days_to_correct(town, office.today) if day in days])
 
@@ -350,14 +355,18 @@ async def _tariff_days(
 
     `period` is None if the day was never opened.
     """
-    town, slots = office.town, office.town.settings.slots_of(day)
+    town = office.town
+    slots = office.town.settings.slots_of(day)
     known = (await asyncio.to_thread(readings_of, town, office.records, day)).known
-    ledger, read = office.archive, [home for home in homes if home in known]
+    ledger = office.archive
+    read = [home for home in homes if home in known]
     served = await read_served(ledger, _ref(town, day)) if period else {}
     trades = await read_trades_of(ledger, period, [town.party(home) for home in read]) if period else {}
-    found, awaits_meters = {}, town.settings.trading.cap_gains and office.now_s <= slots.stop + CORRECT_S
+    found = {}
+    awaits_meters = town.settings.trading.cap_gains and office.now_s <= slots.stop + CORRECT_S
     for home in read:
-        party_id, paid_nano = town.party(home), np.zeros(len(slots), dtype=np.int64)
+        party_id = town.party(home)
+        paid_nano = np.zeros(len(slots), dtype=np.int64)
         if period:
             paid_nano += trades[party_id].paid_nano.values
         metered_wh = np.array(known[home].net_wh, dtype=np.int64)

@@ -34,7 +34,8 @@ def find_old_months(
     """
     from market.billing.invoicing.documents import invoiced_months  # loads slowly
 
-    settings, found = office.town.settings, OldMonths(defaultdict(set), [])
+    settings = office.town.settings
+    found = OldMonths(defaultdict(set), [])
     weights = read_weights(office.town.invoices)
     wanted = [
         (home, month)
@@ -82,10 +83,13 @@ def _due_months(
     office: Office, customers: Customers, terms: InvoiceTerms, through: date
 ) -> Iterator[tuple[str, date]]:
     """Yield each home with each of its months since its first bill whose invoice period is over."""
-    town, billed_s = office.town, office.records.first_billed_days()
-    opened, begin = first_closed_day(town), town.settings.day.first_invoiced_month or date.min
+    town = office.town
+    billed_s = office.records.first_billed_days()
+    opened = first_closed_day(town)
+    begin = town.settings.day.first_invoiced_month or date.min
     for each in office.records.households():
-        home, stay = each.home, customers.homes.get(each.home, each)
+        home = each.home
+        stay = customers.homes.get(each.home, each)
         first = town.settings.calendar.day(billed_s[home]) if home in billed_s else date.max
         if terms.period_of(home) != "month":  # its first months may have only days that were never opened
             first = min(first, opened)

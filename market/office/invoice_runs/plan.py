@@ -130,13 +130,15 @@ async def _make_issuer(
 
 def _credit_rule(office: Office, accounts: dict[str, Account]) -> CreditRule:
     """Return the market's rule. It asks the ledger only when it is needed, and only from another thread."""
-    town, loop = office.town, asyncio.get_running_loop()
+    town = office.town
+    loop = asyncio.get_running_loop()
     unposted = cache(lambda: unposted_by_party(town.invoices))
 
     def awaited_nano(party_id: str, after: date) -> int | None:
         if (invoiced_nano := unposted().get(party_id, 0)) is None:
             return None
-        start_s, home = town.settings.slots_of(after).stop, split_party(party_id)[1]
+        start_s = town.settings.slots_of(after).stop
+        home = split_party(party_id)[1]
         reading = read_billed(office.archive, office.records.statements(start_s, office.now_s, home=home))
         billed = asyncio.run_coroutine_threadsafe(reading, loop).result()
         return invoiced_nano + sum(each.bill.paid_nano + sum(each.trades.paid_nano.values) for each in billed)
@@ -157,8 +159,12 @@ class _Planner:
         *,
         settles: bool,
     ) -> None:
-        self._office, self._customers, self._scope = office, customers, scope
-        self._issuer, self._plan, self._settles = issuer, plan, settles
+        self._office = office
+        self._customers = customers
+        self._scope = scope
+        self._issuer = issuer
+        self._plan = plan
+        self._settles = settles
         self._invoiced_days = {day for each in scope.issued for day in each.tariff_days}
         self._of_lost_homes = after_restore.of_lost_homes(office.town, scope.issued, scope.homes)
         self._unsettled = {
@@ -181,7 +187,8 @@ class _Planner:
             return
         lost = after_restore.lost_on_ledger(issuer, found)
         self._note_uneven_accounts(found, lost)
-        without, held = self._exclude_homes(first, in_doubt), self._held_homes(first)
+        without = self._exclude_homes(first, in_doubt)
+        held = self._held_homes(first)
         provisional = provisional_homes(self._office.town, found.month)
         if self._office.town.settings.readings.wait_for_final:
             held = {home: awaiting_final(found.month, days) for home, days in provisional.items()} | held
@@ -363,7 +370,8 @@ def _left_out(
     office: Office, customers: Customers, issuer: Issuer, found: TownMonth, *, is_by_hand: bool
 ) -> Iterator[str]:
     """Yield a note for the days that no invoice covers, with the reason."""
-    month, homes = found.month, office.records.households()
+    month = found.month
+    homes = office.records.households()
     standings = [before for sent in issuer.sent.values() if (before := standing_of(sent, month.first))]
     invoiced = {each.day for before in standings for each in before.days}
     days = [day for day in found.never_opened if day in month.left_out and day not in invoiced]

@@ -115,7 +115,8 @@ class Invoicing:
     """Runs the service's invoice work in the background, one task at a time."""
 
     def __init__(self, town: Town, gateways: Sequence[str]) -> None:
-        self._town, self._gateways = town, gateways
+        self._town = town
+        self._gateways = gateways
         self._turn = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -193,7 +194,8 @@ async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> RunRepo
             client = stack.enter_context(Client(ledger.addresses, ca_certificate=ledger.ca_certificate))
             ledger = replace(ledger, clock=lambda: max(start_s, client.describe().block_time_s))
         progress = progress_saver(town, request.job)
-        is_preview, drafts = request.job.is_preview, partial(keep_drafts, town)
+        is_preview = request.job.is_preview
+        drafts = partial(keep_drafts, town)
         return await clerks_run(
             town,
             records,
@@ -222,7 +224,8 @@ def _main() -> None:
     except Exception as error:  # the journal or the page gets the reason
         if not is_foreseen(error):
             log.exception("a run of invoices fails")
-        is_busy, lacks_ledger = isinstance(error, InvoicesBusy), isinstance(error, ClientError)
+        is_busy = isinstance(error, InvoicesBusy)
+        lacks_ledger = isinstance(error, ClientError)
         answer = _Answer(problem=reason_of(error), is_busy=is_busy, lacks_ledger=lacks_ledger)
     if isinstance(request, _ServiceRequest):
         sys.stdout.buffer.write(msgspec.json.encode(answer))

@@ -23,7 +23,8 @@ def propose_refunds(
     A customer whose last invoice is held back is left out, because that invoice may need the credit.
     """
     heads = msgspec.convert(new, list[InvoiceHead], from_attributes=True)
-    books, end = Receivables(folder, new=heads, terms=terms), months_later(run.through, 1)
+    books = Receivables(folder, new=heads, terms=terms)
+    end = months_later(run.through, 1)
     automatic = {each.number for each in (*planning.unbanked(folder, terms), *new) if sepa.can_pay_out(each)}
     held = {books.account_of(each.home) for each in run.held}
     refunds = []

@@ -215,7 +215,8 @@ def keep_run(town: Town, run: RunReport) -> None:
 
 def invoiced_through(town: Town, records: Records) -> date | None:
     """Return the newest month for which the service or a clerk has begun a run."""
-    entry, last = records.last_of(Duty.INVOICES), last_run(town)
+    entry = records.last_of(Duty.INVOICES)
+    last = last_run(town)
     months = [] if entry is None else [town.settings.calendar.day(entry.subject_s)]
     return max([*months, *([last.through] if last else [])], default=None)
 

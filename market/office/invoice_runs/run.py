@@ -128,7 +128,8 @@ async def write_run(
         remove_unsent(folder)
         finish_reissue(folder, customers)
         await book_payouts(folder, office.bank)
-        unnamed, through = _files_of_cut_run(town), through or _last_month(office)
+        unnamed = _files_of_cut_run(town)
+        through = through or _last_month(office)
         await asyncio.to_thread(_note_unbanked, office, through)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         names = [*unnamed, *(file.name for file in earlier.written if file.suffix == ".xml")]
@@ -195,7 +196,8 @@ def _files_of_cut_run(town: Town) -> list[str]:
     """Return the bank files that an interrupted run has written but never reported to the clerk."""
     if (last := last_run(town)) is None:
         return []
-    names, numbers = set[str](), set(last.bank_numbers or ())
+    names = set[str]()
+    numbers = set(last.bank_numbers or ())
     if not last.is_finished:
         names.update(last.bank_files)
         numbers.update(each.number for each in last.invoices)

@@ -65,7 +65,8 @@ async def choose_months(
         months = sorted(
             {*months, *months_to_correct(town.path, last.today, last.through), *_reweighted(folder, last)}
         )
-    gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
+    gap = require_resumed(folder)
+    issued = await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
     terms = read_terms(folder, town.settings.day.invoice_period)
     old = await asyncio.to_thread(find_old_months, office, customers, terms, months, gap)

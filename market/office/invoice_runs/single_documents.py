@@ -54,7 +54,8 @@ class DocumentRefused(BillingError):
 
     def __init__(self, sentence: str, **values: object) -> None:
         super().__init__(sentence % values)
-        self.sentence, self.values = sentence, values
+        self.sentence = sentence
+        self.values = values
 
 
 class TermsOfHome(msgspec.Struct, frozen=True, kw_only=True):
@@ -122,7 +123,8 @@ class DocumentDesk:
         write: bool = False,
     ) -> list[IssuedInvoice]:
         """Charge a home, or credit it a negative amount; a credit may belong to an `invoice`."""
-        text, day = " ".join(text.split()), day or self.today
+        text = " ".join(text.split())
+        day = day or self.today
         if not 0 < len(text) <= MOST_TEXT or not text.isprintable():
             raise DocumentRefused("Say what it is for, in at most %(most)s letters.", most=MOST_TEXT)
         if not net_cents:
@@ -131,7 +133,8 @@ class DocumentDesk:
             raise DocumentRefused("Name a day of the last three years, up to today.")
         with self._turn(write) as customers:
             heading, sent = self._heading(customers, home)
-            tariff, old = self.town.tariff(before=self.today + DAY), None
+            tariff = self.town.tariff(before=self.today + DAY)
+            old = None
             if invoice is not None:
                 old = next((each for each in sent if each.number == invoice), None)
                 if old is None or net_cents > 0 or old.kind is DocumentKind.CANCELLATION:
@@ -241,10 +244,12 @@ class DocumentDesk:
         return stored_terms.read_terms(self.town.invoices, self.town.settings.day.invoice_period)
 
     def _shown(self, home: str, own: HomeTerms) -> TermsOfHome:
-        sent, period = _documents_of(self.town.invoices, home), own.period or self._read_terms().period
+        sent = _documents_of(self.town.invoices, home)
+        period = own.period or self._read_terms().period
         months = sorted({month for each in sent for month in each.months})[-12:]
         standings = [found for month in months if (found := standing_of(sent, month)) and found.days]
-        days, cents = sum(len(each.days) for each in standings), sum(each.total_cents for each in standings)
+        days = sum(len(each.days) for each in standings)
+        cents = sum(each.total_cents for each in standings)
         return TermsOfHome(
             home=home,
             period=period,
@@ -260,7 +265,8 @@ class DocumentDesk:
         """Yield the customers. With `write`, first take the folder's lock and clean up after any crash."""
         from market.billing.invoicing.documents import remove_unsent  # loads slowly
 
-        folder, customers = self.town.invoices, customers_of(self.town, self.records)
+        folder = self.town.invoices
+        customers = customers_of(self.town, self.records)
         with writing(folder, patience_s=PATIENCE_S) if write and not self.has_lock else nullcontext():
             require_resumed(folder)
             if write:
@@ -277,8 +283,10 @@ class DocumentDesk:
 
     def _heading(self, customers: Customers, home: str) -> tuple[others.Heading, list[IssuedInvoice]]:
         """Return the heading for a home's next document, and the home's existing documents."""
-        folder, customer = self.town.invoices, self._customer(customers, home)
-        sent, number = _documents_of(folder, home), last_number(folder) + 1
+        folder = self.town.invoices
+        customer = self._customer(customers, home)
+        sent = _documents_of(folder, home)
+        number = last_number(folder) + 1
         before = sent[-1].payment if sent else None
         return others.Heading(
             number, self.today, self.town.party(home), customers.utility, customer, before
@@ -315,7 +323,8 @@ class DocumentDesk:
             )
 
     def _keep(self, new: Sequence[IssuedInvoice], write: bool) -> list[IssuedInvoice]:
-        folder, customers = self.town.invoices, customers_of(self.town, self.records)
+        folder = self.town.invoices
+        customers = customers_of(self.town, self.records)
         ranges = NumberRanges(folder, customers.utility)
         signed = [ranges.numbered(replace(each, special=replace(each.extras, by=self.by))) for each in new]
         terms = terms_under(folder, set_off=self.town.settings.accounts.set_off, unwritten=len(new))

@@ -107,7 +107,9 @@ class SplitPricing:
     """Prices members' values of a month without the ledger: for invoices, and for each member's own page."""
 
     def __init__(self, town: Town, customers: Customers, tariff: Tariff, values: SplitMonth) -> None:
-        self._town, self._customers, self._values = town, customers, values
+        self._town = town
+        self._customers = customers
+        self._values = values
         taxed = replace(
             tariff.taxed_as_on(values.first),
             vat_percent=charged_percent(customers.utility, tariff, values.first),
@@ -125,7 +127,8 @@ class SplitPricing:
         """
         if (customer := self._customers.homes.get(home)) is None:
             raise BillingError(NO_CUSTOMER)
-        calendar, party_id = self._values.calendar, self._town.party(home)
+        calendar = self._values.calendar
+        party_id = self._town.party(home)
         start_s = calendar.slots_of(self._values.first).start
         provisional = {day for each in own for day in each.days_of(Quality.ESTIMATED, calendar)}
         name = chosen(customer.tariffs, self._values.first) if own else ""
@@ -232,7 +235,8 @@ def _make(
     town, records = office.town, office.records
     homes = {each.home: each for each in records.households()}
     stays = {home: customers.homes.get(home, each) for home, each in homes.items()}
-    values, start_s = read_split_month(town, records, first, stays), town.settings.slots_of(first).start
+    values = read_split_month(town, records, first, stays)
+    start_s = town.settings.slots_of(first).start
     stated = town.stated_tariff()
     tariff = kept_tariff(records.split_tariff(start_s) if billed else None, stated)
     found = SplitBills(values, tariff, town.settings.organisation)
@@ -240,7 +244,8 @@ def _make(
     pricing = SplitPricing(town, customers, found.tariff, values)
     others = dict(zip(PointDirection, map(values.sums, reversed(PointDirection)), strict=True))
     for home in stays:
-        party_id, own = town.party(home), by_home.get(home, [])
+        party_id = town.party(home)
+        own = by_home.get(home, [])
         found.member_days[home] = {day for each in own for day in each.days}
         before = billed.get(party_id)
         if before is None and not (own and is_due(home)):

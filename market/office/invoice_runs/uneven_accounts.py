@@ -43,7 +43,8 @@ def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str
     may_open = town.settings.day.open_late and not read_gap(town.invoices).is_void(found.month.first)
     if town.settings.ledger.gateways or may_open:
         return
-    month, periods = found.month, {(e.period.slot_start_s, e.period.end_s) for e in found.month.billed}
+    month = found.month
+    periods = {(e.period.slot_start_s, e.period.end_s) for e in found.month.billed}
     starts_s = {day: town.settings.slots_of(day).start for day in found.never_opened}
     void = {day for day, at_s in starts_s.items() if not any(start <= at_s < end for start, end in periods)}
     for home in sorted(homes):
@@ -55,7 +56,8 @@ def void_bills(town: Town, issuer: Issuer, found: TownMonth, homes: Iterable[str
 
 async def book_void_bills(office: Office, bills: Iterable[VoidBill]) -> None:
     """Book each void bill's amount on the ledger once, so that the invoices' payments settle the accounts."""
-    amounts_nano, gap = dict(bills), read_gap(office.town.invoices)
+    amounts_nano = dict(bills)
+    gap = read_gap(office.town.invoices)
     if months := {each.reference.removeprefix(VOID) for each in amounts_nano} - {*(gap.void_months or ())}:
         void_months = tuple(sorted({*months, *(gap.void_months or ())}))
         write_gap(office.town.invoices, replace(gap, void_months=void_months))
@@ -78,7 +80,8 @@ def evening_reference(gap: Gap) -> str:
 async def find_uneven(office: Office, gap: Gap, books: Receivables, homes: Container[str]) -> set[str]:
     """Return the given homes whose account may differ from their invoices, unless a clerk settled it."""
     town, day = office.town, office.town.settings.day
-    terms, billed_s = read_terms(town.invoices, day.invoice_period), office.records.first_billed_days()
+    terms = read_terms(town.invoices, day.invoice_period)
+    billed_s = office.records.first_billed_days()
     since = {each.home: each.since for each in office.records.households()}
     found = set()
     for home in (each for each in (*since, *town.erased_homes()) if each in homes):

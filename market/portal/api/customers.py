@@ -167,7 +167,8 @@ def _answer(home: str, warnings: Iterable[Remark] = (), status: int = HTTPStatus
 def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
     """Return the records of some homes, which see this as a visit."""
     portal = the_portal()
-    customers, points = homes_customers(portal.town, portal.records), portal.records.points()
+    customers = homes_customers(portal.town, portal.records)
+    points = portal.records.points()
     unapproved = {each.home for each in waiting_for_approval(portal.town, portal.records, customers)}
     note_visits((each.home for each in homes), CUSTOMER)
     return [

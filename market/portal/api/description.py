@@ -32,7 +32,8 @@ def openapi() -> Response:
         *(kind for each in stated for kind in (each.body, each.result) if _is_record(kind)),
     ]
     references, shared = schemas_of(kinds)
-    schemas, paths = dict(zip(kinds, references, strict=True)), dict[str, dict[str, Any]]()
+    schemas = dict(zip(kinds, references, strict=True))
+    paths = dict[str, dict[str, Any]]()
     for rule, each in zip(rules, stated, strict=True):
         [method] = (rule.methods or set()) - {"HEAD", "OPTIONS"}
         paths.setdefault(path_of(rule), {})[method.lower()] = _operation(rule, each, schemas)
@@ -46,7 +47,8 @@ def openapi() -> Response:
 
 
 def _operation(rule: Rule, stated: Operation, schemas: Schemas) -> dict[str, Any]:
-    view, need = current_app.view_functions[rule.endpoint], need_of(rule.endpoint) or ALL_RIGHTS
+    view = current_app.view_functions[rule.endpoint]
+    need = need_of(rule.endpoint) or ALL_RIGHTS
     types = inspect.signature(view).parameters
     in_path = [
         {"name": name, "in": "path", "required": True, "schema": msgspec.json.schema(types[name].annotation)}

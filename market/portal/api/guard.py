@@ -42,7 +42,8 @@ def _require_token() -> None:
     """Act as the token's account, with the permissions that both have. Cookies count for nothing here."""
     if request.blueprint == "api.description":
         return
-    portal, token = the_portal(), token_of(request.headers.get("Authorization", ""))
+    portal = the_portal()
+    token = token_of(request.headers.get("Authorization", ""))
     if token is None or (account := portal.accounts.account(token.account)) is None:
         raise ApiError(HTTPStatus.UNAUTHORIZED, "Send a valid token, as in `Authorization: Bearer TOKEN`.")
     if not account.is_local and portal.town.settings.sign_on is None:  # its sessions have ended too
@@ -55,7 +56,8 @@ def _require_token() -> None:
     if not (need := need_of(request.endpoint or "") or ALL_RIGHTS).is_met_by(held):
         names = " or ".join(need.permissions)
         raise ApiError(HTTPStatus.FORBIDDEN, f"The token and its account both need the permission {names}.")
-    g.account, g.token_label = replace(account, permissions=held), token.label
+    g.account = replace(account, permissions=held)
+    g.token_label = token.label
     if request.method not in READING:
         portal.records.require_writable()  # otherwise the work would be done without being logged
 

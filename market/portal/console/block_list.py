@@ -103,13 +103,15 @@ def block_list() -> PageResponse[BlockList]:
 
 
 def _read_page(reader: Reader, before: int | None, contract: str) -> BlockList:
-    ledger, node = reader.client.describe(), reader.client.describe_node()
+    ledger = reader.client.describe()
+    node = reader.client.describe_node()
     last = ledger.height if before is None else min(before - 1, ledger.height)
     contracts = sorted(each["contract"] for each in ledger.contracts)
     if contract and contract not in contracts:
         raise ConsoleError(gettext("Choose one of these contracts: %(names)s.", names=", ".join(contracts)))
     first, spans = _spans(last, contract)
-    names, oldest_kept = validator_names(reader.client, ledger), None
+    names = validator_names(reader.client, ledger)
+    oldest_kept = None
     try:
         rows = _rows(reader, ledger, spans, names)
     except Refused as refusal:

@@ -84,7 +84,8 @@ def block_page(reader: Reader, height: int) -> BlockPage:
     """Read and check a block."""
     ledger = reader.client.describe()
     found = _block(reader, ledger, height)
-    header, commit = found.block.header, Commit.decode(found.commit)
+    header = found.block.header
+    commit = Commit.decode(found.commit)
     name_of = validator_names(reader.client, ledger)
     signers = [each.validator_address for each in commit.signatures if each.flag is Flag.COMMIT]
     is_verified, problem = verdict_on(found, reader.client)
@@ -118,7 +119,8 @@ def transaction_page(reader: Reader, height: int, place: int) -> TransactionPage
     if place >= len(found.calls):
         raise ConsoleError(gettext("Block %(height)s has no such transaction.", height=height), 404)
     call = found.calls[place]
-    entry, result = entry_of(found, call, _signers(found)), decoded(call.result.data)
+    entry = entry_of(found, call, _signers(found))
+    result = decoded(call.result.data)
     functions = (each for contract in ledger.contracts for each in contract["functions"])
     return TransactionPage(
         entry=entry,

@@ -88,7 +88,8 @@ def escrow() -> PageResponse[EscrowPage]:
 
 def _read_totals(portal: Portal, client: Client) -> EscrowPage:
     # The time is read first, so that a hold that is paid meanwhile never counts as expired.
-    at_s, terms = client.describe().block_time_s, _newest_terms(client)
+    at_s = client.describe().block_time_s
+    terms = _newest_terms(client)
     book, hold_problem = _read_book(portal, terms)
     pages = (PageOfPayments(term=each.number, limit=1_000) for each in terms)
     paid = [each for page in pages for each in list_all(client, "escrow:list_paid", page, Paid)]
@@ -129,7 +130,8 @@ def _read_book(portal: Portal, terms: Sequence[Term]) -> tuple[dict[PurseRef, li
 
 
 def _holds(client: Client, book: dict[PurseRef, list[BookEntry]], paid: Collection[str], at_s: int) -> Holds:
-    groups, asked = {name: list[BookEntry]() for name in Holds.__struct_fields__}, 0
+    groups = {name: list[BookEntry]() for name in Holds.__struct_fields__}
+    asked = 0
     for purse, entries in book.items():
         if not (unpaid := [each for each in entries if each.commitment_id not in paid]):
             continue

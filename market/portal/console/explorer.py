@@ -139,7 +139,8 @@ def _typed() -> Query:
 
 def _understood(typed: Query) -> Query:
     """Parse the search text as a home, party, day, height or ID; a home's name takes precedence."""
-    portal, text = the_portal(), typed.text.lower()
+    portal = the_portal()
+    text = typed.text.lower()
     query = replace(typed, day=day_of_text(request.args.get("day", "")))
     if not text:
         return query
@@ -156,7 +157,8 @@ def _understood(typed: Query) -> Query:
             return replace(query, party_id=party_id)
     if DAY.fullmatch(text):
         return replace(query, day=day_of_text(text))
-    tx_id, height = text if ID.fullmatch(text) else "", int(text) if HEIGHT.fullmatch(text) else 0
+    tx_id = text if ID.fullmatch(text) else ""
+    height = int(text) if HEIGHT.fullmatch(text) else 0
     if tx_id and not portal.views.search.by_id(tx_id) and (found := _block_with_hash(tx_id)):
         return replace(query, height=found)
     if tx_id or height:  # eight digits may be either
@@ -179,11 +181,13 @@ def _block_with_hash(beginning: str) -> int:
 
 def _entries(query: Query, *, most: int) -> list[IndexEntry]:
     portal = the_portal()
-    index, before = portal.views.search, max(0, min(request.args.get("before", END, type=int), END))
+    index = portal.views.search
+    before = max(0, min(request.args.get("before", END, type=int), END))
     if query.tx_id and ((found := index.by_id(query.tx_id)) or not query.height):
         return found
     if query.height:
-        first, end = position_of(query.height, None), min(before, (query.height + 1) << PLACE_BITS)
+        first = position_of(query.height, None)
+        end = min(before, (query.height + 1) << PLACE_BITS)
         return index.entries(most=most, refused=query.refused, since=first, before=end)
     during = None if query.day is None else portal.slots_of(query.day)
     return index.entries(

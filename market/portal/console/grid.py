@@ -69,7 +69,8 @@ def grid() -> PageResponse[Grid]:
 
 def _figures() -> Grid:
     portal = the_portal()
-    town, at_s = portal.town, int(portal.now_s())
+    town = portal.town
+    at_s = int(portal.now_s())
 
     async def read(client: AsyncClient) -> Grid:
         overview = await read_overview(client, town.settings.organisation, at_s=at_s)
@@ -117,15 +118,18 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
     try:
         is_repeated = _run(the_portal().town.member(GRID_OPERATOR), act) is False
     except operator.GridError as error:
-        problem, status = str(error), 422
+        problem = str(error)
+        status = 422
     except Refused as refusal:
-        problem, status = operator.explain(refusal), 409
+        problem = operator.explain(refusal)
+        status = 409
     except CommitUnknown:
         _log_form(f"{done}, unanswered")  # the ledger may still have executed it
         problem = gettext("The ledger has not answered in time. Look below before you send this again.")
         status = 503
     except ClientError:
-        problem, status = gettext("The ledger does not answer. Nothing was sent."), 503
+        problem = gettext("The ledger does not answer. Nothing was sent.")
+        status = 503
     else:
         _log_form(done := "repeated" if is_repeated else done)
         return redirect(url_for(".show", done=done), code=303)
@@ -142,7 +146,8 @@ def _log_form(action: str) -> None:
 
 def _event() -> EventRef:
     """Return the event that a form names. May raise `GridError`."""
-    settings, form = the_portal().town.settings, request.form
+    settings = the_portal().town.settings
+    form = request.form
     start_s = parsing.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
     programme_id = form.get("programme", "")
     return parsing.checked(
@@ -156,7 +161,8 @@ def announce() -> ResponseReturnValue:
     """Announce an event."""
 
     async def act(client: AsyncClient) -> bool:
-        ref, form = _event(), request.form
+        ref = _event()
+        form = request.form
         duration_s = 60 * parsing.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MOST_MINUTES)
         wanted_w = parsing.power_w("kW", form.get("kw") or "0")
         parsing.checked(Announce(programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s))
@@ -185,7 +191,8 @@ def limit() -> ResponseReturnValue:
     """Set a grid group's import and export limits for a time window."""
 
     async def act(client: AsyncClient) -> None:
-        settings, form = the_portal().town.settings, request.form
+        settings = the_portal().town.settings
+        form = request.form
         start_s = parsing.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
         end_s = parsing.moment_s(gettext("End"), form.get("end", ""), settings.zone)
         window = limits.window_of(start_s, end_s, form.get("import_kw"), form.get("export_kw"))

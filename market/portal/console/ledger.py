@@ -68,7 +68,8 @@ def remember_nodes(town: Town, names: Mapping[str, str]) -> dict[str, str]:
 def learn_nodes(portal: Portal) -> None:
     """Ask a network's gateways for their nodes' names, which may be needed before anybody opens a page."""
     if portal.town.settings.ledger.gateways:
-        endpoint, auditor = portal.ledger(), portal.town.member("auditor")
+        endpoint = portal.ledger()
+        auditor = portal.town.member("auditor")
         asked = (ask_gateway(endpoint.ca_certificate, each, member=auditor) for each in endpoint.addresses)
         remember_nodes(portal.town, {each.address: each.node.name for each in asked if each.node})
 

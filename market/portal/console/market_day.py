@@ -111,7 +111,8 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
 
 def market_day(portal: Portal, day: date) -> MarketDay:
     """Return a day's figures from the utility's databases."""
-    slots, settings = portal.slots_of(day), portal.town.settings
+    slots = portal.slots_of(day)
+    settings = portal.town.settings
     try:
         prices = portal.prices(slots)
         utility, feed_in = prices.utility.tolist(), prices.feed_in.tolist()
@@ -147,7 +148,8 @@ def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay
         else each
         for each in figures.sessions
     ]
-    settings, now_s = portal.town.settings, int(portal.now_s())
+    settings = portal.town.settings
+    now_s = int(portal.now_s())
     open_books = []
     if figures.totals is not None and portal.local(now_s).date() == figures.day:
         both = (*portal.slots_of(figures.day), *portal.slots_of(figures.day + timedelta(days=1)))
@@ -205,16 +207,19 @@ def _uncounted(client: Client, session_id: str, organisation: str) -> list[Uncou
 def _energy(portal: Portal, day: date) -> Energy:
     slots = portal.slots_of(day)
     homes = list(_readings(portal, day))
-    net_wh, known = np.zeros((len(homes), len(slots)), np.int64), np.zeros((len(homes), len(slots)), np.bool_)
+    net_wh = np.zeros((len(homes), len(slots)), np.int64)
+    known = np.zeros((len(homes), len(slots)), np.bool_)
     for row, both in enumerate(homes):
         for reading in both:
             present = np.setdiff1d(np.arange(min(len(reading.net_wh), len(slots))), reading.missing).astype(
                 int
             )
-            net_wh[row, present], known[row, present] = np.array(reading.net_wh, np.int64)[present], True
+            net_wh[row, present] = np.array(reading.net_wh, np.int64)[present]
+            known[row, present] = True
     reporting = np.trim_zeros(known.sum(axis=0), "b")
     net_wh = net_wh[:, : len(reporting)]
-    drawn, fed_in = net_wh.clip(min=0).sum(axis=0), -net_wh.clip(max=0).sum(axis=0)
+    drawn = net_wh.clip(min=0).sum(axis=0)
+    fed_in = -net_wh.clip(max=0).sum(axis=0)
     net = drawn - fed_in
     peak_wh = int(net.max(initial=0))
     return Energy(

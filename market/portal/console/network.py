@@ -115,7 +115,9 @@ def network() -> PageResponse[NetworkPage]:
     """Show validators, gateways, disks and certificates."""
     portal = the_portal()
     checks = [each for each in portal.health.checks() if each.part is Part.LEDGER or each.name == "disk"]
-    chain, problem, ends_s = None, "", key_ends_s(portal.town)
+    chain = None
+    problem = ""
+    ends_s = key_ends_s(portal.town)
     with read_ledger() as reader:
         with ThreadPoolExecutor(len(reader.addresses)) as pool:
             gateways = list(
@@ -190,7 +192,8 @@ def validator_rows(client: Client, seats: list[Seat], height: int) -> list[Valid
     reported_down = {each.node: not each.signs for each in node.validators} if node else {}
     rows = []
     for seat in seats:
-        address, first = address_of(seat.public_key), seat.since_height and seat.since_height + SIGNS_AFTER
+        address = address_of(seat.public_key)
+        first = seat.since_height and seat.since_height + SIGNS_AFTER
         due = [each for each in signers if each >= first and seat.status is SeatStatus.ACTIVE]
         signed = [each for each in due if address in signers[each]]
         missed_all = len(due) >= DOWN_AFTER and not set(due[-DOWN_AFTER:]).intersection(signed)

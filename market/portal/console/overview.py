@@ -79,7 +79,9 @@ def overview() -> PageResponse[Overview]:
 
     The charts cover the `period` that ends with that day: `day`, `week` or `month`.
     """
-    portal, day, period = the_portal(), day_of_text(request.args.get("day", "")), asked_period()
+    portal = the_portal()
+    day = day_of_text(request.args.get("day", ""))
+    period = asked_period()
     checks = shown_checks()
     at_s, market, proposals, problem = None, None, [], ""
     steps, surplus, prices = None, [], []
@@ -141,11 +143,13 @@ def log_chart(primal: Sequence[int], dual: Sequence[int], tolerances: tuple[int,
         [max(-2.0, log10(max(value, 1) / max(tolerance, 1))) for value in row]
         for row, tolerance in zip((primal, dual), tolerances, strict=True)
     ]
-    top, bottom = max(1, *(ceil(max(row)) for row in rows)), min(-1, *(floor(min(row)) for row in rows))
+    top = max(1, *(ceil(max(row)) for row in rows))
+    bottom = min(-1, *(floor(min(row)) for row in rows))
 
     def path(row: Sequence[float]) -> str:
         row = row if len(row) > 1 else [*row, *row]
-        across, down = charts.WIDTH / (len(row) - 1), charts.HEIGHT / (top - bottom)
+        across = charts.WIDTH / (len(row) - 1)
+        down = charts.HEIGHT / (top - bottom)
         return "M" + " L".join(f"{at * across:.1f},{(top - each) * down:.1f}" for at, each in enumerate(row))
 
     y = axes.powers_of_ten(bottom, top, unit=gettext("× tolerance"))  # noqa: RUF001

@@ -124,7 +124,8 @@ def _all(client: Client) -> list[Proposal]:
 
 def _shown(client: Client, listed: Proposal) -> ShownProposal:
     view = view_proposal(client, listed.number)
-    proposal, voted = view.proposal, {each.organisation for each in view.votes}
+    proposal = view.proposal
+    voted = {each.organisation for each in view.votes}
     is_open = proposal.status is Status.OPEN
     awaited = [each for each in view.electors if each not in voted] if is_open else []
     return ShownProposal(

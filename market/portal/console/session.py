@@ -106,7 +106,8 @@ class SessionPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/console/session.json", endpoint="as_json")
 def session() -> PageResponse[SessionPage]:
     """Show the newest session, or the session `id`; the page draws the prices after `iteration`."""
-    portal, wanted = the_portal(), request.args.get("id", "")
+    portal = the_portal()
+    wanted = request.args.get("id", "")
     sessions = sorted(portal.views.sessions(0, END), key=lambda each: -each.opened.height)
     found = next((each for each in sessions if wanted in ("", each.session_id)), None)
     if wanted and found is None:
@@ -165,13 +166,12 @@ def _with_ledger(figures: SessionPage, record: SessionRecord, reader: Reader) ->
 def _utilities(client: Client, view: SessionView) -> list[UtilityInSession]:
     name = view.session.session_id
     joint = client.evaluate("transactive:read_joint", SessionId(session_id=name), JointSession)
-    asked, fates = PageOfRecords(session_id=name, limit=1_000), defaultdict[str, dict[str, Fate]](dict)
+    asked = PageOfRecords(session_id=name, limit=1_000)
+    fates = defaultdict[str, dict[str, Fate]](dict)
     for seat in list_all(client, "transactive:list_circle_seats", asked, CircleSeat):
         fates[organisation_of(seat.party_id)][seat.party_id] = seat.fate
-    entrants, is_joining = (
-        {each.organisation: each for each in joint.entrants},
-        view.progress.phase is Phase.JOINING,
-    )
+    entrants = {each.organisation: each for each in joint.entrants}
+    is_joining = view.progress.phase is Phase.JOINING
     return [_utility(each, entrants.get(each), fates[each], is_joining=is_joining) for each in joint.members]
 
 
@@ -181,7 +181,8 @@ def _utility(
     counted = [party_id for party_id, fate in fates.items() if fate is Fate.COUNTED]
     if entrant is not None and counted:
         has_host = entrant.coordinator in counted
-        hosted, agents = entrant.hosted if has_host else 0, len(counted) - has_host
+        hosted = entrant.hosted if has_host else 0
+        agents = len(counted) - has_host
         return UtilityInSession(organisation=name, standing="planning", hosted=hosted, agents=agents)
     if {Fate.SILENT, Fate.IMPOSSIBLE_SUM}.intersection(fates.values()):
         return UtilityInSession(organisation=name, standing="fell-out")

@@ -32,9 +32,12 @@ def utilities() -> PageResponse[UtilitiesMonth]:
 @guests_too  # as the console only reads; `permissions.NEEDED` decides
 def book() -> ResponseReturnValue:
     """Book the `amount` that a `partner` has paid for a `month`; a second time changes nothing."""
-    town, month, partner = the_portal().town, request.form.get("month", ""), request.form.get("partner", "")
+    town = the_portal().town
+    month = request.form.get("month", "")
+    partner = request.form.get("partner", "")
     try:
-        first, cents = office.parse_month(month), office.parse_cents(request.form.get("amount", ""))
+        first = office.parse_month(month)
+        cents = office.parse_cents(request.form.get("amount", ""))
         with signing.client_of(town.member("bank")) as bank:
             office.book_payment(bank, town.settings.organisation, first, partner, cents)
     except UtilitiesError as error:
@@ -61,5 +64,6 @@ def _read(month: str) -> UtilitiesMonth:
 
 def _words(found: UtilitiesMonth) -> dict[str, object]:
     first = office.parse_month(found.month)
-    before, after = first - timedelta(days=1), office.month_after(first)
+    before = first - timedelta(days=1)
+    after = office.month_after(first)
     return {"before": f"{before:%Y-%m}", "after": f"{after:%Y-%m}", "office": office}

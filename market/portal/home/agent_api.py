@@ -118,7 +118,10 @@ def start() -> Response:
 @public
 def leave() -> Response:
     """Move the home's agent back to the utility, with the device model that the home sends."""
-    portal, household, model = the_portal(), _agents_home(), _read(HomeEquipment)  # the ledger is asked next
+    # the ledger is asked next
+    portal = the_portal()
+    household = _agents_home()
+    model = _read(HomeEquipment)
     try:
         require_bounds(model)
     except WrongField as wrong:
@@ -148,12 +151,15 @@ def market() -> Response:
 @public
 def bills() -> Response:
     """Return the bills that an agent does not have yet, or that have been corrected."""
-    portal, (household, known) = the_portal(), signed(KnownBills)
-    now_s, days = int(portal.now_s()), []
+    portal = the_portal()
+    household, known = signed(KnownBills)
+    now_s = int(portal.now_s())
+    days = []
     first_s = now_s - pairing.BILLED_DAYS * DAY_S
     earned_nano = earned_by_day(portal, household, first_s, now_s)
     for bill in portal.views.bills(portal.town.party(household.home), first_s, now_s):
-        day, mark = portal.local(bill.slot_start_s).date(), f"{bill.version}/{bill.amount_nano}"
+        day = portal.local(bill.slot_start_s).date()
+        mark = f"{bill.version}/{bill.amount_nano}"
         mark += f"/{earned_nano[day]}" if earned_nano[day] else ""  # an event may be paid after its bill
         if known.marks.get(day) != mark and (slots := slot_figures(portal, household.home, bill)):
             rates = vat_rates(portal, household, day)
@@ -187,7 +193,8 @@ def baseline() -> Response:
 @public
 def balance() -> Response:
     """Take an agent's report for the live balance, and tell it the community's signal."""
-    portal, (household, report) = the_portal(), signed(BalanceReport)
+    portal = the_portal()
+    household, report = signed(BalanceReport)
     if not household.allows(Purpose.BALANCE):
         return answer(BalanceAnswer(has_consent=False))
     if not portal.reports.allows(household.home):
@@ -213,7 +220,8 @@ def private_facts() -> Response:
 @public
 def purse_order() -> Response:
     """Store an agent's blinded order of a purse for the family to confirm; an agent cannot pay for it."""
-    portal, (household, asked) = the_portal(), signed(AskedOrder)
+    portal = the_portal()
+    household, asked = signed(AskedOrder)
     desk_of(portal.town, household.home).ask_to_order(custody.agent_client_id(portal, household), asked)
     return answer(Nothing())
 
@@ -222,7 +230,8 @@ def purse_order() -> Response:
 @public
 def countersignature() -> Response:
     """Countersign a private trade's declaration with the home's key, if the trade is within the limits."""
-    town, (household, asked) = the_portal().town, signed(private.AskCountersignature)
+    town = the_portal().town
+    household, asked = signed(private.AskCountersignature)
     deal = asked.deal
     most_wh = household.connection_kw * WH_PER_KWH * min(deal.ends_at_s - deal.starts_at_s, LONGEST_S) / 3_600
     is_possible = deal.energy_wh <= most_wh and deal.price_nano_per_wh <= MOST_NANO_PER_WH
@@ -250,7 +259,8 @@ def explain_key(error: IdentityError) -> Response:
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
     """Return the home whose agent signed the request, and the request's record; otherwise refuse it."""
-    household, portal = _agents_home(), the_portal()
+    household = _agents_home()
+    portal = the_portal()
     if not custody.has_mandate(portal, household):
         if not portal.mandates.is_answered and portal.views.home(portal.town.party(household.home)) is None:
             abort(answer(PortalProblem(error=UNCHECKED), 503))
@@ -279,7 +289,8 @@ def _named_home() -> Household:
 
 def _has_signed(public_key: str) -> bool:
     """Tell whether a key signed the request; refuse the request if the signature is not recent."""
-    at_s, home = request.headers.get(pairing.TIME_HEADER, 0, type=int), request.headers[pairing.HOME_HEADER]
+    at_s = request.headers.get(pairing.TIME_HEADER, 0, type=int)
+    home = request.headers[pairing.HOME_HEADER]
     signature = request.headers.get(pairing.SIGNATURE_HEADER, b"", type=bytes.fromhex)
     try:
         key = VerifyingKey.from_spki(bytes.fromhex(public_key))
@@ -303,8 +314,11 @@ def _refuse(status: int, sentence: str) -> NoReturn:
 
 
 def _facts(portal: Portal, household: Household) -> MarketFacts:
-    settings, endpoint, tariff = portal.town.settings, portal.ledger(), portal.tariff
-    today, spot = portal.today(), {}
+    settings = portal.town.settings
+    endpoint = portal.ledger()
+    tariff = portal.tariff
+    today = portal.today()
+    spot = {}
     if tariff.spot is not None:
         for day in (today + timedelta(days=more) for more in SPOT_DAYS):
             if (prices := portal.town.spot_prices.expected(day)) is not None:

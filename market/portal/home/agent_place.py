@@ -70,7 +70,8 @@ def admit() -> ResponseReturnValue:
 @bp.post("/home/agent-back")
 def move_back() -> ResponseReturnValue:
     """Move the agent back to the utility, and revoke the key of the home's computer, which may be lost."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     found = custody.custody_of(portal, household.home)
     if "key" in request.form:
         return _end_old_key(found)
@@ -95,7 +96,8 @@ def _move_by_browser(
     household: Household, found: custody.Custody, own_agent: str, title: str, sentence: str
 ) -> ResponseReturnValue:
     """Ask the browser to sign the new key's mandate, and then the end of the old key."""
-    portal, key = the_portal(), found.browser or abort(404)
+    portal = the_portal()
+    key = found.browser or abort(404)
     call = moving.mandate_for(portal, household, found, own_agent)
     if "confirmed" not in request.form:
         return signing.ask_to_confirm(call, key, title, [sentence])

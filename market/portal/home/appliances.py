@@ -87,7 +87,8 @@ def appliances() -> PageResponse[AppliancesPage]:
 @bp.post("/home/appliances/<name>")
 def change(name: str) -> ResponseReturnValue:
     """Add, change or remove an appliance. That cancels a start which has not been sent yet."""
-    site, kind = _site(), _kind(name)
+    site = _site()
+    kind = _kind(name)
     try:
         changed = [] if "remove" in request.form else [_read_appliance(site, kind)]
         if (run := site.run(kind)) is not None and not run.is_running(site.at_s):
@@ -102,8 +103,10 @@ def change(name: str) -> ResponseReturnValue:
 @bp.post("/home/appliances/<name>/run")
 def press(name: str) -> ResponseReturnValue:
     """Have an appliance be ready by a time, or cancel that."""
-    site, kind = _site(), _kind(name)
-    appliance, run = site.appliance(kind) or abort(404), site.run(kind)
+    site = _site()
+    kind = _kind(name)
+    appliance = site.appliance(kind) or abort(404)
+    run = site.run(kind)
     try:
         if run is not None and run.is_running(site.at_s):  # such as after a double click
             sentence = gettext(
@@ -145,7 +148,8 @@ def _figures(site: ApplianceSite) -> AppliancesPage:
 def _read_appliance(site: ApplianceSite, kind: ApplianceKind) -> Appliance:
     if not site.is_here:
         raise FormError(gettext("Your agent runs at home. Enter your appliances on its own page."))
-    minutes, energy_kwh = read_number("minutes", IN_MINUTES), read_number("energy_kwh", KWH)
+    minutes = read_number("minutes", IN_MINUTES)
+    energy_kwh = read_number("energy_kwh", KWH)
     if minutes is None or not MINUTES[0] <= minutes <= MINUTES[1]:
         raise FormError(gettext("Give the duration in minutes, from 10 to 600."))
     if energy_kwh is None or not ENERGY_KWH[0] <= energy_kwh <= ENERGY_KWH[1]:

@@ -40,7 +40,9 @@ class NoConsent(Forbidden):
 @bp.post("/home/consent")
 def choose() -> ResponseReturnValue:
     """Grant consent for the ticked purposes, withdraw it for the others, and record the time of changes."""
-    portal, household, ticked = the_portal(), own_household(), request.form.getlist("purpose")
+    portal = the_portal()
+    household = own_household()
+    ticked = request.form.getlist("purpose")
     consents = chosen(household.consents, ticked, at_s=int(portal.now_s()))
     portal.records.change_household(household.home, consents=consents)
     return redirect(url_for("home.show", saved="consent", _anchor="consent"), code=303)
@@ -49,7 +51,8 @@ def choose() -> ResponseReturnValue:
 @bp.post("/home/balance")
 def follow_balance() -> ResponseReturnValue:
     """Give consent to the live balance, and leave the other purposes as they are."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     given = [Purpose.BALANCE, *filter(household.allows, Purpose)]
     consents = chosen(household.consents, given, at_s=int(portal.now_s()))
     portal.records.change_household(household.home, consents=consents)

@@ -60,7 +60,9 @@ def custody_of(portal: Portal, home: str) -> Custody:
     Refused : the home's key is none that the portal knows, as after the home has left
     ClientError : the ledger does not answer
     """
-    member, agent, browser = portal.town.member(home), portal.town.agent(home), None
+    member = portal.town.member(home)
+    agent = portal.town.agent(home)
+    browser = None
     household = _household(portal, home)
     try:
         listed = _agents(member)
@@ -72,7 +74,8 @@ def custody_of(portal: Portal, home: str) -> Custody:
         listed = _agents_unless_ended(agent) or _agents_as_seen(portal, household, browser)
     client_id = (browser or member).client_id
     agents = [each for each in listed if each.authorised_by == client_id]
-    by_id, own_id = {each.client_id: each for each in agents}, agent_client_id(portal, household)
+    by_id = {each.client_id: each for each in agents}
+    own_id = agent_client_id(portal, household)
     return Custody(client_id, browser, agents, by_id.get(agent.client_id), by_id.get(own_id))
 
 
@@ -97,7 +100,8 @@ def has_mandate(portal: Portal, household: Household) -> bool:
 
     def is_in_read_model() -> bool:
         party_id = portal.town.party(household.home)
-        home, agents = portal.views.home(party_id), portal.views.agents(party_id)
+        home = portal.views.home(party_id)
+        agents = portal.views.agents(party_id)
         is_known = any(each.client_id == client_id and portal.now_s() <= each.until_s for each in agents)
         return is_known and home is not None and home.closed is None
 
@@ -125,7 +129,8 @@ def browser_key(portal: Portal, home: str, client_id: str) -> BrowserKey | None:
     """Return a key that was certified for a home; None if there is no such key."""
     for file in _certificates(portal, home):
         if file.stem == client_id:
-            certificate, issuers = file.read_bytes(), portal.town.member(home).chain[1:]
+            certificate = file.read_bytes()
+            issuers = portal.town.member(home).chain[1:]
             # The root has issued it if the market got its issuing CA later.
             is_of_root = parse(certificate).issuer == parse(issuers[-1]).subject
             return BrowserKey((certificate, *(issuers[-1:] if is_of_root else issuers)))

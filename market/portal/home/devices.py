@@ -74,7 +74,8 @@ def devices() -> PageResponse[DevicesPage]:
 @bp.post("/home/devices/<name>")
 def change(name: str) -> ResponseReturnValue:
     """Add, change or remove a device, or change how boldly the agent trades."""
-    household, read = own_household(), READERS.get(name) or abort(404)
+    household = own_household()
+    read = READERS.get(name) or abort(404)
     if not household.is_hosted:
         return render_template("devices.html", figures=_devices(), refused=name), 409
     try:
@@ -90,7 +91,8 @@ def change(name: str) -> ResponseReturnValue:
 
 def appliance_site() -> ApplianceSite:
     """Return the signed-in home for the page of its appliances. Hosted agents reach devices through MQTT."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     return ApplianceSite(
         household=household,
         store=portal.records,
@@ -191,9 +193,12 @@ def _number(name: str, units: Units, low: float, high: float, problem: str) -> f
 
 
 def _devices() -> DevicesPage:
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     slots = portal.slots_of(portal.today())
-    prices, times, from_s = portal.prices(slots), [], slots.start
+    prices = portal.prices(slots)
+    times = []
+    from_s = slots.start
     for (asked, paid), same in groupby(zip(prices.utility.tolist(), prices.feed_in.tolist(), strict=True)):
         until_s = from_s + slots.step * len(list(same))
         times.append(

@@ -65,11 +65,13 @@ def export() -> Response:
 
     Guests are refused. The utility's staff do not get the data of the home's portal accounts.
     """
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     if the_account().role is Role.GUEST:
         abort(403)
     require_password()
-    name, data = household.home, _of_home(portal, household)
+    name = household.home
+    data = _of_home(portal, household)
     if the_account().role is Role.HOME:
         data |= _of_people(portal, name)
     packed = io.BytesIO()
@@ -96,7 +98,8 @@ def erasure() -> PageResponse[Erasure]:
 @bp.post("/home/erasure")
 def erase() -> ResponseReturnValue:
     """Erase the home's accounts now, and its other records once its last bill is final."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     figures = _erasure(portal, household)
     require_password()
     if request.form.get("home", "").strip().casefold() != household.home.casefold():
@@ -121,11 +124,15 @@ def _erasure(portal: Portal, household: Household) -> Erasure:
 
 
 def _of_home(portal: Portal, household: Household) -> dict[str, object]:
-    name, party, records = household.home, portal.town.party(household.home), portal.records
+    name = household.home
+    party = portal.town.party(household.home)
+    records = portal.records
     readings = {source: records.readings(0, ALWAYS_S, source=source, home=name) for source in Source}
-    bills, registered = portal.views.bills(party, 0, ALWAYS_S), portal.views.home(party)
+    bills = portal.views.bills(party, 0, ALWAYS_S)
+    registered = portal.views.home(party)
     statements = records.statements(0, ALWAYS_S, home=name)
-    desk, now_s = desk_of(portal.town, name), int(portal.now_s())
+    desk = desk_of(portal.town, name)
+    now_s = int(portal.now_s())
     lost_days_s = [  # days removed by a move that was entered late; their readings belong to another tenant
         each.slot_start_s
         for each in statements

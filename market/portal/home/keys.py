@@ -84,7 +84,9 @@ def keys() -> PageResponse[HomeKeys]:
 @bp.post("/home/keys/limits")
 def authorise() -> ResponseReturnValue:
     """Let the home's agent trade within limits."""
-    portal, household, mandate = the_portal(), own_household(), _read_mandate()
+    portal = the_portal()
+    household = own_household()
+    mandate = _read_mandate()
     return _as_home(
         custody.authorisation(portal, household.home, mandate),
         custody.custody_of(portal, household.home),
@@ -98,7 +100,8 @@ def authorise() -> ResponseReturnValue:
 @bp.post("/home/keys/revoke")
 def revoke() -> ResponseReturnValue:
     """Revoke a key that trades for the home."""
-    found, client_id = custody.custody_of(the_portal(), own_household().home), request.form.get("key", "")
+    found = custody.custody_of(the_portal(), own_household().home)
+    client_id = request.form.get("key", "")
     if client_id not in {each.client_id for each in found.agents}:
         abort(404)
     return _as_home(
@@ -116,7 +119,8 @@ def revoke() -> ResponseReturnValue:
 @bp.post("/home/keys/take")
 def take_over() -> ResponseReturnValue:
     """Certify a key made in the browser, and make it the home's key once it has proved that it can sign."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     found = custody.custody_of(portal, home)
     if found.browser is not None:
         return _done()
@@ -143,7 +147,8 @@ def take_over() -> ResponseReturnValue:
 @bp.post("/home/keys/hand-back")
 def hand_back() -> ResponseReturnValue:
     """Revoke the browser's key, which may be lost, and return to the key that the utility holds."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     require_password()
     found = custody.custody_of(portal, home)
     if found.browser is not None:
@@ -197,7 +202,9 @@ def _done() -> ResponseReturnValue:
 
 
 def _read_mandate() -> Mandate:
-    energy, highest, lowest = read_number("limit_kwh", KWH), read_price("highest"), read_price("lowest")
+    energy = read_number("limit_kwh", KWH)
+    highest = read_price("highest")
+    lowest = read_price("lowest")
     if energy is None or not 0.001 <= energy <= 1_000:
         raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
     if highest is None or lowest is None or not (0 <= highest <= 10_000 and abs(lowest) <= 10_000):
@@ -218,7 +225,8 @@ def _read_public_key() -> VerifyingKey:
 
 
 def _home_keys() -> HomeKeys:
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     try:
         found = custody.custody_of(portal, household.home)
     except ClientError as error:

@@ -22,10 +22,12 @@ class LiveReports:
     """
 
     def __init__(self, records: Records) -> None:
-        self._records, self._writes = records, Throttle(most=WRITES_PER_S, within_s=1)
+        self._records = records
+        self._writes = Throttle(most=WRITES_PER_S, within_s=1)
         self._waiting: dict[str, tuple[int, BalanceReport]] = {}
         self._signal: Signal | None = None
-        self._changing, self._writing = Lock(), Lock()
+        self._changing = Lock()
+        self._writing = Lock()
 
     def exchange(self, home: str, report: BalanceReport, *, at_s: int) -> Signal | None:
         """Take a home's report, and return the community's signal if it is fresh."""

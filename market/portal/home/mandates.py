@@ -25,7 +25,8 @@ class KnownMandates:
 
     def __init__(self) -> None:
         self._holds: dict[str, bool] = {}
-        self._asked_s, self._is_answered = -float("inf"), True
+        self._asked_s = -float("inf")
+        self._is_answered = True
         self._lock = Lock()
 
     @property

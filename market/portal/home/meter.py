@@ -50,8 +50,10 @@ class HomeMeter(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/home/meter.json", endpoint="as_json")
 def meter() -> PageResponse[HomeMeter]:
     """Show the home's meter and certificates."""
-    portal, household = the_portal(), own_household()
-    home, now_s = household.home, int(portal.now_s())
+    portal = the_portal()
+    household = own_household()
+    home = household.home
+    now_s = int(portal.now_s())
     days = portal.records.readings(
         now_s - int(LOOKS_BACK.total_seconds()), now_s, source=Source.METER, home=home
     )
@@ -64,7 +66,8 @@ def meter() -> PageResponse[HomeMeter]:
     own: Signer = portal.town.member(home)
     try:
         own = custody_of(portal, home).browser or own
-        (certified, existence), is_reached = _certified(portal, home), True
+        certified, existence = _certified(portal, home)
+        is_reached = True
     except ClientError as error:
         certified, existence = None, None
         is_reached = isinstance(error, Refused) and error.code == "NOT_FOUND"

@@ -112,7 +112,8 @@ def chain_of(portal: Portal, household: Household, certified: Meter | None) -> M
 
 def existence_of(client: Client, lfdi: str) -> Existence:
     """Return the state of a meter's certificates of existence. May raise `ClientError`."""
-    now_s, epochs = client.describe().block_time_s, []
+    now_s = client.describe().block_time_s
+    epochs = []
     for epoch in (each.epoch for each in open_epochs(client, now_s)):
         tally = client.evaluate("existence:read_tally", EpochRef(number=epoch.number), Tally)
         epochs.append(

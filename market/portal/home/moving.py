@@ -60,7 +60,8 @@ def has_left(portal: Portal, household: Household) -> bool:
 
 def begin(portal: Portal, home: str, by: Account) -> str:
     """Return a new pairing code, which invalidates the home's earlier one."""
-    code, until_s = new_code(), int(time.time()) + CODE_S
+    code = new_code()
+    until_s = int(time.time()) + CODE_S
     keep(
         portal,
         home,
@@ -132,7 +133,8 @@ def record_move(portal: Portal, home: str, own_agent: str, model: HomeEquipment)
 
 def keys_to_end(portal: Portal, before: Household, after: Household, found: custody.Custody) -> list[str]:
     """Return the client ids of the agent keys that must be revoked after the agent has moved."""
-    party_id, hosted = portal.town.party(before.home), replace(before, own_agent="")
+    party_id = portal.town.party(before.home)
+    hosted = replace(before, own_agent="")
     old, own, new = (agent_id(party_id, custody.agent_key(portal, each)) for each in (before, hosted, after))
     return [each.client_id for each in found.agents if each.client_id in {old, own} - {new}]
 
@@ -144,7 +146,8 @@ def move(
 
     The utility must hold the home's key. An empty `own_agent` moves the agent back to the utility.
     """
-    member, after = portal.town.member(household.home), replace(household, own_agent=own_agent)
+    member = portal.town.member(household.home)
+    after = replace(household, own_agent=own_agent)
     signing.submit(mandate_for(portal, household, found, own_agent), member)
     for client_id in keys_to_end(portal, household, after, found):
         signing.submit(ContractCall("registry:revoke_agent", ClientId(client_id=client_id)), member)

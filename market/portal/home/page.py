@@ -43,7 +43,8 @@ def home() -> PageResponse[MyHomePage]:
 @bp.post("/home/away")
 def go_away() -> ResponseReturnValue:
     """Let the agent pause until a day; without one, let it trade again."""
-    household, today = own_household(), the_portal().today()
+    household = own_household()
+    today = the_portal().today()
     if "back" in request.form:
         return _keep(household, trades_from=None)
     try:

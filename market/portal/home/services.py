@@ -89,7 +89,8 @@ def services() -> PageResponse[GridServices]:
 @bp.post("/home/services")
 def choose() -> ResponseReturnValue:
     """Opt in to a programme with a power, change that, or leave."""
-    named, choice = request.form.get("programme"), request.form.get("choice")
+    named = request.form.get("programme")
+    choice = request.form.get("choice")
     offer = next((each for each in _known().offers if each.programme_id == named), None)
     if offer is None:
         raise FormRefused(gettext("This programme is not open any more."))
@@ -98,7 +99,8 @@ def choose() -> ResponseReturnValue:
         return _send(call, gettext("Leave this programme")) or _done("left")
     if choice != "join":
         abort(400)
-    power_kw, most_w = read_number("power_kw", KW), round(1_000 * own_household().connection_kw)
+    power_kw = read_number("power_kw", KW)
+    most_w = round(1_000 * own_household().connection_kw)
     if power_kw is None or not offer.terms.least_w <= 1_000 * power_kw <= most_w:
         bounds = {"least": power(offer.terms.least_w), "most": power(most_w)}
         raise FormRefused(gettext("Give a power between %(least)s and %(most)s.") % bounds)
@@ -110,7 +112,9 @@ def choose() -> ResponseReturnValue:
 @bp.post("/home/skip-event")
 def skip() -> ResponseReturnValue:
     """Skip a grid event; this cannot be undone."""
-    portal, home, event = the_portal(), own_household().home, named_pledge(_known().pledges).event
+    portal = the_portal()
+    home = own_household().home
+    event = named_pledge(_known().pledges).event
     title = gettext("Skip this event") + f": {event_time(event)}"
     if asking := _send(ContractCall("services:skip", event.ref), title):
         return asking
@@ -152,7 +156,8 @@ def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
 
 def _send(call: ContractCall, title: str) -> str:
     """Send a call signed with the home's key; if a browser holds the key, return the page for signing."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     if (key := custody_of(portal, home).browser) is None:
         signing.submit(call, portal.town.member(home))
     elif "confirmed" in request.form:
@@ -192,13 +197,13 @@ def _figures(portal: Portal, household: Household) -> GridServices:
 
 
 def _read(client: Client, portal: Portal, home: str, figures: GridServices) -> GridServices:
-    party_id, organisation, at_s = portal.town.party(home), portal.town.settings.organisation, figures.at_s
+    party_id = portal.town.party(home)
+    organisation = portal.town.settings.organisation
+    at_s = figures.at_s
     board = client.evaluate("services:read_board", OrganisationRef(organisation=organisation), Board)
     own = client.evaluate("services:read_home", HomeRef(party_id=party_id), HomeServices)
-    powers_w, plan = (
-        {each.programme_id: each.power_w for each in own.members},
-        portal.records.plans(home).get(home),
-    )
+    powers_w = {each.programme_id: each.power_w for each in own.members}
+    plan = portal.records.plans(home).get(home)
     recent = PageOfEvents(organisation=organisation, from_s=max(at_s - PAST_S, 0))
     over = [
         each for each in list_all(client, "services:list_events", recent, GridEvent) if each.end_s <= at_s

@@ -72,8 +72,10 @@ def note_visit(home: str, part: str) -> None:
 
 def note_visits(homes: Iterable[str], part: str) -> None:
     """Log a visit to many homes at once."""
-    portal, account = the_portal(), the_account()
-    at_s, role = int(portal.now_s()), account.role.value
+    portal = the_portal()
+    account = the_account()
+    at_s = int(portal.now_s())
+    role = account.role.value
     portal.accounts.visits.note(
         *(Visit(home=home, at_s=at_s, visitor=account.name, role=role, part=part) for home in homes)
     )
@@ -82,7 +84,8 @@ def note_visits(homes: Iterable[str], part: str) -> None:
 @bp.after_app_request
 def _note(response: Response) -> Response:
     """Log a visit before its page is sent; if that fails, the page is not shown."""
-    account, view = g.get("account"), current_app.view_functions.get(request.endpoint or "")
+    account = g.get("account")
+    view = current_app.view_functions.get(request.endpoint or "")
     if account is None or account.role not in OFFICE or not account.home or response.status_code != 200:
         return response
     if request.blueprints and request.blueprints[-1] not in SHOW_NO_HOME and not hasattr(view, "is_public"):

@@ -73,7 +73,8 @@ class CommunityDays(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/market/community.json", endpoint="as_json")
 def community() -> PageResponse[CommunityDays]:
     """Show what the community shared by day, in two weeks or in a `period`: `week` or `month`."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     today = portal.today()
     # There is no chart of a single day, because the sums of a slot could reveal a home.
     period = asked_period(choices=("week", "month")) if "period" in request.args else None
@@ -81,7 +82,8 @@ def community() -> PageResponse[CommunityDays]:
     days, withheld = [], []
     from_s, until_s = (portal.slots_of(day).start for day in (calendar[0], today))
     for bill in portal.views.bills(portal.town.party(household.home), from_s, until_s):
-        day, basis = portal.local(bill.slot_start_s).date(), portal.views.basis(bill)
+        day = portal.local(bill.slot_start_s).date()
+        basis = portal.views.basis(bill)
         own = slot_figures(portal, household.home, bill)
         if basis is None or own is None or not household.takes_part(day):
             continue

@@ -25,7 +25,8 @@ class HourCost(msgspec.Struct, frozen=True, kw_only=True):
 
 def hour_costs(portal: Portal, household: Household, day: date) -> list[HourCost]:
     """Return the cost of each hour of a billed day; nothing while its bill is being corrected."""
-    bill, slots = day_bill(portal, household, day), portal.slots_of(day)
+    bill = day_bill(portal, household, day)
+    slots = portal.slots_of(day)
     if bill is None or not bill.slots:
         return []
     costs_nano = dict.fromkeys(range(slots.start, slots.stop, HOUR_S), 0)

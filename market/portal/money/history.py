@@ -67,7 +67,8 @@ def history() -> PageResponse[History]:
     `?first=2026-05&second=2026-05-04` chooses them; `first_until` and `second_until` name other last days.
     A period ends after a year at the latest.
     """
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     today = portal.today()
     known = month_bills(portal, household, today - timedelta(days=SHOWN_DAYS), month_end(today))
     last = known[-1].days[-1].day if known else today - timedelta(days=1)
@@ -132,15 +133,18 @@ def _devices(
         return None, None, []
     first, last = (portal.slots_of(bill.day) for bill in (bills[0], bills[-1]))
     found = portal.records.readings(first.start, last.start + 1, source=Source.LIVE, home=household.home)
-    use_wh, slots_s = np.zeros(HOURS), np.zeros(HOURS)
+    use_wh = np.zeros(HOURS)
+    slots_s = np.zeros(HOURS)
     days, sun_wh = 0, 0
     for day_start_s, homes in found.items():
-        slots, reading = portal.slots_of(portal.local(day_start_s).date()), homes[household.home]
+        slots = portal.slots_of(portal.local(day_start_s).date())
+        reading = homes[household.home]
         if len(reading.load_wh) == len(slots) and not reading.missing:
             hours = [portal.local(start_s).hour for start_s in slots]
             use_wh += np.bincount(hours, reading.load_wh, HOURS)
             slots_s += np.bincount(hours, minlength=HOURS) * slots.step
-            days, sun_wh = days + 1, sun_wh + sum(reading.sun_wh)
+            days = days + 1
+            sun_wh = sun_wh + sum(reading.sun_wh)
     if not days:
         return None, None, []
     watts = np.divide(use_wh * 3600, slots_s, out=np.zeros(HOURS), where=slots_s > 0)

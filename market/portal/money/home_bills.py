@@ -182,7 +182,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         joint_wh = figures.joint_wh
         private = figures.private_slots(np.array(starts))
         slots = _slots(figures, starts, private, by_meter=by_meter)
-        tariff_nano, rebate_nano = int(figures.tariff_nano.sum()), int(figures.rebate_nano.sum())
+        tariff_nano = int(figures.tariff_nano.sum())
+        rebate_nano = int(figures.rebate_nano.sum())
     earned_nano = earned_by_day(portal, household, starts.start, starts.stop)[day]
     return DayBill(
         day=day,
@@ -210,7 +211,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
 
 def private_slots_in(portal: Portal, home: str, delivery: range) -> list[PrivateSlot]:
     """Return the slots with private trades that a home's bills have during some seconds."""
-    first_s, slot_s = portal.slots_of(portal.local(delivery.start).date()).start, portal.town.settings.slot_s
+    first_s = portal.slots_of(portal.local(delivery.start).date()).start
+    slot_s = portal.town.settings.slot_s
     found = list[PrivateSlot]()
     for bill in portal.views.bills(portal.town.party(home), first_s, delivery.stop):
         if figures := slot_figures(portal, home, bill):
@@ -273,14 +275,14 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
     except _NotKnown:
         rebate_nano = None
     earned_nano = earned_by_day(portal, household, from_s, until_s)
-    rates, by_day = (
-        vat_rates(portal, household, month.month),
-        {portal.local(bill.slot_start_s).date(): bill for bill in bills},
-    )
+    rates = vat_rates(portal, household, month.month)
+    by_day = {portal.local(bill.slot_start_s).date(): bill for bill in bills}
     found = (
         share_of(portal, household, by_day[each.day], rates, earned_nano[each.day]) for each in month.days
     )
-    shares, days, on_invoice = list(filter(None, found)), month.days, None
+    shares = list(filter(None, found))
+    days = month.days
+    on_invoice = None
     if len(shares) == len(days):
         days = [replace(day, on_invoice_nano=each.total_nano) for day, each in zip(days, shares, strict=True)]
         on_invoice = InvoiceShare.summed(shares)
@@ -350,7 +352,8 @@ def _rebate_nano(portal: Portal, home: str, bill: BillRecord) -> int:
 
 def _figures(portal: Portal, home: str, bill: BillRecord) -> tuple[SlotBills, bool]:
     """Recompute a bill, and tell whether it is settled by the meter. May raise `_NotKnown`."""
-    basis, starts = portal.views.basis(bill), portal.slots_of(portal.local(bill.slot_start_s).date())
+    basis = portal.views.basis(bill)
+    starts = portal.slots_of(portal.local(bill.slot_start_s).date())
     statements = portal.records.statements(starts.start, starts.start + 1, home=home)
     if basis is None or not statements or not statements[0].fits(basis.period):
         raise _NotKnown

@@ -17,7 +17,9 @@ class NettedSlot(NamedTuple):
 def netted_slots(day: date) -> list[NettedSlot]:
     """Return the slots of a day in which the ledger has set the home's purchases off against its sales."""
     portal = the_portal()
-    views, party, slots = portal.views, portal.town.party(own_household().home), portal.slots_of(day)
+    views = portal.views
+    party = portal.town.party(own_household().home)
+    slots = portal.slots_of(day)
     trades = views.trades(party, slots)
     rows = zip(
         slots,
@@ -32,7 +34,8 @@ def netted_slots(day: date) -> list[NettedSlot]:
     for start_s, session_wh, auction_wh, by_request_wh, offers_wh, grid_wh in rows:
         # Each part has only one direction. What a request bought from the utility is credited, not netted.
         parts_wh = session_wh, auction_wh - by_request_wh, by_request_wh - offers_wh - grid_wh, offers_wh
-        bought_wh, sold_wh = sum(wh for wh in parts_wh if wh > 0), -sum(wh for wh in parts_wh if wh < 0)
+        bought_wh = sum(wh for wh in parts_wh if wh > 0)
+        sold_wh = -sum(wh for wh in parts_wh if wh < 0)
         if bought_wh and sold_wh:
             found.append(NettedSlot(start_s, bought_wh, sold_wh))
     return found

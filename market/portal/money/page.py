@@ -147,8 +147,11 @@ def money() -> PageResponse[Money]:
 
     The first chart covers a `period`: `day`, `week`, or by default the latest `month`.
     """
-    portal, household, period = the_portal(), own_household(), asked_period("month")
-    party, now_s = portal.town.party(household.home), int(portal.now_s())
+    portal = the_portal()
+    household = own_household()
+    period = asked_period("month")
+    party = portal.town.party(household.home)
+    now_s = int(portal.now_s())
     today = portal.local(now_s).date()
     first = (today - timedelta(days=SHOWN_DAYS)).replace(day=1)
     home = portal.views.home(party)
@@ -196,7 +199,8 @@ def money() -> PageResponse[Money]:
 @bp.get("/money/account.json", endpoint="account_as_json")
 def account() -> PageResponse[AccountStatement]:
     """Show the customer's statement of account: invoices, credit notes, payments and the balance."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     found = home_statement(portal.town, portal.views, home)
     first_year = min((int(each.month[:4]) for each in found.items), default=portal.today().year)
     years = range(first_year, portal.today().year) if sees_customer() else ()
@@ -211,7 +215,8 @@ def account() -> PageResponse[AccountStatement]:
 @bp.get("/money/account/<int:year>.pdf")
 def yearly_statement(year: int) -> Response:
     """Return the customer's statement of a year: the billed months, and the entries of the account."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     if not sees_customer():
         abort(403)
     if not 2000 <= year <= portal.today().year:
@@ -246,7 +251,8 @@ def month(month: str) -> PageResponse[MonthWithRebate]:
 @bp.get("/money/month/<month>.csv")
 def month_as_csv(month: str) -> ResponseReturnValue:
     """Return all slots of a month as a table."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     days = (day_bill(portal, household, each.day) for each in _month(month).days)
     return _table(month, (each for each in days if each is not None))
 
@@ -269,7 +275,8 @@ def day_as_csv(day: str) -> ResponseReturnValue:
 @bp.get("/money/day/<day>/statement")
 def statement(day: str) -> ResponseReturnValue:
     """Return the home's statement, with which `wattloom bill check` recomputes the bill."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     start_s = portal.slots_of(date_of_address(day)).start
     found = portal.records.statements(start_s, start_s + 1, home=household.home)
     return download(encode(found[0]), f"statement-{day}.json", "application/json") if found else abort(404)
@@ -315,7 +322,8 @@ def day_bars(month: MonthBill) -> list[Bar]:
 @bp.app_template_global()
 def month_bars(months: Sequence[MonthBill]) -> list[Bar]:
     """Return a label, the name and the cost of the twelve months that end with the first of `months`."""
-    costs, last = {each.month: shown_nano(each) for each in months}, months[0].month
+    costs = {each.month: shown_nano(each) for each in months}
+    last = months[0].month
     counts = range(12 * last.year + last.month - 12, 12 * last.year + last.month)
     firsts = [date(count // 12, count % 12 + 1, 1) for count in counts]
     return [

@@ -23,7 +23,8 @@ def save_prices(home: str, fields: Sequence[str]) -> None:
     if "remove" in request.form:
         book.put(home, _read_day("remove"), None)
         return
-    since, prices = _read_day("since"), {f"{each}_nano_per_wh": _read_cents(each) for each in fields}
+    since = _read_day("since")
+    prices = {f"{each}_nano_per_wh": _read_cents(each) for each in fields}
     if all(each is None for each in prices.values()):
         raise FormError(gettext("Enter a price."))
     if len({since, *(each.since for each in book.of(home))}) > MOST_ROWS:
@@ -53,7 +54,8 @@ def _read_day(name: str) -> date:
 def _read_cents(name: str) -> int | None:
     if not request.form.get(name, "").strip():
         return None
-    cents, least = read_number(name, CENTS), int(name == "supplier")  # 0.24 is surely meant in euros
+    cents = read_number(name, CENTS)
+    least = int(name == "supplier")  # 0.24 is surely meant in euros
     if cents is None or not least <= cents <= MOST_CENTS:
         values = {"field": price_label(name), "least": least, "most": MOST_CENTS, "unit": cents_unit()}
         raise FormError(gettext("%(field)s: enter %(least)s to %(most)s %(unit)s, such as 9.5.", **values))

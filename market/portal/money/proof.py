@@ -138,7 +138,9 @@ def _check(asked: Checked) -> Checked:
 
 def _prove(asked: Checked) -> BillProof | None:
     """Return the proof of the amounts that pages show; None if the ledger gives none."""
-    portal, home, days = the_portal(), own_household().home, _billed_days(asked)
+    portal = the_portal()
+    home = own_household().home
+    days = _billed_days(asked)
     starts = [portal.slots_of(each.day).start for each in days]
     stored = portal.records.statements(starts[0], starts[-1] + 1, home=home)
     statements = [each for each in stored if each.slot_start_s in starts] or abort(404)
@@ -152,7 +154,8 @@ def _prove(asked: Checked) -> BillProof | None:
 
 
 def _prove_split(asked: Checked) -> SplitProof | None:
-    portal, month = the_portal(), asked.first.replace(day=1)
+    portal = the_portal()
+    month = asked.first.replace(day=1)
     try:
         return prove_split(portal.town, portal.ledger(), own_household().home, month) or abort(404)
     except ClientError as error:

@@ -77,7 +77,8 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
     bills = portal.views.bills(portal.town.party(household.home), first_s, end_s)
     if not bills or not household.is_hosted:
         return None
-    by_month, corrected = defaultdict[date, list[SavedDay]](list), []
+    by_month = defaultdict[date, list[SavedDay]](list)
+    corrected = []
     earned_nano = earned_by_day(portal, household, first_s, end_s)  # may be paid days after the bill
     rates_in = cache(partial(vat_rates, portal, household))
     for bill in bills:
@@ -107,7 +108,8 @@ def saved_in(portal: Portal, household: Household, first: date, end: date) -> Sa
 
 @lru_cache(32_000)  # a month of 1,000 homes; a day is lived again alone before it is billed
 def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord, rates: VatRates) -> SavedDay:
-    slots, basis = slot_figures(portal, household.home, bill), portal.views.basis(bill)
+    slots = slot_figures(portal, household.home, bill)
+    basis = portal.views.basis(bill)
     if slots is None or basis is None:
         raise _BeingCorrected
     buy, sell = slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh
@@ -118,7 +120,8 @@ def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord,
     by_slot_nano = slots.tariff_nano - slots.total_nano + slots.private_nano - untaxed_nano - unpriced_nano
     if not basis.period.by_meter:  # rules 1 leave this fee to the invoice
         by_slot_nano -= np.maximum(slots.agreed_wh, 0) * slots.fee_nano_per_wh
-    on_bill_nano, rebate_nano = int(by_slot_nano.sum()), int(slots.rebate_nano.sum())
+    on_bill_nano = int(by_slot_nano.sum())
+    rebate_nano = int(slots.rebate_nano.sum())
     devices_nano, devices_gross_nano = (
         steering_nano(household, portal.records, portal.slots_of(day), *prices)
         for prices in ((buy, sell), rates.gross(buy, sell))

@@ -98,9 +98,11 @@ def day_ranges(ranges: Sequence[str]) -> str:
 
 
 def _figures() -> SharedPage:
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     home, book = household.home, portal.accounts.prices
-    prices, bills = None if the_account().role in OFFICE else book.of(home), _bills(home)
+    prices = None if the_account().role in OFFICE else book.of(home)
+    bills = _bills(home)
     months = list(shared_months(portal, household, bills or {}, prices))
     chosen = next(iter(months), None)
     if asked := request.args.get("month"):

@@ -96,13 +96,15 @@ def shared_months(
 ) -> Iterator[SharedMonth]:
     """Yield the months with values or a bill, the newest first; the saving needs the `own` prices."""
     town, records, home, calendar = portal.town, portal.records, household.home, portal.town.settings.calendar
-    points, common = records.points_of(home), portal.accounts.prices.of(COMMUNITY)
+    points = records.points_of(home)
+    common = portal.accounts.prices.of(COMMUNITY)
     customers = stated = None
     with suppress(BillingError, TariffError):  # the treasurer's to mend; the energy is known all the same
         customers, stated = customers_of(town, records), town.stated_tariff()
     stay = customers.homes.get(home, household) if customers else household
     for first in split_months(town, records, portal.today())[::-1][:SHOWN_MONTHS]:
-        start_s, bill = month_slots(calendar, first).start, bills.get(first)
+        start_s = month_slots(calendar, first).start
+        bill = bills.get(first)
         stored = dict(records.point_values(start_s, {each.point for each in points}))
         month = assign_month(calendar, first, {home: stay}, {home: points}, stored.items())
         if bill is None and not any(each.quality.any() for each in month.values):
@@ -167,8 +169,10 @@ def _flow(
 def _saving(
     month: SplitMonth, cost_cents: int | None, own: Sequence[StatedPrices], common: Sequence[StatedPrices]
 ) -> SharedSaving:
-    calendar, slots = month.calendar, month_slots(month.calendar, month.first)
-    received, given = month.sums(PointDirection.CONSUMPTION), month.sums(PointDirection.GENERATION)
+    calendar = month.calendar
+    slots = month_slots(month.calendar, month.first)
+    received = month.sums(PointDirection.CONSUMPTION)
+    given = month.sums(PointDirection.GENERATION)
     own_grid, common_grid = (_by_slot(each, "grid", calendar, slots) for each in (own, common))
     supplier = _worth_cents(received, _by_slot(own, "supplier", calendar, slots))
     buyer = _worth_cents(given, _by_slot(own, "buyer", calendar, slots))

@@ -108,7 +108,8 @@ def _failed_starts(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice
 def _silence(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
     """Yield one notice per outage of a home's device telemetry or meter readings, and per failed start."""
     yield from _failed_starts(portal, home, now_s)
-    plan, household = portal.records.plans(home).get(home), portal.records.household(home)
+    plan = portal.records.plans(home).get(home)
+    household = portal.records.household(home)
     if plan is None or household is None or not household.takes_part(portal.local(now_s).date()):
         return
     for source, patience_s, subject in (

@@ -45,8 +45,11 @@ def notices() -> PageResponse[Notices]:
 @guests_too
 def choose() -> ResponseReturnValue:
     """Save the chosen notices. An unconfirmed address gets only a confirmation link, and no notices."""
-    portal, account, known = the_portal(), the_account(), _notices().chosen
-    mail, address = portal.town.mail or abort(404), request.form.get("address", "").strip()
+    portal = the_portal()
+    account = the_account()
+    known = _notices().chosen
+    mail = portal.town.mail or abort(404)
+    address = request.form.get("address", "").strip()
     if not re.match(MAIL_ADDRESS, address):
         return _refuse(gettext("Give an e-mail address, such as name@example.org."))
     require_password()  # notices tell when a home is empty, and outlast a copied cookie
@@ -96,7 +99,8 @@ def _send_link(mail: MailSettings, address: str, code: str) -> None:
     text = gettext(
         "Open this link within a day to get notices about your energy. If you did not ask, do nothing."
     )
-    link, subject = url_for("notices.show", code=code, _external=True), gettext("Confirm your address")
+    link = url_for("notices.show", code=code, _external=True)
+    subject = gettext("Confirm your address")
     with connected(mail, the_portal().town.path, is_awaited=True) as server:
         send(server, sender=mail.sender, to=address, subject=subject, text=f"{text}\n{link}\n")
 

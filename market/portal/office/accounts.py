@@ -48,7 +48,8 @@ def statement(name: str) -> PageResponse[AccountStatement]:
 @bp.post("/office/accounts/<name>")
 def regroup(name: str) -> ResponseReturnValue:
     """Merge the home's account with that of the home `other`, or with `separate` split it off again."""
-    portal, is_separate = the_portal(), "separate" in request.form
+    portal = the_portal()
+    is_separate = "separate" in request.form
     homes = [name] if is_separate else [name, request.form.get("other", "").strip()]
     try:
         join(

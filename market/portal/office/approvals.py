@@ -61,7 +61,9 @@ def review(number: int) -> PageResponse[ApprovalPage]:
 @bp.post("/office/approvals/<int:number>")
 def decide(number: int) -> ResponseReturnValue:
     """Carry out a request if `decision` is `approved`, or end it if that is `rejected`."""
-    waiting, desk, decision = _waiting(number), approval_desk(), request.form.get("decision", "")
+    waiting = _waiting(number)
+    desk = approval_desk()
+    decision = request.form.get("decision", "")
     act = {"approved": desk.approve, "rejected": desk.reject}.get(decision) or abort(400)
     try:
         act(waiting)
@@ -78,7 +80,8 @@ def show_request(needed: ApprovalNeeded) -> ResponseReturnValue:
 def approval_desk() -> ApprovalDesk:
     """Return the desk at which the signed-in account asks for approvals, and gives them."""
     portal = the_portal()
-    town, now_s = portal.town, int(portal.now_s())
+    town = portal.town
+    now_s = int(portal.now_s())
     return ApprovalDesk(town, portal.records, portal.ledger, portal.today(), now_s, the_author())
 
 

@@ -163,7 +163,8 @@ def _book(act: Callable[[BankDesk], Awaitable[BookingResult]], **words: object) 
 
 
 def _order(*, is_debit: bool) -> ResponseReturnValue:
-    anyway, write = "anyway" in request.form, _is_confirmed()
+    anyway = "anyway" in request.form
+    write = _is_confirmed()
     try:
         found = at_desk(lambda desk: desk.order(_numbers(), is_debit=is_debit, anyway=anyway, write=write))
     except BillingError as error:
@@ -180,7 +181,9 @@ def _refused(error: BillingError) -> ResponseReturnValue:
 def at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
     """Do something at the bank desk of today."""
     portal = the_portal()
-    town, today, by = portal.town, portal.today(), the_account().name
+    town = portal.town
+    today = portal.today()
+    by = the_account().name
     return as_bank(
         town, portal.ledger(), lambda bank: act(GuardedBankDesk(town, portal.records, bank, today, by))
     )

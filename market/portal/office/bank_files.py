@@ -40,7 +40,10 @@ def bank_files() -> PageResponse[BankFilesState]:
 @bp.post("/office/bank-files")
 def write() -> ResponseReturnValue:
     """Release a payment held after a restore or a return, or write bank files for the ready payments."""
-    portal, today, by, written = the_portal(), the_portal().today(), the_account().name, list[str]()
+    portal = the_portal()
+    today = the_portal().today()
+    by = the_account().name
+    written = list[str]()
     if numbers := request.form.getlist("release", type=int):
         office.release(portal.town, numbers, by=by)
     else:
@@ -67,7 +70,9 @@ def file(name: str) -> Response:
 @bp.route("/office/bank-files/<name>/renew", methods=("GET", "POST"))
 def renew(name: str) -> ResponseReturnValue:
     """Show a file with new dates, and write it once the clerk confirms that the bank does not have it."""
-    portal, by, is_sent = the_portal(), the_account().name, request.method == "POST"
+    portal = the_portal()
+    by = the_account().name
+    is_sent = request.method == "POST"
     if is_sent and not request.form.get("not_handed_in"):
         raise ConsoleError(gettext("Confirm that the bank does not have this file."))
     renewed = office.as_bank(
@@ -102,8 +107,10 @@ def bookkeeping_as_csv(table: str) -> Response:
 @bp.get("/office/bookkeeping/statements.zip")
 def statements() -> Response:
     """Return the yearly statements of all customers for a `year`, as PDFs."""
-    portal, year = the_portal(), request.args.get("year", 0, type=int)
-    content, homes = io.BytesIO(), set[str]()
+    portal = the_portal()
+    year = request.args.get("year", 0, type=int)
+    content = io.BytesIO()
+    homes = set[str]()
     with zipfile.ZipFile(content, "w") as archive:
         for each in (
             yearly_statements(portal.town, portal.records, year, portal.today())

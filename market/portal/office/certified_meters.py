@@ -42,7 +42,8 @@ def enrol() -> ResponseReturnValue:
 
     def enter() -> CertifiedMeter:
         with uploaded().as_file() as file:
-            portal, home = the_portal(), request.form.get("home", "").strip()
+            portal = the_portal()
+            home = request.form.get("home", "").strip()
             return enrol_from_file(portal.town, portal.records, home, file, the_author())
 
     return _answer(enter, "enrolled")
@@ -53,11 +54,10 @@ def revoke() -> ResponseReturnValue:
     """Revoke a meter for good."""
 
     def enter() -> CertifiedMeter:
-        portal, form = the_portal(), request.form
-        meter, first = (
-            meter_named(portal.records, form.get("meter", "").strip()),
-            day_of_text(form.get("from", "").strip()),
-        )
+        portal = the_portal()
+        form = request.form
+        meter = meter_named(portal.records, form.get("meter", "").strip())
+        first = day_of_text(form.get("from", "").strip())
         if "sure" not in form:
             raise ConsoleError(gettext("Confirm that the meter can never sign here again."))
         revoke_by_clerk(portal.town, portal.records, meter, first, the_author())
@@ -76,7 +76,8 @@ def _answer(enter: Callable[[], CertifiedMeter], done: str) -> ResponseReturnVal
 
 
 def _figures() -> CertifiedMetersPage:
-    portal, home = the_portal(), request.args.get("home", "")
+    portal = the_portal()
+    home = request.args.get("home", "")
     return CertifiedMetersPage(
         manufacturers=list(manufacturers_of(portal.town)),
         meters=[each for each in meter_rows(portal.town, portal.records) if home in ("", each.home)],

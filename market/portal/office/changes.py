@@ -33,7 +33,8 @@ SHOWN: Final = 100
 @bp.get("/office/changes.json", endpoint="as_json")
 def changes() -> PageResponse[ChangesList]:
     """Show the newest log entries; `home` limits them to one home, and `before` to lower entry numbers."""
-    portal, home = the_portal(), request.args.get("home", "").strip() or None
+    portal = the_portal()
+    home = request.args.get("home", "").strip() or None
     if home is not None and not (home.isprintable() and is_known(portal.records, home)):
         raise ConsoleError(gettext("There is no home of this name."), 404)
     before = request.args.get("before", type=int)

@@ -41,7 +41,8 @@ def community() -> PageResponse[CommunityPage]:
 @bp.post("/office/community")
 def save() -> ResponseReturnValue:
     """Store the community's name, address and bank account, and the logo and texts of its invoices."""
-    portal, page = the_portal(), _community()
+    portal = the_portal()
+    page = _community()
     cells = {name: request.form.get(name, text) for name, text in _community_cells(page).items()}
     chosen_file = request.files.get("logo_file")
     content = chosen_file.read(MAX_LOGO_BYTES + 1) if chosen_file and chosen_file.filename else None
@@ -65,7 +66,8 @@ def logo() -> Response:
 @bp.app_template_global()
 def first_steps() -> list[tuple[str, str]]:
     """Return endpoint and sentence of each step that a new community still has to take."""
-    portal, steps = the_portal(), []
+    portal = the_portal()
+    steps = []
     if not portal.town.mode.has_treasurer:
         return []
     if not (portal.town.path / CUSTOMERS).is_file():
@@ -94,7 +96,8 @@ def translated_faults(bad: BadCells | CellProblem) -> dict[str, str]:
 
 
 def _community() -> CommunityPage:
-    town, in_francs = the_portal().town, False
+    town = the_portal().town
+    in_francs = False
     with suppress(TariffError):
         in_francs = town.stated_tariff().currency == FRANCS
     utility = written.utility if (written := customers_in_file(town)) else None

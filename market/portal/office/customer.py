@@ -62,7 +62,8 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
 def customer(name: str) -> PageResponse[CustomerPage]:
     """Show a home's customer; the home sees this as a visit."""
     figures = _figures(opened_home(name))
-    portal, own = the_portal(), {name: figures.customer} if figures.customer else {}
+    portal = the_portal()
+    own = {name: figures.customer} if figures.customer else {}
     is_unapproved = bool(waiting_for_approval(portal.town, portal.records, own))
     return show("customer.html", figures, cells=_form_of(figures.customer), is_unapproved=is_unapproved)
 
@@ -145,8 +146,10 @@ def _form_of(customer: Customer | None) -> dict[str, str]:
 
 
 def _figures(home: Household) -> CustomerPage:
-    portal, name = the_portal(), home.home
-    invoices, midnight_s = open_items(portal.town.invoices, name), portal.slots_of(portal.today()).start
+    portal = the_portal()
+    name = home.home
+    invoices = open_items(portal.town.invoices, name)
+    midnight_s = portal.slots_of(portal.today()).start
 
     def day_of(at_s: int | None) -> date | None:
         return None if at_s is None else local_time(at_s, portal.zone).date()

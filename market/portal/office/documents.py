@@ -68,7 +68,8 @@ def charge(name: str) -> ResponseReturnValue:
         abort(400)
 
     def make(desk: DocumentDesk) -> list[IssuedInvoice]:
-        cents, day = cents_of(form.get("amount", "")), day_of_text(form.get("day", ""))
+        cents = cents_of(form.get("amount", ""))
+        day = day_of_text(form.get("day", ""))
         if day is None and form.get("day"):
             raise DocumentRefused("Name a day of the last three years, up to today.")
         return desk.charge(
@@ -148,9 +149,11 @@ def _preview_or_write(name: str, make: Callable[[DocumentDesk], list[IssuedInvoi
 
 def _refused(name: str, error: DocumentRefused | InvoicesBusy) -> ResponseReturnValue:
     if isinstance(error, DocumentRefused):
-        problem, status = gettext(error.sentence, **error.values), 422
+        problem = gettext(error.sentence, **error.values)
+        status = 422
     else:
-        problem, status = gettext("Somebody else has just started a run. Wait until it ends."), 409
+        problem = gettext("Somebody else has just started a run. Wait until it ends.")
+        status = 409
     figures = _figures(name)
     return render_template(
         "home_documents.html", figures=figures, most_text=MOST_TEXT, problem=problem

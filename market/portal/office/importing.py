@@ -78,7 +78,8 @@ def export() -> Response:
 
 def preview_or_apply(table: HomeTable) -> ImportResult:
     """Return the changes that a table makes; apply them if the form confirms a preview."""
-    digest, skips = request.form.get("digest"), "skip_bad_rows" in request.form
+    digest = request.form.get("digest")
+    skips = "skip_bad_rows" in request.form
     return import_table(table, apply=digest is not None, digest=digest, skip_bad_rows=skips)
 
 
@@ -115,7 +116,8 @@ def import_table(
 
 def to_saved_home(name: str, result: ImportResult) -> ResponseReturnValue:
     """Redirect to the page of a home, which then says whether a form has changed anything."""
-    saved, files = int(bool(result.new or result.changed)), len(g.get("files_read", ())) or None
+    saved = int(bool(result.new or result.changed))
+    files = len(g.get("files_read", ())) or None
     return redirect(url_for("office.customer.show", name=name, saved=saved, files=files), code=303)
 
 

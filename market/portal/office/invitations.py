@@ -58,7 +58,8 @@ def _figures() -> InvitationsPage:
 
 
 def _inviting() -> Inviting:
-    portal, now_s = the_portal(), int(time.time())
+    portal = the_portal()
+    now_s = int(time.time())
     return Inviting(
         portal.town,
         portal.records,

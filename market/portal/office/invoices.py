@@ -85,7 +85,8 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/office/invoices.json", endpoint="as_json")
 def invoices() -> PageResponse[InvoicesPage]:
     """Show the run of invoices, and a `page` of those that fit the words in `q`."""
-    town, found = the_portal().town, find_invoices(the_portal().town, the_portal().records, _query())
+    town = the_portal().town
+    found = find_invoices(the_portal().town, the_portal().records, _query())
     pages = max(-(-len(found) // PAGE), 1)
     page = min(max(request.args.get("page", 1, type=int), 1), pages)
     listed = read_listed(town, found[(page - 1) * PAGE : page * PAGE])
@@ -121,7 +122,9 @@ def start() -> ResponseReturnValue:
         ask_for_bills(the_portal().town)
         forget_preview(the_portal().town)
         return redirect(url_for(".show"), 303)
-    portal, job, is_preview = the_portal(), _job(), "write" not in request.form
+    portal = the_portal()
+    job = _job()
+    is_preview = "write" not in request.form
     if job is None or not job.is_running:  # else the button was pressed twice
         # Only the page's own form asks for this check, because programs could always write after an import.
         is_outdated = job is not None and job.is_outdated and "check_preview" in request.form
@@ -160,7 +163,8 @@ def file(number: int, suffix: str) -> Response:
 @bp.get("/office/invoices/drafts/<int:number>.pdf")
 def draft(number: int) -> Response:
     """Return a draft of the invoice that has this number in the latest preview."""
-    portal, job = the_portal(), _job()
+    portal = the_portal()
+    job = _job()
     planned = read_draft(portal.town, number) if job and job.preview else None
     if planned is None:
         raise ConsoleError(gettext("This preview is out of date. Make a new one."), 404)
@@ -230,7 +234,8 @@ def _left_of(run: RunReport) -> tuple[list[str], int]:
 @bp.app_template_global()
 def months_without_values(run: RunReport) -> list[date]:
     """Return the months whose invoices are held because no meter values have arrived for any member."""
-    town, records = the_portal().town, the_portal().records
+    town = the_portal().town
+    records = the_portal().records
     return town.mode.months_without_values(town, records, (each.month for each in run.held))
 
 

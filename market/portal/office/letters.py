@@ -55,7 +55,8 @@ def remind() -> ResponseReturnValue:
     if not (homes := request.form.getlist("home")):
         raise ConsoleError(gettext("Tick at least one customer."))
     try:
-        fee_cents, anyway = cents_of(request.form.get("fee", "").strip() or "0"), "anyway" in request.form
+        fee_cents = cents_of(request.form.get("fee", "").strip() or "0")
+        anyway = "anyway" in request.form
     except DocumentRefused as error:
         raise ConsoleError(gettext(error.sentence, **error.values), 422) from error
     run = at_desk(lambda desk: write_reminders(desk, homes, fee_cents=fee_cents, anyway=anyway))
@@ -82,7 +83,8 @@ def mail() -> PageResponse[MailPage]:
 @bp.post("/office/mail")
 def send() -> ResponseReturnValue:
     """Send the document that the form names, or else those that wait."""
-    portal, form = the_portal(), request.form
+    portal = the_portal()
+    form = request.form
     typed = [f"{form.get('kind')}-{form['number'].strip()}"] if "number" in form else []
     named = [document_name(portal.town, each) for each in typed]
     # The form says which attempt the clerk saw, so that a reload or a second click sends nothing.
@@ -107,7 +109,8 @@ def _reminders() -> RemindersPage:
 
 def _mail() -> MailPage:
     town = the_portal().town
-    found, settings = mailings_of(town), town.mail
+    found = mailings_of(town)
+    settings = town.mail
     unsent = [each for each in reversed(found) if each.state is not MailState.SENT]
     return MailPage(
         has_server=settings is not None,

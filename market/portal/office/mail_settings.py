@@ -62,8 +62,11 @@ def change() -> ResponseReturnValue:
 
     Only the preview asks for the password, so that no page has to send it back.
     """
-    portal, form, figures = the_portal(), request.form, _changeable()
-    town, cells = portal.town, {name: form.get(name, text) for name, text in _cells().items()}
+    portal = the_portal()
+    form = request.form
+    figures = _changeable()
+    town = portal.town
+    cells = {name: form.get(name, text) for name, text in _cells().items()}
     try:
         after = mail_from(cells, town.mail)
         changes = mail_changes(town, after)
@@ -91,7 +94,9 @@ def change() -> ResponseReturnValue:
 @bp.post("/office/mail/test")
 def send_test() -> ResponseReturnValue:
     """Send a test message to the address `to`, with the saved settings."""
-    town, figures, to = the_portal().town, _changeable(), request.form.get("to", "").strip()
+    town = the_portal().town
+    figures = _changeable()
+    to = request.form.get("to", "").strip()
     problem = ""
     if (mail := town.mail) is None:
         problem = gettext("Save a mail server first.")
@@ -100,7 +105,8 @@ def send_test() -> ResponseReturnValue:
     elif mail.user and not figures.has_password:
         problem = gettext("No password is stored. Press Preview to enter it.")
     else:
-        subject, text = gettext("Test message from Wattloom"), gettext("Your e-mail settings work.")
+        subject = gettext("Test message from Wattloom")
+        text = gettext("Your e-mail settings work.")
         try:
             with connected(mail, town.path, is_awaited=True) as server:
                 send(server, sender=mail.sender, to=to, subject=subject, text=text)

@@ -88,8 +88,11 @@ def points(name: str) -> PageResponse[PointsPage]:
 @bp.post("/office/homes/<name>/points")
 def change_points(name: str) -> ResponseReturnValue:
     """Preview a `task` (add, end, hand-over or leave); with the digest of that preview, do it."""
-    figures, form = _points_page(name), request.form
-    task, receiver, last_day = form.get("task"), form.get("to_home", ""), form.get("until", "")
+    figures = _points_page(name)
+    form = request.form
+    task = form.get("task")
+    receiver = form.get("to_home", "")
+    last_day = form.get("until", "")
     if not the_portal().town.mode.has_metering_points:
         abort(404)
     if task == "hand-over" and not receiver:

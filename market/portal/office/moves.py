@@ -49,7 +49,8 @@ def enter_move(name: str) -> ResponseReturnValue:
     """Show what a move would change; with `save`, enter it."""
 
     def enter(save: bool) -> ChangeResult:
-        portal, form = the_portal(), request.form
+        portal = the_portal()
+        form = request.form
         first_day, last_day, next_first_day = (
             day_of_text(form.get(field, "").strip()) for field in ("first_day", "last_day", "next_first_day")
         )
@@ -80,7 +81,8 @@ def enter_meter(name: str) -> ResponseReturnValue:
     """Show what a new meter would change; with `save`, enter it."""
 
     def enter(save: bool) -> ChangeResult:
-        portal, form = the_portal(), request.form
+        portal = the_portal()
+        form = request.form
         try:
             at = datetime.fromisoformat(form.get("at", "").strip())
         except ValueError:
@@ -101,7 +103,8 @@ def shows_ledger_names() -> bool:
 
 def _next_name(name: str) -> str:
     """Return the ledger name of a home's next tenant: the one that is entered, or else an unused one."""
-    portal, after = the_portal(), _figures(name).next_home
+    portal = the_portal()
+    after = _figures(name).next_home
     return (
         after.home
         if after
@@ -111,7 +114,8 @@ def _next_name(name: str) -> str:
 
 def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> ResponseReturnValue:
     """Preview or save a move or meter change; render its result, or the form with its error."""
-    figures, typed = _figures(name), request.form
+    figures = _figures(name)
+    typed = request.form
     try:
         outcome = enter("save" in typed)
     except ChangeRefused as refusal:
@@ -125,7 +129,8 @@ def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> 
 
 def _figures(name: str) -> PeriodsPage:
     portal = the_portal()
-    known, calendar = {each.home: each for each in portal.records.households()}, portal.town.settings.calendar
+    known = {each.home: each for each in portal.records.households()}
+    calendar = portal.town.settings.calendar
     if name not in known:
         abort(404)
     after = next_tenant(known, known[name], calendar)

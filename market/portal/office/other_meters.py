@@ -34,7 +34,8 @@ def other_meters() -> PageResponse[OtherMetersPage]:
 @bp.post("/office/other-meters")
 def save() -> ResponseReturnValue:
     """Store the weights of the home `meter`, from the month `since`."""
-    portal, page = the_portal(), _page()
+    portal = the_portal()
+    page = _page()
     try:
         save_weights(
             portal.town,
@@ -55,7 +56,8 @@ def other_meters_of(home: str) -> list[str]:
     portal = the_portal()
     if not portal.town.mode.has_other_meters:
         return []
-    homes, split = portal.records.households(), weights_in(read_weights(portal.town.invoices), date.max)
+    homes = portal.records.households()
+    split = weights_in(read_weights(portal.town.invoices), date.max)
     return sorted(
         each.meter
         for each in homes
@@ -75,7 +77,8 @@ def _meter() -> Household | None:
 
 
 def _form(page: OtherMetersPage) -> dict[str, object]:
-    portal, meter = the_portal(), _meter()
+    portal = the_portal()
+    meter = _meter()
     homes = portal.records.households()
     variables = {"homes": {each.home: each for each in homes}, "meter": meter, "weight_cell": weight_cell}
     if meter is None:

@@ -51,8 +51,12 @@ def form() -> PageResponse[CorrectionPage]:
 @bp.post("/office/prices/correction")
 def correct() -> ResponseReturnValue:
     """Preview that a `price` is `value` from `first` to `last`; with the preview's `digest`, correct it."""
-    portal, cells, digest = the_portal(), request.form, request.form.get("digest")
-    town, records, today = portal.town, portal.records, portal.today()
+    portal = the_portal()
+    cells = request.form
+    digest = request.form.get("digest")
+    town = portal.town
+    records = portal.records
+    today = portal.today()
     words: dict[str, object] = {"figures": _page(), "cells": cells, "faults": {}}
     try:
         if digest is not None:

@@ -105,7 +105,9 @@ def change_prices() -> ResponseReturnValue:
 
     With `preview`, only show what would change. With the `digest` of a preview, store only that.
     """
-    town, records, form = the_portal().town, the_portal().records, request.form
+    town = the_portal().town
+    records = the_portal().records
+    form = request.form
     if town.mode.opens_days_ahead:
         raise ConsoleError(gettext("This market opens its days ahead. Use the page Tariff."), 409)
     try:
@@ -125,7 +127,8 @@ def change_prices() -> ResponseReturnValue:
 @bp.post("/office/prices/members")
 def assign() -> ResponseReturnValue:
     """Preview that just each `member` has a `tariff` from the month `since`; with the `digest`, save it."""
-    name, since = request.form.get("tariff", ""), request.form.get("since", "")
+    name = request.form.get("tariff", "")
+    since = request.form.get("since", "")
     listed = next((each for each in _page().tariffs if name and each.name == name), None) or abort(404)
     wanted = set(request.form.getlist("member"))
     if wanted - {each.home for each in the_portal().records.households()}:
@@ -161,15 +164,14 @@ def _again(**words: object) -> str:
 
 def _form(page: PricesPage) -> dict[str, object]:
     """Return the template's variables for the tariff that the request names."""
-    portal, cells = the_portal(), {"text": page.text}
+    portal = the_portal()
+    cells = {"text": page.text}
     if page.problem:
         return {"cells": cells | request.form.to_dict()}
     name = request.values.get("tariff", "").casefold()
     listed = next((each for each in page.tariffs if each.name.casefold() == name), None) or abort(404)
-    form, inside = (
-        treasurers_form(portal.town, portal.records, listed.name),
-        inside_price(portal.town.sharing_key()),
-    )
+    form = treasurers_form(portal.town, portal.records, listed.name)
+    inside = inside_price(portal.town.sharing_key())
     cells |= form_cells(form) | {
         "vat_percent": as_typed(page.vat_percent),
         "inside_cents": as_typed(inside or ""),
@@ -190,12 +192,15 @@ def _form(page: PricesPage) -> dict[str, object]:
 
 
 def _page() -> PricesPage:
-    portal, text = the_portal(), ""
-    town, free = portal.town, first_free_day(portal.town, portal.records)
+    portal = the_portal()
+    text = ""
+    town = portal.town
+    free = first_free_day(portal.town, portal.records)
     with suppress(FieldError):  # a new text mends a file that is lost
         text = read_text(town.path / town.settings.tariff)
     try:
-        tariff, key = town.stated_tariff(), town.sharing_key()
+        tariff = town.stated_tariff()
+        key = town.sharing_key()
         written = customers_in_file(town) if town.mode.has_member_terms else None
         customers = homes_customers(town, portal.records) if town.mode.has_member_terms else {}
     except (TariffError, BillingError) as error:

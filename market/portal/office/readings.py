@@ -106,7 +106,8 @@ def files_that_hold_bills() -> list[FileNote]:
 
 def _figures() -> ReadingsPage:
     portal = the_portal()
-    (notes, noted), rules = file_notes(portal.town, SHOWN_NOTES), portal.town.settings.readings
+    notes, noted = file_notes(portal.town, SHOWN_NOTES)
+    rules = portal.town.settings.readings
     sees_notes = may_open("office.readings.take")  # a note may quote a home's values
     return ReadingsPage(
         silent=silent_meters(portal.town, portal.records, portal.today()),

@@ -33,7 +33,8 @@ def can_set_up_mail() -> bool:
 @bp.app_template_filter()
 def with_remedy(message: str) -> Markup:
     """Translate a finished English message, and put links to forms in the place of its remedy."""
-    links, inbox = {}, the_portal().town.inbox
+    links = {}
+    inbox = the_portal().town.inbox
     for folder in (REFUSED, DONE):  # a file's name is enough for a person who has uploaded it
         message = message.replace(f"{inbox / folder}/", "")
     if small := small_connection(message):

@@ -58,7 +58,8 @@ def take_upload() -> SplitUpload | None:
     ------
     ConsoleError : there is no file, it is too large, or another one is being read
     """
-    portal, author = the_portal(), the_author()
+    portal = the_portal()
+    author = the_author()
     with ExitStack() as held:
         name, content = _received(portal.town, held)
         if (size_bytes := content.seek(0, os.SEEK_END)) > LARGEST_SPLIT_MB << 20:

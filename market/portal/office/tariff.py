@@ -47,7 +47,8 @@ def form() -> PageResponse[TariffPage]:
 @bp.post("/office/tariff")
 def enter() -> ResponseReturnValue:
     """Preview a tariff from the form or from `text`; enter it if the request has that preview's `digest`."""
-    portal, digest = the_portal(), request.form.get("digest")
+    portal = the_portal()
+    digest = request.form.get("digest")
     text = request.form.get("text", "").replace("\r\n", "\n")
     if not portal.town.mode.opens_days_ahead:
         return redirect(url_for("office.prices.show"), 303)
@@ -87,8 +88,10 @@ def _form() -> dict[str, object]:
 
 
 def _page() -> TariffPage:
-    town, text = the_portal().town, ""
-    name, noted = town.settings.tariff, read_next(town)
+    town = the_portal().town
+    text = ""
+    name = town.settings.tariff
+    noted = read_next(town)
     with suppress(FieldError):  # a new text mends a file that is lost
         text = read_text(tariff_file(name) if name in published_names() else town.path / name)
     held = ((first, town.tariffs.of_day(first)) for first in town.tariffs.first_days())

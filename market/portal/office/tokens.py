@@ -44,8 +44,10 @@ def tokens() -> PageResponse[TokensPage]:
 def issue() -> ResponseReturnValue:
     """Make a token with a `label` and each `permission`, valid for some `days`, and show its secret once."""
     require_password()
-    portal, permissions = the_portal(), chosen_permissions()
-    label, days = request.form.get("label", "").strip(), request.form.get("days", 0, type=int)
+    portal = the_portal()
+    permissions = chosen_permissions()
+    label = request.form.get("label", "").strip()
+    days = request.form.get("days", 0, type=int)
     if problem := _problem(label, days, permissions):
         return _page(problem=problem), 422
     until_s = int(time.time()) + days * DAY_S

@@ -45,7 +45,8 @@ class Upload:
 def uploaded() -> Upload:
     """Return the upload in the field `file`, or the one that a preview has kept. May raise `ConsoleError`."""
     if (chosen := request.files.get("file")) is not None and chosen.filename:
-        name, data = chosen.filename, chosen.read()
+        name = chosen.filename
+        data = chosen.read()
     else:
         try:
             name, data = request.form["kept_name"], base64.urlsafe_b64decode(request.form["kept"])

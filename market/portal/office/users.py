@@ -52,7 +52,8 @@ def users() -> PageResponse[Users]:
 @bp.post("/office/users/remove")
 def remove() -> ResponseReturnValue:
     """Preview the removal of the account `user`; with `confirmed` and the clerk's password, remove it."""
-    portal, is_confirmed = the_portal(), "confirmed" in request.form
+    portal = the_portal()
+    is_confirmed = "confirmed" in request.form
     if is_confirmed:
         require_password()
     try:
@@ -91,7 +92,9 @@ def permissions() -> ResponseReturnValue:
 def set_permissions() -> ResponseReturnValue:
     """Give the staff account `user` each `permission` and no other; this needs the clerk's password."""
     require_password()
-    portal, name, chosen = the_portal(), request.form.get("user", ""), chosen_permissions()
+    portal = the_portal()
+    name = request.form.get("user", "")
+    chosen = chosen_permissions()
     try:
         before = portal.accounts.set_permissions(name, chosen)
     except AccountError as error:

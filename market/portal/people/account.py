@@ -111,7 +111,8 @@ def begin_passkey() -> ResponseReturnValue:
 def add_passkey() -> ResponseReturnValue:
     """Store the passkey that the browser has created."""
     require_password()
-    asked, answer = challenge(), request.form.get("answer", "")
+    asked = challenge()
+    answer = request.form.get("answer", "")
     device = request.args.get("device", "")
     passkeys = the_portal().accounts.passkeys
     if asked is None or not passkeys.add(
@@ -128,7 +129,8 @@ def remove_passkey() -> ResponseReturnValue:
 
     The other devices are signed out because the one that holds the passkey may have been lost.
     """
-    accounts, name = the_portal().accounts, the_account().name
+    accounts = the_portal().accounts
+    name = the_account().name
     # Programs written for 0.2.0 send no password. Their requests must not end sessions, because a stolen
     # cookie could then lock the owner out.
     if has_password := "password" in request.form:
@@ -164,7 +166,8 @@ def _stay_signed_in() -> None:
 
 
 def _page(*, link: str = "", problem: str = "", done: str = "") -> PageResponse[AccountPage]:
-    account, accounts = the_account(), the_portal().accounts
+    account = the_account()
+    accounts = the_portal().accounts
     people = accounts.of_home(account.home) if account.role is Role.HOME else []
     figures = AccountPage(
         account=account,

@@ -539,7 +539,8 @@ def _own_links(account: Account) -> ColumnElement[bool]:
     recovery = invitations.c.account == account.name
     if account.role is not Role.HOME:
         return recovery
-    is_new, is_own = invitations.c.account == "", invitations.c.invited_by.in_((account.name, ""))
+    is_new = invitations.c.account == ""
+    is_own = invitations.c.invited_by.in_((account.name, ""))
     return recovery | (_guests(invitations, account.home) & is_new & is_own)
 
 

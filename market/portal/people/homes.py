@@ -71,7 +71,8 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/homes.json", endpoint="as_json")
 def homes() -> PageResponse[HomesPage]:
     """List the homes whose name, address or meter ID matches `q`, optionally by `state` and `page`."""
-    portal, asked = the_portal(), request.args
+    portal = the_portal()
+    asked = request.args
     found = find_homes(
         portal.town,
         portal.records,

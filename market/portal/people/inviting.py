@@ -92,13 +92,18 @@ class Inviting:
         only: Collection[str] = (),
         by: ChangeAuthor | None = None,
     ) -> None:
-        self._records, self._by = records, by or command_user()
-        self._town, self._accounts, self._url = town, accounts, url.rstrip("/")
-        self._now_s, self._again_before_s = now_s, again_before_s
+        self._records = records
+        self._by = by or command_user()
+        self._town = town
+        self._accounts = accounts
+        self._url = url.rstrip("/")
+        self._now_s = now_s
+        self._again_before_s = again_before_s
         self._customers = homes_customers(town, records)
         self.ways: dict[InvitationMethod, list[str]] = {way: [] for way in InvitationMethod}
         end_misaddressed(town, records, accounts, only)
-        signed_up, invited_s = accounts.homes_with_accounts(), accounts.invited_homes()
+        signed_up = accounts.homes_with_accounts()
+        invited_s = accounts.invited_homes()
         for each in records.households():
             if (
                 state_of(each, today) is HomeState.LEFT
@@ -128,7 +133,9 @@ class Inviting:
         The links are cancelled if the account `by` is removed, because that account may have chosen the
         addresses.
         """
-        settings, homes, mailed = self._town.mail, self.ways[InvitationMethod.MAIL], Mailed([], {})
+        settings = self._town.mail
+        homes = self.ways[InvitationMethod.MAIL]
+        mailed = Mailed([], {})
         if settings is None or not homes:
             return mailed
         # Choose at random, so that addresses that always fail cannot block the others.

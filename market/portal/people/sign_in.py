@@ -37,7 +37,8 @@ def form() -> ResponseReturnValue:
 def sign_in() -> ResponseReturnValue:
     """Start a session."""
     name, password = (request.form.get(field, "") for field in ("name", "password"))
-    portal, key = the_portal(), plain_name(name)
+    portal = the_portal()
+    key = plain_name(name)
     if not may_try(key):
         problem = gettext("Too many attempts. Wait five minutes, then try again.")
         return render_template("sign_in.html", problem=problem), 429
@@ -65,7 +66,8 @@ def code() -> ResponseReturnValue:
 @public
 def check_code() -> ResponseReturnValue:
     """Start the session of somebody whose password was right, once the code is right too."""
-    portal, name = the_portal(), _waiting()
+    portal = the_portal()
+    name = _waiting()
     if name is None:
         return redirect(url_for("sign_in.form"), code=303)
     if not may_try_code(name):
@@ -91,10 +93,12 @@ def begin_passkey() -> ResponseReturnValue:
 @public
 def use_passkey() -> ResponseReturnValue:
     """Start the session of the account whose passkey has signed."""
-    portal, asked = the_portal(), challenge()
+    portal = the_portal()
+    asked = challenge()
     if not network_may_try():
         abort(429)
-    answer, credential_id = request.get_data(as_text=True), request.args.get("id", "")
+    answer = request.get_data(as_text=True)
+    credential_id = request.args.get("id", "")
     name = None if asked is None else portal.accounts.passkeys.sign_in(site(), asked, credential_id, answer)
     account = None if name is None else portal.accounts.account(name)
     if account is None:

@@ -45,7 +45,8 @@ class SignOnFailed(Exception):
 
     def __init__(self, problem: str, status: int) -> None:
         super().__init__(problem)
-        self.problem, self.status = problem, status
+        self.problem = problem
+        self.status = status
 
 
 def connect_provider(app: Flask, town: Town) -> None:
@@ -81,7 +82,8 @@ def start() -> ResponseReturnValue:
 
     This is a link, because the portal's `form-action` policy would stop a form's redirect to the provider.
     """
-    settings, wanted = _settings(), wanted_page()
+    settings = _settings()
+    wanted = wanted_page()
     session[NEXT] = wanted if len(wanted) <= LONGEST_NEXT else ""
     again = {"prompt": "login", "max_age": "0"} if "again" in request.args else {}
     with _provider() as provider:
@@ -95,7 +97,8 @@ def start() -> ResponseReturnValue:
 @public
 def finish() -> ResponseReturnValue:
     """Sign in the person whom the provider has checked, with the permissions of that person's groups."""
-    settings, portal = _settings(), the_portal()
+    settings = _settings()
+    portal = the_portal()
     with _provider() as provider:
         claims = provider.authorize_access_token()["userinfo"]
     permissions = _permissions(settings, claims)

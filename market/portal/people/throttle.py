@@ -14,7 +14,9 @@ class Throttle:
     """
 
     def __init__(self, *, most: int, within_s: float, keys: int = 10_000) -> None:
-        self._most, self._within_s, self._keys = most, within_s, keys
+        self._most = most
+        self._within_s = within_s
+        self._keys = keys
         self._attempts: OrderedDict[str, deque[float]] = OrderedDict()
 
     def allows(self, key: str) -> bool:

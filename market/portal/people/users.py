@@ -37,7 +37,8 @@ def users_of(accounts: Accounts, search: str = "", *, now_s: int) -> Users:
     def fits(*texts: str) -> bool:
         return any(search.strip().casefold() in each.casefold() for each in texts)
 
-    everybody, links = accounts.everybody(), accounts.open_links(now_s=now_s)
+    everybody = accounts.everybody()
+    links = accounts.open_links(now_s=now_s)
     return Users(
         users=[
             PortalUser(name=e.name, role=e.role, home=e.home, permissions=e.permissions, is_local=e.is_local)
@@ -68,7 +69,8 @@ def log_permissions(
 ) -> None:
     """Write a staff account's new permissions into the log of changes, unless they are the same."""
     if after != before:
-        old, new = {"permissions": ", ".join(before)}, {"permissions": ", ".join(after)}
+        old = {"permissions": ", ".join(before)}
+        new = {"permissions": ", ".join(after)}
         log_action(
             records, by, ChangeSubject.PERMISSIONS, "", old, new | {"user": f"{spelled_out(name)} (staff)"}
         )

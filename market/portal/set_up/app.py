@@ -28,8 +28,10 @@ class SetUp:
     """The set-up page of one folder. `path` is its secret address; `is_done` says that it has closed."""
 
     def __init__(self, folder: Path, *, ledger_address: str) -> None:
-        self.path, self.is_done = f"/set-up/{secrets.token_urlsafe(24)}", False
-        self._folder, self._ledger_address = folder, ledger_address
+        self.path = f"/set-up/{secrets.token_urlsafe(24)}"
+        self.is_done = False
+        self._folder = folder
+        self._ledger_address = ledger_address
         self.app = app = Flask(__name__, static_folder=PORTAL / "static")
         app.config.update(TRUSTED_HOSTS=["localhost", "127.0.0.1"], MAX_CONTENT_LENGTH=LONGEST_FORM)
         app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
@@ -61,7 +63,8 @@ class SetUp:
             return render_template("set_up_notice.html", is_done=False), 404
         if (kind := KINDS.get(request.args.get("kind", ""))) is None:
             return render_template("set_up_country.html", folder=self._folder.resolve())
-        faults, problem = dict[str, str](), ""
+        faults = dict[str, str]()
+        problem = ""
         if request.method == "POST":
             try:
                 create_community(self._folder, kind, request.form, ledger_address=self._ledger_address)

@@ -51,7 +51,9 @@ def create_community(folder: Path, kind: CommunityKind, cells: Cells, *, ledger_
     BadCells : with a problem for each cell that cannot be used
     WattloomError : the folder is not empty, or the prices do not fit together
     """
-    country, now_s, problems = kind.country, int(time.time()), list[CellProblem]()
+    country = kind.country
+    now_s = int(time.time())
+    problems = list[CellProblem]()
     settings = first_settings(
         country, is_official=kind.is_official, time_zone=country.time_zone, ledger_address=ledger_address
     )

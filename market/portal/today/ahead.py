@@ -55,7 +55,8 @@ def prices_ahead(
 ) -> Ahead:
     """Return the next 24 hours with their prices alone. `prices_of` may be a cache of `tariff.prices`."""
     start_s = calendar.start_of(at_s)
-    starts, prices = range(start_s, start_s + DAY_S, calendar.slot_s), list[int]()
+    starts = range(start_s, start_s + DAY_S, calendar.slot_s)
+    prices = list[int]()
     with suppress(NoPrice):
         while len(prices) < len(starts):
             day = calendar.slots_of(calendar.day(first_s := starts[len(prices)]))
@@ -83,7 +84,8 @@ def with_plan(
     car_wh: Sequence[int],
 ) -> Ahead:
     """Add a plan; the battery's present and planned levels and the car's energy are as the page has them."""
-    over, battery = max(ahead.start_s - plan.from_s, 0) // ahead.slot_s, household.battery
+    over = max(ahead.start_s - plan.from_s, 0) // ahead.slot_s
+    battery = household.battery
 
     def from_grid_w(taken_wh: Sequence[float], drawn_wh: Sequence[int]) -> list[int]:
         watts = (round(min(pair) * 3_600 / ahead.slot_s) for pair in zip(taken_wh, drawn_wh, strict=False))
@@ -106,7 +108,9 @@ def cheap_periods(ahead: Ahead) -> list[CheapPeriod]:
     prices = ahead.price_nano_per_wh[: ahead.known_prices]
     if len(set(prices)) < 2:
         return []
-    limit, start_s, found = min(prices) + CHEAP * (max(prices) - min(prices)), ahead.start_s, []
+    limit = min(prices) + CHEAP * (max(prices) - min(prices))
+    start_s = ahead.start_s
+    found = []
     for is_cheap, slots in groupby(prices, key=lambda nano: nano <= limit):
         run = list(slots)
         until_s = start_s + len(run) * ahead.slot_s

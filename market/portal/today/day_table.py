@@ -43,9 +43,11 @@ class Hour(NamedTuple):
 
 def day_table(figures: TodayPage) -> list[Hour]:
     """Return the Today curves as formatted hourly rows: measured so far, forecast for the rest of the day."""
-    curve, capacity_wh = figures.curve, figures.battery.capacity_wh if figures.battery else 0
+    curve = figures.curve
+    capacity_wh = figures.battery.capacity_wh if figures.battery else 0
     per_hour = 3600 // curve.slot_s
-    sun, use = [*curve.sun_w, *curve.expected_sun_w[len(curve.sun_w) :]], _rest_of_use_w(curve)
+    sun = [*curve.sun_w, *curve.expected_sun_w[len(curve.sun_w) :]]
+    use = _rest_of_use_w(curve)
     stored = dict(enumerate([*curve.stored_wh, *curve.planned_wh]))
     known = stored.keys() - set(curve.missing)
     has_sun = any(sun)

@@ -54,7 +54,8 @@ def energy_by_day(
     household: Household, store: Store, calendar: SlotCalendar, days: Sequence[date], *, has_devices: bool
 ) -> list[DayEnergy]:
     """Return the energy of consecutive days that are over. A reading with gaps is not used."""
-    first_s, end_s = calendar.slots_of(days[0]).start, calendar.slots_of(days[-1]).stop
+    first_s = calendar.slots_of(days[0]).start
+    end_s = calendar.slots_of(days[-1]).stop
     live, drawn, fed_in = (
         store.readings(first_s, end_s, source=source, home=household.home)
         for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER)

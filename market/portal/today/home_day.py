@@ -146,7 +146,8 @@ def _curve(
         return watts([known.get(place, 0) for place in range(len(slots))])
 
     steered = dict(enumerate(plan.steered_wh, first))
-    measured_wh, planned_wh = loads_wh(household, today), loads_wh(household, plan)
+    measured_wh = loads_wh(household, today)
+    planned_wh = loads_wh(household, plan)
     drawn_w: dict[str, Any] = {
         kind.power_field: whole_day(measured_wh[kind], planned_wh[kind]) if kind.is_in(household) else []
         for kind in LOADS

@@ -12,8 +12,10 @@ from market.portal.today.sharing import expected_shared_w
 
 def hosted_day(portal: Portal, household: Household) -> TodayPage:
     """Build the data of a home's Today page from the utility's records, at the market's time."""
-    at_s, calendar = int(portal.now_s()), portal.town.settings.calendar
-    day, days = calendar.day(at_s), live_days(household, portal.records, calendar, at_s)
+    at_s = int(portal.now_s())
+    calendar = portal.town.settings.calendar
+    day = calendar.day(at_s)
+    days = live_days(household, portal.records, calendar, at_s)
     heard_s = heard_until(days, calendar.slot_s)
     return home_day(
         household,
@@ -29,7 +31,8 @@ def hosted_day(portal: Portal, household: Household) -> TodayPage:
 
 
 def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int) -> PowerNow:
-    slot_s, last = portal.town.settings.slot_s, len(reading.net_wh) - 1
+    slot_s = portal.town.settings.slot_s
+    last = len(reading.net_wh) - 1
     slot = range(heard_s - slot_s, heard_s, slot_s)
     trades = portal.views.trades(portal.town.party(household.home), slot)
     traded_wh = trades.session.energy_wh[0] + trades.orders.energy_wh[0]

@@ -31,10 +31,12 @@ def today() -> PageResponse[TodayPage]:
 
     A busy portal may serve a copy up to a minute old, except with `no-cache`.
     """
-    portal, account = the_portal(), the_account()
+    portal = the_portal()
+    account = the_account()
 
     def draw() -> bytes:
-        household, calendar = own_household(), portal.town.settings.calendar
+        household = own_household()
+        calendar = portal.town.settings.calendar
         figures = with_period(hosted_day(portal, household), household, portal.records, calendar)
         return show("today.html", figures).get_data()
 

@@ -25,7 +25,8 @@ class PageCache:
 
     def page(self, home: str, form: Hashable, draw: Callable[[], bytes], *, fresh: bool) -> bytes:
         """Return a home's cached page; draw it anew if `fresh`, too old, or the portal is not busy."""
-        pages, now_s = self._pages.setdefault(home, {}), self._clock()
+        pages = self._pages.setdefault(home, {})
+        now_s = self._clock()
         self._asked_s.append(now_s)
         is_quiet = now_s - self._asked_s[0] > 1
         if is_quiet or fresh or form not in pages or now_s - pages[form][0] > KEPT_S:

@@ -53,7 +53,8 @@ def _saving_by(portal: Portal, household: Household, bill: BillRecord) -> Saving
         return None
     trades = portal.views.trades(party, slots)
     prices = portal.prices(slots)
-    utility, feed_in = prices.utility.tolist(), prices.feed_in.tolist()
+    utility = prices.utility.tolist()
+    feed_in = prices.feed_in.tolist()
     [statement] = statements
     alone = costs(
         [

@@ -55,8 +55,10 @@ def book() -> PageResponse[BookPage]:
 
     `slot` is a slot's start in Unix seconds.
     """
-    portal, period = the_portal(), asked_period()
-    settings, at_s = portal.town.settings, int(portal.now_s())
+    portal = the_portal()
+    period = asked_period()
+    settings = portal.town.settings
+    at_s = int(portal.now_s())
     slot_s = settings.slot_s
     first_open_s = settings.calendar.start_of(at_s + 60 * settings.trading.gate_closure_minutes) + slot_s
     starts = range(first_open_s - CLOSED_SLOTS * slot_s, first_open_s + SLOTS * slot_s, slot_s)

@@ -184,7 +184,8 @@ def suggest(
     portal: Portal, client: Client, start_s: int, sharing: SharingEstimate | None
 ) -> SuggestedPrice | None:
     """Return the suggested price of a slot. May raise `ClientError`."""
-    settings, prices = portal.town.settings, portal.tariff.prices([start_s])
+    settings = portal.town.settings
+    prices = portal.tariff.prices([start_s])
     asked = Interval(market_id=settings.market_id, start_s=start_s, duration_s=settings.slot_s)
     try:
         found = client.evaluate("auction:suggest_price", asked, Suggestion)
@@ -193,7 +194,8 @@ def suggest(
             raise
         return None
     fee = int(prices.neighbours[0])
-    lowest, highest = int(prices.feed_in[0]), int(prices.utility[0]) - fee
+    lowest = int(prices.feed_in[0])
+    highest = int(prices.utility[0]) - fee
     if lowest > highest or sharing is None:
         return None
     earlier = _same_time_books(portal, start_s)
@@ -234,7 +236,8 @@ def _open_book(
     by_people: set[str],
     sharing: SharingEstimate | None,
 ) -> OpenBook:
-    settings, prices = portal.town.settings, portal.tariff.prices([start_s])
+    settings = portal.town.settings
+    prices = portal.tariff.prices([start_s])
     slot = client.evaluate(
         "auction:read_slot", SlotRef(market_id=settings.market_id, slot_start_s=start_s), Slot
     )
@@ -275,7 +278,8 @@ def _followed_up(portal: Portal, client: Client, placed: Placed) -> OwnOrder:
 
 
 def _why_untraded(portal: Portal, start_s: int, order: Order) -> Untraded | None:
-    book, limit = slot_book(portal, start_s), order.terms.price_nano_per_wh
+    book = slot_book(portal, start_s)
+    limit = order.terms.price_nano_per_wh
     buys = order.terms.side is Side.BUY
     if book.state is BookState.VOID:
         return Untraded(reason=UntradedReason.VOID)

@@ -79,7 +79,8 @@ def slot_book(portal: Portal, start_s: int) -> SlotBook:
     levels = portal.views.order_levels(settings.market_id, start_s)
     bids = _accumulated([each for each in reversed(levels) if each.side is Side.BUY])
     asks = _accumulated([each for each in levels if each.side is Side.SELL])
-    sealed, fee = sum(each.orders for each in levels if each.side is None), _grid_fee(portal, start_s)
+    sealed = sum(each.orders for each in levels if each.side is None)
+    fee = _grid_fee(portal, start_s)
     spread = clearing = indicative = None
     if bids and asks and fee is not None:
         spread = asks[0].price_nano_per_wh + fee - bids[0].price_nano_per_wh

@@ -257,7 +257,8 @@ class OfferPage(msgspec.Struct, frozen=True, kw_only=True):
 
 def desk_figures(site: DeskSite) -> DeskFigures:
     """Return a home's private trades; raise `Unreadable` if one of their files is damaged."""
-    trades, offers = site.desk.trades(), site.desk.public_offers()
+    trades = site.desk.trades()
+    offers = site.desk.public_offers()
     offer_keys = {each.key for each in offers}
     return DeskFigures(
         may_trade=site.may_trade,
@@ -336,7 +337,8 @@ def _in_context(site: DeskSite, trade: DeskTrade, offer_keys: Container[str]) ->
     """Return a trade's figures with what the home's public offers and bills say about it."""
     delivered_wh = None
     if trade.paid is not None and trade.paid.energy_wh:
-        slots, sign = site.billed_in(trade.delivery), 1 if trade.side is Side.BUYER else -1
+        slots = site.billed_in(trade.delivery)
+        sign = 1 if trade.side is Side.BUYER else -1
         if all(each.nano_per_wh in (None, trade.terms.price_nano_per_wh) for each in slots):
             delivered_wh = delivered_wh_of(slots, sign * trade.paid.energy_wh)
     return msgspec.structs.replace(

@@ -29,7 +29,8 @@ def read_nonce() -> str:
 
 def read_delivery(site: DeskSite) -> range:
     """Return the form's delivery period, as a range of Unix seconds."""
-    start_s, minutes = request.form.get("start", 0, type=int), request.form.get("minutes", 0, type=int)
+    start_s = request.form.get("start", 0, type=int)
+    minutes = request.form.get("minutes", 0, type=int)
     if minutes not in MINUTES or start_s not in site.starts():
         raise FormError(gettext("Choose a time that has not begun, and how long it lasts."))
     return range(start_s, start_s + 60 * minutes)
@@ -37,7 +38,8 @@ def read_delivery(site: DeskSite) -> range:
 
 def read_terms() -> tuple[int, int]:
     """Return the form's energy, Wh, and its price, nano per Wh."""
-    energy_kwh, cents = read_number("energy_kwh", KWH), read_number("price_ct", CENTS)
+    energy_kwh = read_number("energy_kwh", KWH)
+    cents = read_number("price_ct", CENTS)
     most = MOST_NANO_PER_WH // CENT_NANO_PER_WH
     if energy_kwh is None or not 1 / WH_PER_KWH <= energy_kwh <= MOST_WH / WH_PER_KWH:
         raise FormError(gettext("Give the energy in kWh, such as 0.5."))
@@ -62,7 +64,8 @@ def require_possible(
         raise FormError(gettext("Your agent's key is revoked. Let it trade again under Home, Keys."))
     if any(calendar.start_of(at_s) != at_s for at_s in (delivery.start, delivery.stop)):
         raise FormError(gettext("Your meter counts in longer steps than this time. Choose whole hours."))
-    connection_w, hours = household.connection_kw * WH_PER_KWH, len(delivery) / 3_600
+    connection_w = household.connection_kw * WH_PER_KWH
+    hours = len(delivery) / 3_600
     if energy_wh > connection_w * hours:
         raise FormError(gettext("This is more than your connection carries in that time."))
     others = (each for each in site.desk.trades() if each.trade_id != trade_id)
@@ -84,7 +87,8 @@ def warn_of_loss(
     """
     if "check_surplus" not in request.form or "anyway" in request.form:
         return
-    warnings, sharing = [], sharing_during(site, delivery)
+    warnings = []
+    sharing = sharing_during(site, delivery)
     if sharing is not None and sharing.loss_nano_per_wh(price, buys=side is Side.BUYER):
         warnings.append(desk_wording.sharing_warning(sharing, side, price))
     if side is Side.SELLER and (sale := beyond_surplus(site, trade_id, energy_wh, delivery)):

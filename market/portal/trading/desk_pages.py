@@ -79,7 +79,8 @@ def new() -> PageResponse[OfferPage]:
 @bp.post("/new")
 def offer() -> ResponseReturnValue:
     """Send an offer to the home with the given code; submitting the form twice creates only one offer."""
-    site, nonce = the_site(), read_nonce()
+    site = the_site()
+    nonce = read_nonce()
     try:
         trade = site.desk.trade(nonce) or _offer(site, nonce)
     except FormError as error:
@@ -100,7 +101,8 @@ def new_public() -> PageResponse[OfferPage]:
 @bp.post("/publish")
 def publish() -> ResponseReturnValue:
     """Have the agent publish an offer that does not name the home; a repeated form adds nothing."""
-    site, nonce = the_site(), read_nonce()
+    site = the_site()
+    nonce = read_nonce()
     try:
         if site.desk.public_offer(nonce) is None:
             _publish(site, nonce)
@@ -151,7 +153,8 @@ def _trade_page(site: DeskSite, trade: DeskTrade) -> TradePage:
 
 
 def _offer_page(site: DeskSite, *, is_public: bool = False) -> OfferPage:
-    starts_s, minutes = site.starts() if site.may_trade else [], site.minutes()
+    starts_s = site.starts() if site.may_trade else []
+    minutes = site.minutes()
     chosen = request.values.get("minutes", USUAL_MINUTES, type=int)
     duration_s = 60 * (chosen if chosen in minutes else USUAL_MINUTES)
     listed = None if is_public else _listed_offer(site)
@@ -206,13 +209,18 @@ def _shown_name(typed: str) -> str:
 
 
 def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
-    form, listed = request.form, _listed_offer(site)
+    form = request.form
+    listed = _listed_offer(site)
     if listed is not None:
-        side, code, delivery = Side.BUYER, listed.code or "", range(listed.from_s, listed.until_s)
+        side = Side.BUYER
+        code = listed.code or ""
+        delivery = range(listed.from_s, listed.until_s)
     elif "offer" in request.args:
         raise FormError(gettext("Nothing was sent."))
     elif form.get("side") in SIDES:
-        side, code, delivery = SIDES[form["side"]], form.get("code", ""), read_delivery(site)
+        side = SIDES[form["side"]]
+        code = form.get("code", "")
+        delivery = read_delivery(site)
     else:
         raise FormError(gettext("Choose whether you buy or sell."))
     energy_wh, price = read_terms()
@@ -241,7 +249,8 @@ def _offer(site: DeskSite, trade_id: str) -> DeskTrade:
 
 
 def _publish(site: DeskSite, offer_id: str) -> None:
-    delivery, (energy_wh, price) = read_delivery(site), read_terms()
+    delivery = read_delivery(site)
+    energy_wh, price = read_terms()
     require_possible(site, offer_id, Side.SELLER, energy_wh, price, delivery)
     if site.on_offer() is None:
         raise FormError(gettext("Nothing was sent."))
@@ -258,7 +267,9 @@ def _publish(site: DeskSite, offer_id: str) -> None:
 
 
 def _answer(site: DeskSite, trade: DeskTrade) -> None:
-    desk, action, answers = site.desk, request.form.get("action"), request.form.get("answers", "")
+    desk = site.desk
+    action = request.form.get("action")
+    answers = request.form.get("answers", "")
     try:
         if action == "end":
             desk.leave(trade.trade_id, at_s=site.now_s)

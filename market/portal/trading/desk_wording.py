@@ -72,7 +72,8 @@ def offer_stage_name(offer: OwnOffer) -> str:
 
 def stage_sentence(trade: TradeFigures) -> str:
     """Say what a trade's stage means for the family."""
-    energy, amount = _kwh(trade.received_wh or 0), exact_money(trade.paid_nano or 0)
+    energy = _kwh(trade.received_wh or 0)
+    amount = exact_money(trade.paid_nano or 0)
     if trade.stage in {TradeStage.YOUR_TURN, TradeStage.THEIR_TURN}:
         return gettext("The offer holds until delivery begins.")
     if trade.stage is TradeStage.AGREED:

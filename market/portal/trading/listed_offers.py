@@ -65,7 +65,8 @@ def fair_choice(offers: Sequence[Offered]) -> list[Offered]:
 
     Offers are taken from each purse in turn, so that one purse cannot crowd out the others.
     """
-    counts, turns = Counter[str](), []
+    counts = Counter[str]()
+    turns = []
     for place, each in enumerate(offers):
         counts[each.offer.purse] += 1
         turns.append((counts[each.offer.purse], place))
@@ -77,7 +78,8 @@ def listed_offers(
 ) -> list[ListedOffer]:
     """Return the offers to show to a home whose deliveries may have the given starts and durations."""
     keys = {each.offered.offer_id: each.negotiation_key for each in offers}
-    own_purses, listed = {each.purse for each in desk.public_offers()}, []
+    own_purses = {each.purse for each in desk.public_offers()}
+    listed = []
     for each in fair_choice([each.offered for each in offers]):
         offer, key = each.offer, keys[each.offer_id]
         is_own = offer.purse in own_purses

@@ -51,7 +51,8 @@ def sharing_in(portal: Portal, start_s: int) -> SharingEstimate | None:
 
 def read_draft(portal: Portal, household: Household, start_s: int, side: Side, price: float | None) -> Draft:
     """Read the form's energy, and check it with a price per kWh; raise `FormRefused` if either is wrong."""
-    energy, settings = read_number("energy_kwh", KWH), portal.town.settings
+    energy = read_number("energy_kwh", KWH)
+    settings = portal.town.settings
     if energy is None or not 1 / WH_PER_KWH <= energy <= MOST_KWH:
         raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
     if price is None or abs(price) > MOST_PRICE:
@@ -62,9 +63,11 @@ def read_draft(portal: Portal, household: Household, start_s: int, side: Side, p
         raise FormRefused(
             gettext("This day's prices are not known yet. They come at about 13:00 the day before.")
         )
-    wh, nano_per_wh = round(energy * WH_PER_KWH), round(price * NANO / WH_PER_KWH)
+    wh = round(energy * WH_PER_KWH)
+    nano_per_wh = round(price * NANO / WH_PER_KWH)
     prices = portal.tariff.prices([start_s])
-    lowest, highest = int(prices.feed_in[0]), int(prices.utility[0])
+    lowest = int(prices.feed_in[0])
+    highest = int(prices.utility[0])
     _check_price(nano_per_wh, lowest, highest)
     # At worst the energy is bought and not used, or sold and not there.
     worst = nano_per_wh - min(lowest, 0) if side == Side.BUY else max(highest, 0) - nano_per_wh
@@ -83,7 +86,8 @@ def ask_to_confirm(template: str, call: signing.ContractCall, draft: Draft, **va
     ticket = signing.ticket_for(call, custody_of(the_portal(), own_household().home).browser)
     price = f"{Decimal(draft.price_nano_per_wh * WH_PER_KWH) / NANO:f}"
     if draft.side is Side.SELL:
-        start_s, slot_s = draft.slot_start_s, the_portal().town.settings.slot_s
+        start_s = draft.slot_start_s
+        slot_s = the_portal().town.settings.slot_s
         values["surplus_wh"] = spare_wh(the_site(), range(start_s, start_s + slot_s, slot_s)).get(start_s)
     values["opposite_wh"] = _opposite_wh(draft)
     return render_template(template, draft=draft, typed_price=price, ticket=ticket, **values)
@@ -91,7 +95,8 @@ def ask_to_confirm(template: str, call: signing.ContractCall, draft: Draft, **va
 
 def send_confirmed(call: signing.ContractCall, kind: type[RecordT]) -> RecordT:
     """Send a confirmed call, signed by the browser or else by the agent's key, and return its result."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     if (key := custody_of(portal, home).browser) is not None and request.form.get("signature"):
         transaction = signing.signed_by_browser(call, key)
     else:
@@ -102,7 +107,8 @@ def send_confirmed(call: signing.ContractCall, kind: type[RecordT]) -> RecordT:
 
 def withdraw(call: signing.ContractCall, title: str, fields: Sequence[str]) -> str | None:
     """Send a withdrawal and return None, or return the page on which a browser's key signs it first."""
-    portal, home = the_portal(), own_household().home
+    portal = the_portal()
+    home = own_household().home
     custody = custody_of(portal, home)
     if custody.hosted is not None:
         signing.submit(call, portal.town.agent(home))

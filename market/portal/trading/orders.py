@@ -40,7 +40,8 @@ bp = Blueprint("orders", __name__)
 @bp.get("/market/orders.json", endpoint="as_json")
 def orders() -> PageResponse[OpenBooks]:
     """Show the books of the next slots."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     figures = open_books(portal, household)
     return show("orders.html", figures, household=household, trading=portal.town.settings.trading)
 
@@ -48,7 +49,8 @@ def orders() -> PageResponse[OpenBooks]:
 @bp.post("/market/orders")
 def place() -> ResponseReturnValue:
     """Show an order's worst-case cost, and place the order once the user confirms."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     draft = _read_draft(portal, household)
     terms = OrderTerms(side=draft.side, energy_wh=draft.energy_wh, price_nano_per_wh=draft.price_nano_per_wh)
     order = PlaceOrder(market_id=portal.town.settings.market_id, slot_start_s=draft.slot_start_s, terms=terms)
@@ -63,7 +65,8 @@ def place() -> ResponseReturnValue:
 @bp.post("/market/orders/withdraw")
 def withdraw() -> ResponseReturnValue:
     """Withdraw one of the home's orders."""
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     try:
         order = msgspec.convert(
             {
@@ -136,7 +139,8 @@ def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
 
 
 def _refuse(problem: str) -> ResponseReturnValue:
-    figures, trading = open_books(the_portal(), own_household()), the_portal().town.settings.trading
+    figures = open_books(the_portal(), own_household())
+    trading = the_portal().town.settings.trading
     return render_template(
         "orders.html", figures=figures, household=own_household(), trading=trading, problem=problem
     ), 422
@@ -144,8 +148,10 @@ def _refuse(problem: str) -> ResponseReturnValue:
 
 def _read_draft(portal: Portal, household: Household) -> Draft:
     """Parse and validate the form's order; raise `FormRefused` if the ledger would refuse it."""
-    slot, side = request.form.get("slot", ""), request.form.get("side", "")
-    settings, price = portal.town.settings, read_price("price")
+    slot = request.form.get("slot", "")
+    side = request.form.get("side", "")
+    settings = portal.town.settings
+    price = read_price("price")
     with signing.client_of(portal.town.member("auditor")) as client:
         starts = open_slots(portal, household, ledger_now_s(portal, client))
         if side not in list(Side) or slot not in map(str, starts):

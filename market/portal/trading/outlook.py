@@ -51,11 +51,13 @@ def delivery_outlooks(site: DeskSite, starts_s: Sequence[int], duration_s: int) 
     if not starts_s:
         return []
     whole = range(starts_s[0], starts_s[-1] + duration_s, site.calendar.slot_s)
-    surplus_by_slot, sharing_by_slot = spare_wh(site, whole), site.sharing(whole)
+    surplus_by_slot = spare_wh(site, whole)
+    sharing_by_slot = site.sharing(whole)
     outlooks = []
     for start_s in starts_s:
         slots = range(start_s, start_s + duration_s, whole.step)
-        surplus_wh, sharing = _in_each_slot(surplus_by_slot, slots), _mean_sharing(sharing_by_slot, slots)
+        surplus_wh = _in_each_slot(surplus_by_slot, slots)
+        sharing = _mean_sharing(sharing_by_slot, slots)
         outlooks.append(
             DeliveryOutlook(
                 from_s=start_s,

@@ -88,7 +88,9 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/market.json", endpoint="as_json")
 def market() -> PageResponse[MarketDays]:
     """Show what neighbours trade, and the prices of a `period`: `day`, `week` or `month`."""
-    portal, household, period = the_portal(), own_household(), asked_period()
+    portal = the_portal()
+    household = own_household()
+    period = asked_period()
     at_s = int(portal.now_s())
     day = portal.local(at_s).date()
     today, tomorrow = (_day(portal, household, day + timedelta(days=number)) for number in (0, 1))
@@ -114,8 +116,10 @@ def market() -> PageResponse[MarketDays]:
 @bp.app_template_global()
 def forgone_rebate(bill: DayBill) -> int:
     """Return what sharing would have gained on a bill's traded energy, in nano; zero if that is unknown."""
-    views, slots = the_portal().views, the_portal().slots_of(bill.day)
-    period, sums = views.period(slots.start), views.latest_sums(slots.start, slots.stop)
+    views = the_portal().views
+    slots = the_portal().slots_of(bill.day)
+    period = views.period(slots.start)
+    sums = views.latest_sums(slots.start, slots.stop)
     kinds = TradeKind.AGREED, TradeKind.PRIVATE
     traded_wh = [sum(line.energy_wh for line in slot.lines if line.way in kinds) for slot in bill.slots]
     return forgone_rebate_nano(period, sums[0], traded_wh) if period is not None and sums else 0

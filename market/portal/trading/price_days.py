@@ -36,7 +36,8 @@ def price_days(portal: Portal, period: Period, last: date) -> list[DayPrices]:
     if period == "day":
         return []
     slots = {day: portal.slots_of(day) for day in days_of(period, last)}
-    from_s, until_s = slots[min(slots)].start, slots[last].stop
+    from_s = slots[min(slots)].start
+    until_s = slots[last].stop
     opened = {each.slot_start_s for each in portal.views.totals(from_s, until_s)}
     # If a day has several sessions, the one with the most energy counts, as on the Market page.
     sessions = sorted(portal.views.sessions(from_s, until_s), key=lambda each: each.traded_wh)

@@ -100,11 +100,14 @@ def private_trades() -> PageResponse[PrivateTrades]:
 @bp.post("/market/private/purse")
 def confirm_purse() -> ResponseReturnValue:
     """Pay for the purse that the agent has ordered, with the home's key in the portal or the browser."""
-    portal, household = the_portal(), own_household()
-    home, asked = household.home, _asked_order(portal, household)
+    portal = the_portal()
+    household = own_household()
+    home = household.home
+    asked = _asked_order(portal, household)
     if asked is None or request.form.get("order", order_id := purpose_of(asked.order)) != order_id:
         raise FormRefused(gettext("Your agent does not need this purse any more."))
-    call, browser = ContractCall("escrow:order_purses", asked.order), custody.custody_of(portal, home).browser
+    call = ContractCall("escrow:order_purses", asked.order)
+    browser = custody.custody_of(portal, home).browser
     if "confirmed" not in request.form:
         sentence = gettext(
             "%(amount)s go from your account into a purse.", amount=money(asked.order.total_nano)
@@ -128,7 +131,8 @@ def confirm_purse() -> ResponseReturnValue:
 @bp.errorhandler(FormRefused)
 def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
     """Say why a purse was not paid for."""
-    site, problem = _site(), signing.problem_of(error)
+    site = _site()
+    problem = signing.problem_of(error)
     return render_template("private_trades.html", figures=_figures(site), site=site, problem=problem), 422
 
 
@@ -138,7 +142,8 @@ def _attach(state: BlueprintSetupState) -> None:
 
 
 def _site() -> DeskSite:
-    portal, household = the_portal(), own_household()
+    portal = the_portal()
+    household = own_household()
     try:
         facts = trading_facts(portal.town)
     except WattloomError as error:
@@ -190,7 +195,8 @@ def _asked_order(portal: Portal, household: Household) -> AskedOrder | None:
 
 
 def _figures(site: DeskSite) -> PrivateTrades:
-    portal, household = the_portal(), site.household
+    portal = the_portal()
+    household = site.household
     desk = desk_figures(site)
     asked = _asked_order(portal, household)
     try:

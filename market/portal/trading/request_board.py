@@ -102,13 +102,15 @@ def request_board(portal: Portal, household: Household) -> RequestBoard:
 
 
 def _filled(board: RequestBoard, portal: Portal, client: Client, household: Household) -> RequestBoard:
-    settings, party_id = portal.town.settings, portal.town.party(household.home)
+    settings = portal.town.settings
+    party_id = portal.town.party(household.home)
     now_s = ledger_now_s(portal, client)
     starts = open_slots(portal, household, now_s + board.offers_s)
     misfit = find_misfit(client, settings, starts[0]) if starts else ""
     present_s = settings.calendar.start_of(now_s)
     past = range(present_s - SHOWN_S, present_s, settings.slot_s)
-    net, sold = portal.views.request_trades(party_id, past), portal.views.offer_trades(party_id, past)
+    net = portal.views.request_trades(party_id, past)
+    sold = portal.views.offer_trades(party_id, past)
     traded = [at_s for at_s, *wh in zip(past, net.energy_wh, sold.energy_wh, strict=True) if any(wh)]
     coming = range(present_s, max(starts, default=present_s) + 1, settings.slot_s)
     sharing = sharing_estimates(portal, coming)
@@ -119,7 +121,8 @@ def _filled(board: RequestBoard, portal: Portal, client: Client, household: Hous
                 own.append(OwnRequest(request=asked, offers=_seen(offers)))
                 continue
             is_open = asked.status is RequestStatus.BIDDING and asked.until_s > now_s
-            line, estimate = summarise_request(settings.market_id, asked), sharing.get(start_s)
+            line = summarise_request(settings.market_id, asked)
+            estimate = sharing.get(start_s)
             seen = NeighbourRequest(
                 request=line,
                 is_open=is_open,
@@ -137,7 +140,8 @@ def _filled(board: RequestBoard, portal: Portal, client: Client, household: Hous
 
 def _read_requests(client: Client, market_id: str, start_s: int) -> list[tuple[Request, list[Offer]]]:
     """Return a slot's requests, each with its offers."""
-    found, page = [], PageOfSlot(market_id=market_id, slot_start_s=start_s)
+    found = []
+    page = PageOfSlot(market_id=market_id, slot_start_s=start_s)
     for line in list_all(client, "auction:list_requests", page, RequestSummary):
         ref = RequestRef(market_id=market_id, slot_start_s=start_s, request_id=line.request_id)
         asked = client.evaluate("auction:read_request", ref, Request)

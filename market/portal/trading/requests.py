@@ -41,14 +41,17 @@ def board() -> PageResponse[RequestBoard]:
 @bp.post("/market/requests")
 def publish() -> ResponseReturnValue:
     """Show what a request can cost, and publish it once the user confirms."""
-    portal, household = the_portal(), own_household()
-    settings, start_s = portal.town.settings, request.form.get("slot", 0, type=int)
+    portal = the_portal()
+    household = own_household()
+    settings = portal.town.settings
+    start_s = request.form.get("slot", 0, type=int)
     with signing.client_of(portal.town.member("auditor")) as client:
         if start_s not in open_slots(portal, household, ledger_now_s(portal, client) + offers_s(portal)):
             raise FormRefused(_reason("TOO_LATE_TO_BID"))
         if find_misfit(client, settings, start_s):
             raise FormRefused(_reason("NO_TARIFF"))
-    sharing, price = order_forms.sharing_in(portal, start_s), read_price("price")
+    sharing = order_forms.sharing_in(portal, start_s)
+    price = read_price("price")
     if "suggested" in request.form and sharing is not None:
         price = sharing.buy_nano_per_wh * WH_PER_KWH / NANO
     draft = order_forms.read_draft(portal, household, start_s, Side.BUY, price)
@@ -70,7 +73,8 @@ def publish() -> ResponseReturnValue:
     )
     call = signing.ContractCall("auction:request_energy", need)
     if "confirmed" not in request.form:
-        period, grid = portal.views.period(settings.calendar.place(start_s)[0]), int(prices.utility[0])
+        period = portal.views.period(settings.calendar.place(start_s)[0])
+        grid = int(prices.utility[0])
         return order_forms.ask_to_confirm(
             "request.html",
             call,
@@ -87,10 +91,13 @@ def publish() -> ResponseReturnValue:
 @bp.post("/market/requests/offer")
 def offer() -> ResponseReturnValue:
     """Show what an offer for a neighbour's request can cost, and place it once the user confirms."""
-    portal, household = the_portal(), own_household()
-    ref, settings = _read_reference(RequestRef), portal.town.settings
+    portal = the_portal()
+    household = own_household()
+    ref = _read_reference(RequestRef)
+    settings = portal.town.settings
     with signing.client_of(portal.town.member("auditor")) as client:
-        asked, now_s = client.evaluate("auction:read_request", ref, Request), ledger_now_s(portal, client)
+        asked = client.evaluate("auction:read_request", ref, Request)
+        now_s = ledger_now_s(portal, client)
     if asked.party_id == portal.town.party(household.home):
         raise FormRefused(_reason("OWN_REQUEST"))
     if asked.status is not RequestStatus.BIDDING or asked.until_s < now_s:

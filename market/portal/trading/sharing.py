@@ -8,7 +8,9 @@ from market.portal.context import Portal
 
 def sharing_estimates(portal: Portal, starts_s: Iterable[int]) -> dict[int, SharingEstimate]:
     """Return the estimates of slots by their start, leaving out days that the utility has not opened yet."""
-    wanted, calendar, today = set(starts_s), portal.town.settings.calendar, portal.today()
+    wanted = set(starts_s)
+    calendar = portal.town.settings.calendar
+    today = portal.today()
     first_s, end_s = (portal.slots_of(day).start for day in (compared_days(today)[0], today))
     earlier = portal.views.latest_sums(first_s, end_s)
     estimates: dict[int, SharingEstimate] = {}

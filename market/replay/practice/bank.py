@@ -91,7 +91,8 @@ def orders_in(file: Path, taken_on: date) -> Iterator[AccountEntry]:
     """Yield a booking for each batch of a pain.008 or pain.001 file."""
     try:
         document = ElementTree.parse(file).getroot()  # noqa: S314 - the reader's own file
-        message, batches = _text(document, "MsgId"), document.findall(".//{*}PmtInf")
+        message = _text(document, "MsgId")
+        batches = document.findall(".//{*}PmtInf")
         if not batches:
             raise ValueError("it has no payments")
         for number, batch in enumerate(batches, start=1):

@@ -54,5 +54,6 @@ def _rows(calendar: SlotCalendar, day: date, number: int, *, factor: float = 1.0
             math.sin(math.pi * (start.hour + 0.5 - SUNRISE_H) / (SUNSET_H - SUNRISE_H)), 0
         )
         meter = NEW_METER if number == CHANGED and start >= CHANGED_AT else meter_of(number)
-        drawn_kwh, fed_in_kwh = max(use_kwh - sun_kwh, 0), max(sun_kwh - use_kwh, 0)
+        drawn_kwh = max(use_kwh - sun_kwh, 0)
+        fed_in_kwh = max(sun_kwh - use_kwh, 0)
         yield f"{meter},{start.isoformat(timespec='minutes')},{drawn_kwh:.3f},{fed_in_kwh:.3f}"

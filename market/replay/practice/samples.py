@@ -100,7 +100,8 @@ def _iban(country: str, member: int) -> str:
 
 def _series(town: Town, slots: range) -> list[_Series]:
     """Return what meters count, and share the surplus of each quarter hour in proportion to use."""
-    chance, net_wh = random.Random(1), [list[int]() for _ in MEMBERS]  # noqa: S311 - made-up weather
+    chance = random.Random(1)  # noqa: S311 - made-up weather
+    net_wh = [list[int]() for _ in MEMBERS]
     for at_s in slots:
         now = local_time(at_s, town.settings.zone)
         season = 0.65 - 0.35 * math.cos(2 * math.pi * (now.timetuple().tm_yday + 10) / 365)
@@ -149,13 +150,15 @@ def _report(town: Town, slots: range, series: Sequence[_Series]) -> bytes:
         "Metering Interval": ["QH (viertelstündlich)"] * len(columns),
         "MeterCode": [f"{title} [kWh]" for _, title in columns],
     }
-    book, content = Workbook(write_only=True), io.BytesIO()
+    book = Workbook(write_only=True)
+    content = io.BytesIO()
     sheet = book.create_sheet("Energiedaten")
     sheet.append(["Erfundene Werte zum Ausprobieren."])
     for label, cells in heads.items():
         sheet.append([label, *(one for cell in cells for one in (cell, "MM" if "Point" in label else None))])
     for at, at_s in enumerate(slots):
-        supply, demand = series[-1].metered_wh[at], sum(each.metered_wh[at] for each in series[:-1])
+        supply = series[-1].metered_wh[at]
+        demand = sum(each.metered_wh[at] for each in series[:-1])
         row: list[object] = [f"{local_time(at_s, town.settings.zone):%d.%m.%Y %H:%M}"]
         for each in series:
             wh, shared = each.metered_wh[at], each.shared_wh[at]
@@ -170,7 +173,8 @@ def _report(town: Town, slots: range, series: Sequence[_Series]) -> bytes:
 
 def _sdat(town: Town, first: date, end: date, series: Sequence[_Series]) -> bytes:
     """Return a ZIP file with a message for each day."""
-    content, start_s = io.BytesIO(), town.settings.slots_of(first).start
+    content = io.BytesIO()
+    start_s = town.settings.slots_of(first).start
     with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED) as archive:
         for day in (first + timedelta(days=later) for later in range((end - first).days)):
             slots = town.settings.slots_of(day)
@@ -215,7 +219,8 @@ def _statement(town: Town, country: str, today: date) -> bytes | None:
     """Return a bank statement that settles the sample members' invoices; None if any member is real."""
     from market.billing.invoicing.documents import read_issued  # loads slowly
 
-    invoices, ours = read_issued(town.invoices), {_iban(country, at) for at in range(len(MEMBERS))}
+    invoices = read_issued(town.invoices)
+    ours = {_iban(country, at) for at in range(len(MEMBERS))}
     if not invoices or any(each.customer.iban not in ours for each in invoices):
         return None
 
@@ -227,5 +232,6 @@ def _statement(town: Town, country: str, today: date) -> bytes | None:
 
     files = sorted((town.invoices / BANK).glob("*.xml"))
     ordered = [each._replace(day=today) for file in files for each in bank.orders_in(file, today)]
-    iban, currency = stdnum.iban.compact(invoices[-1].utility.iban), invoices[-1].invoice.currency
+    iban = stdnum.iban.compact(invoices[-1].utility.iban)
+    currency = invoices[-1].invoice.currency
     return bank.statement([*ordered, *transfers()], today, today, iban=iban, currency=currency)

@@ -34,7 +34,8 @@ async def serve(practice: Practice, opened: Callable[[], None]) -> NoReturn:
 
 async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None:
     """Run up to the morning of a day; each midnight the grid operator sends the past day's readings."""
-    market, until_s = simulation.market, practice.morning_s(wish.day)
+    market = simulation.market
+    until_s = practice.morning_s(wish.day)
     last = market.records.last_entry()
     unsent = practice.today()
     if last is not None and last.at_s < practice.morning_s(unsent):  # a kill may have come before the file

@@ -30,7 +30,8 @@ from market.town.settings import TEMPLATE, SettingsError
 from wattloom.rpc.server import ANY_PORT
 
 DAY: Final = timedelta(days=1)
-OPENS, LAST_DAY = FIRST_DAY - DAY, date(2026, 12, 31)
+OPENS = FIRST_DAY - DAY
+LAST_DAY = date(2026, 12, 31)
 MORNING: Final = "09:00"
 TIME_ZONE: Final = "Europe/Vienna"
 LOOK_S: Final = 0.1
@@ -87,7 +88,8 @@ class Practice:
     @classmethod
     def open(cls, path: Path) -> "Practice":
         """Return the practice town in a folder; raise `SettingsError` for any other market."""
-        town, size = Town(path), read_note(path / PRACTICE, _Size)
+        town = Town(path)
+        size = read_note(path / PRACTICE, _Size)
         if size is None or town.settings.ledger.gateways or town.ledger().genesis().chain_id != SIMULATED:
             raise SettingsError(
                 f"{path}: is no practice market, so its clock cannot be moved; make one in a new folder "
@@ -158,7 +160,8 @@ class Practice:
         """Wait until the service is idle, and has published its simulated time for other commands."""
         calendar = self.town.settings.calendar
         while self.town.is_served():
-            wish, beat = self.wish(), read_heartbeat(self.town, "service")
+            wish = self.wish()
+            beat = read_heartbeat(self.town, "service")
             if beat is not None and beat.simulated_s is not None and not beat.has_ended:
                 show(calendar.day(beat.simulated_s))
                 if wish is None and beat.simulated_s >= self.morning_s(self.today()):

@@ -52,14 +52,16 @@ class _Answers:
     """Makes the offers of one slot's duty, and computes each home's surplus and each day's prices once."""
 
     def __init__(self, market: Market, slots: range) -> None:
-        self.slots, self.failures = slots, Counter[str]()
+        self.slots = slots
+        self.failures = Counter[str]()
         self._market = market
         self._sharing: dict[date, dict[int, SharingEstimate]] = {}
         self._surplus_wh: dict[str, dict[int, int]] = {}
 
     async def answer(self, asked: RequestSummary, homes: Sequence[Household]) -> None:
         """Let one home after another offer, until the need is covered; each request has another order."""
-        market, day = self._market, self._market.day(asked.slot_start_s)
+        market = self._market
+        day = self._market.day(asked.slot_start_s)
         if day not in self._sharing:
             self._sharing[day] = await market.sharing_estimates(day)
         sharing = self._sharing[day].get(asked.slot_start_s)
@@ -118,8 +120,11 @@ class _Answers:
 
     def _expected_surplus_wh(self, home: Household) -> dict[int, int]:
         market = self._market
-        desk, now_s = desk_of(market.town, home.home), int(market.clock.seconds())
-        calendar, trades, offers = market.settings.calendar, desk.trades(), desk.public_offers()
+        desk = desk_of(market.town, home.home)
+        now_s = int(market.clock.seconds())
+        calendar = market.settings.calendar
+        trades = desk.trades()
+        offers = desk.public_offers()
         return unsold_surplus_wh(
             home, market.records, calendar, self.slots, trades=trades, offers=offers, now_s=now_s
         )

@@ -36,14 +36,17 @@ async def list_archives(client: LedgerClient, organisation: str) -> list[Archive
 
 async def archive_days(market: Market) -> list[DutyResult]:
     """Archive the days that are final; return a result for each that fails."""
-    organisation, failures = market.settings.organisation, list[DutyResult]()
+    organisation = market.settings.organisation
+    failures = list[DutyResult]()
     if (archives := await list_archives(market.utility, organisation)) is None:
         return failures
     await copy_again(market.town, market.records, market.utility)  # records may be restored by hand
-    stated, now_s = {each.slot_start_s for each in archives}, market.clock.seconds()
+    stated = {each.slot_start_s for each in archives}
+    now_s = market.clock.seconds()
     asked = PageOfPeriods(organisation=organisation, limit=PERIODS_PAGE)
     async for period in list_all_async(market.utility, "metering:list_periods", asked, whole(Period)):
-        start_s, is_own = period.slot_start_s, period.utility == market.town.party("utility")
+        start_s = period.slot_start_s
+        is_own = period.utility == market.town.party("utility")
         if is_own and period.by_meter and start_s not in stated and final_s(period) < now_s:
             try:  # the copy comes first, so that a crash between the two loses nothing
                 root = await _keep_copy(market.town, market.records, market.utility, start_s)
@@ -59,7 +62,8 @@ async def archive_days(market: Market) -> list[DutyResult]:
 
 async def copy_again(town: Town, records: Records, utility: LedgerClient) -> list[date]:
     """Copy archived days missing from the records, as after a restore; return those that cannot be copied."""
-    copied, lost = records.archived_roots(), []
+    copied = records.archived_roots()
+    lost = []
     for each in await list_archives(utility, town.settings.organisation) or ():
         if copied.get(each.slot_start_s) != each.root:
             try:

@@ -138,11 +138,13 @@ async def _select_homes(
     market: Market, day: date, period: Period, private: Sequence[PrivateTrade]
 ) -> _Selection:
     """Choose the homes to bill; new homes are admitted to the ledger, and signed readings are committed."""
-    slots, warnings = market.slots_of(day), list[str]()
+    slots = market.slots_of(day)
+    warnings = list[str]()
     known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
     if missing:
         warnings.append(f"no readings of {name_some(['/'.join(each.meters) for each in missing])}")
-    households, before = market.records.households(), await bills_on_ledger(market, day)
+    households = market.records.households()
+    before = await bills_on_ledger(market, day)
     declared = delivered_in(slots, private)
     absent = await _absent_but_billed(market, households, period, before, declared)
     no_energy = Reading(net_wh=[0] * len(slots), quality=[Quality.PROVISIONAL] * len(slots))
@@ -179,7 +181,8 @@ def _build_statements(
     private: Sequence[PrivateTrade],
 ) -> list[Statement]:
     """Return a statement for each of the `parties`, which are in the order of the homes' readings."""
-    slots, readings = market.slots_of(day), homes.readings.values()
+    slots = market.slots_of(day)
+    readings = homes.readings.values()
     statements = make_statements(
         PeriodRef(organisation=market.settings.organisation, slot_start_s=slots.start),
         parties,

@@ -26,16 +26,19 @@ async def follow_invoice_periods(market: Market) -> list[DutyResult]:
     """Set managed credit limits to `credit` times the months per invoice; return a note on failure."""
     folder, settings = market.town.invoices, market.settings
     try:
-        terms, raised = read_terms(folder, settings.day.invoice_period), _read_raised(folder / RAISED)
+        terms = read_terms(folder, settings.day.invoice_period)
+        raised = _read_raised(folder / RAISED)
     except BillingError as error:  # this must not block the bills
         return [DutyResult(f"credit limits stay as they are: {error}")]
     months = {home: PERIOD_MONTHS[terms.period_of(home)] for home in market.on_ledger}
     longer = {home for home, count in months.items() if count > 1}
     if longer - raised:  # first, so that a crash leaves no limit that is never lowered
         _write_raised(folder, raised := raised | longer)
-    lowered, refused = set[str](), list[str]()
+    lowered = set[str]()
+    refused = list[str]()
     for home in sorted(raised & months.keys()):
-        party_id, wanted_nano = market.town.party(home), settings.credit * months[home] * NANO
+        party_id = market.town.party(home)
+        wanted_nano = settings.credit * months[home] * NANO
         try:
             account = (await read_accounts(market.member("bank"), [party_id]))[party_id]
             if account.free_nano < account.credit_limit_nano - wanted_nano:

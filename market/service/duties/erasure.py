@@ -164,7 +164,8 @@ def _remove_customer(file: Path, home: str) -> None:
     if not file.exists() or home not in read_customers(file).homes:
         return
     text = read_text(file, max_bytes=MAX_CUSTOMERS_BYTES)
-    wanted, shorter = parse_texts(text), _without_entry(text, home)
+    wanted = parse_texts(text)
+    shorter = _without_entry(text, home)
     del wanted["homes"][home]
     try:
         fits = parse_texts(shorter) == wanted

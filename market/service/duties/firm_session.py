@@ -68,7 +68,8 @@ async def trade_firmly(
     ------
     SessionAwaited : a failed session is still open; call again later, and the work continues where it stopped
     """
-    day, start_s = _TradingDay(market, period, mandates, left_out), period.slot_start_s
+    day = _TradingDay(market, period, mandates, left_out)
+    start_s = period.slot_start_s
     market.records.forget_session_faults(before_s=start_s - REMEMBERED_S - KEPT_OUT_S)
     barred = kept_out(market.records.session_faults(), start_s) & {each.home_id for each in homes}
     note = None
@@ -187,7 +188,9 @@ async def _bound(day: _TradingDay, homes: list[Home]) -> set[str]:
 
     A failed session can still settle trades after its host has given up.
     """
-    market, start_s, parties = day.market, day.period.slot_start_s, set[str]()
+    market = day.market
+    start_s = day.period.slot_start_s
+    parties = set[str]()
     for attempt in set(_faults(market, start_s).values()):
         session_id = market.town.session_of(market.day(start_s), attempt)
         bills = await read_bills(market.member("coordinator"), session_id)

@@ -18,7 +18,9 @@ LIMITS: Final = Concern(
 
 async def check_limits(market: Market, at_s: int) -> list[str]:
     """Check plans against grid limits from `at_s` to the end of tomorrow; return tomorrow's problems."""
-    today, problems, latest = market.day(at_s), [], []
+    today = market.day(at_s)
+    problems = []
+    latest = []
     for day in (today, today + timedelta(days=1)):
         slots = market.slots_of(day)
         limits = await read_limits(market.reader, market.settings.organisation, slots)

@@ -158,7 +158,8 @@ async def _remake_lost(market: Market, fixed: Baselines) -> dict[str, Baseline]:
     """Recompute lost baselines from the preceding days, and store them if they match the ledger's hash."""
     if not _is_lost(market, fixed):
         return {}
-    events, before = await _kept_events(market), _last_stored(market, fixed.fixed_s)
+    events = await _kept_events(market)
+    before = _last_stored(market, fixed.fixed_s)
     made = await asyncio.to_thread(_make_baselines, market, market.day(fixed.fixed_s), events, before)
     if digest_of(made) == fixed.digest:
         market.records.put_baselines(fixed.digest, made, made_s=fixed.fixed_s)
@@ -177,10 +178,12 @@ def _make_baselines(
                 measured[home][day] = reading.net_wh
     calls = [call for event in events for call in calls_of(event)]
     called = {at_s for call in calls for at_s in range(call.start_s, call.end_s, settings.slot_s)}
-    made, homes = {}, {each.home: each for each in market.records.households()}
+    made = {}
+    homes = {each.home: each for each in market.records.households()}
     for home, days in measured.items():
         check_stop()
-        salt, last = town.secret_of(f"baseline/{home}/{today}"), before.get(home)
+        salt = town.secret_of(f"baseline/{home}/{today}")
+        last = before.get(home)
         if found := make_baseline(
             days,
             called=called,
@@ -223,7 +226,8 @@ async def proof_of(
         for each in await read_billed(client, statements)
         if each.bill.quality is not Vouching.STATED and each.bill.digest == each.statement.digest
     }
-    promises, rules = await list_promises(client, event.ref), await read_rules(client, event.ref)
+    promises = await list_promises(client, event.ref)
+    rules = await read_rules(client, event.ref)
     promising = {_home(each) for each in promises if each.power_w}
     counted = baselines.keys() if rules >= SERVICES_COUNT_ALL_HOMES else promising
     if event.homes and ((counted & baselines.keys()) - metered_wh.keys()).intersection(awaited):

@@ -85,11 +85,15 @@ async def plan_jointly(
     ------
     PlansAlone : the utility cannot enter the session, and has changed nothing on the ledger
     """
-    party, coordinator, members = market.town.party, market.member("coordinator"), len(community.members)
-    count, in_circles = len(hosted) + len(at_home), market.settings.trading.mask_in_circles
+    party = market.town.party
+    coordinator = market.member("coordinator")
+    members = len(community.members)
+    count = len(hosted) + len(at_home)
+    in_circles = market.settings.trading.mask_in_circles
     agents = sorted(map(party, at_home))[: MAX_CIRCLE_AGENTS // members] if in_circles else []
     hosted = hosted[: MAX_MASKED_HOMES // members - len(agents)]
-    parties, session_id = [party(each.home_id) for each in hosted], period.session_id
+    parties = [party(each.home_id) for each in hosted]
+    session_id = period.session_id
     homes = sorted([*agents, *parties])
     if not session_id:
         await _require_can_enter(market, period, community, homes)
@@ -159,7 +163,9 @@ async def pause_live_balance(market: Market, days: Iterable[date]) -> None:
 
 
 async def _joint_slots_without_limits(market: Market, day: date) -> list[range]:
-    period, slots, own = await market.period(day), market.slots_of(day), market.settings.organisation
+    period = await market.period(day)
+    slots = market.slots_of(day)
+    own = market.settings.organisation
     if period is None or not is_joint_id(period.session_id or "") or not period.plan_nano_per_wh:
         return []
     _, utilities = await planners(market.member("coordinator"), own, slots.start)
@@ -176,8 +182,10 @@ async def _joint_slots_without_limits(market: Market, day: date) -> list[range]:
 
 async def _describe(market: Market, session_id: str) -> list[str]:
     """Return notes on the session's result, on the other utilities, and on the utility's own participants."""
-    coordinator, own = market.member("coordinator"), market.settings.organisation
-    joint, seats = await read_joint(coordinator, session_id), await circle_seats(coordinator, session_id)
+    coordinator = market.member("coordinator")
+    own = market.settings.organisation
+    joint = await read_joint(coordinator, session_id)
+    seats = await circle_seats(coordinator, session_id)
     view = (await read_circle(coordinator, session_id)).view
     assert view is not None  # noqa: S101 - a joint session is always in circles
     own_seats = [each for each in seats if organisation_of(each.party_id) == own]

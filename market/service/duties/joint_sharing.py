@@ -31,7 +31,8 @@ async def mark_matched_days_due(market: Market, yesterday: date) -> None:
 
 async def offer_complete_days(market: Market, yesterday: date) -> list[DutyResult]:
     """Offer the rest of each recent day on which all homes are billed; say why other days are not offered."""
-    results, oldest = [], yesterday - timedelta(days=RECENT_DAYS - 1)
+    results = []
+    oldest = yesterday - timedelta(days=RECENT_DAYS - 1)
     for day in await _days_under_charters(market, yesterday, RECENT_DAYS):
         ref = _period_of(market, day)
         if await read_match(market.utility, ref) is not None or not await _is_member(market, ref):

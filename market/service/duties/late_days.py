@@ -71,5 +71,6 @@ async def _may_be_late(market: Market, day: date) -> bool:
     # In this mode, invoice runs check every month that is billed again.
     if market.town.mode.bills_days_on_request:
         return True
-    today, through = market.day(int(market.clock.seconds())), invoiced_through(market.town, market.records)
+    today = market.day(int(market.clock.seconds()))
+    through = invoiced_through(market.town, market.records)
     return through is None or day >= min(months_later(through, 1), months_later(today, -MONTHS))

@@ -77,8 +77,10 @@ async def plan_day(
 
     `failed` gets each hosted home whose solve fails on the way, with the reason.
     """
-    day, party = market.day(period.slot_start_s), market.town.party
-    session_id, coordinator = market.town.session_of(day), market.member("coordinator")
+    day = market.day(period.slot_start_s)
+    party = market.town.party
+    session_id = market.town.session_of(day)
+    coordinator = market.member("coordinator")
     agents = sorted(map(party, at_home))
     in_circles = market.settings.trading.mask_in_circles and len(agents) >= MIN_AGENTS
     in_circles = in_circles and (await coordinator.describe()).rules_version >= MASKING_IN_CIRCLES
@@ -87,19 +89,16 @@ async def plan_day(
     hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]
     homes = sorted([*agents, *(party(home.home_id) for home in hosted)])
     if not market.records.day_plans(period.slot_start_s):  # else they were stored just before a crash
-        slots, terms = market.slots_of(day), await first_terms(market, period, homes=len(homes))
-        start, many, trading = (
-            Beginning(terms),
-            ManyHomes(hosted, failed={} if failed is None else failed) if hosted else None,
-            market.settings.trading,
-        )
+        slots = market.slots_of(day)
+        terms = await first_terms(market, period, homes=len(homes))
+        start = Beginning(terms)
+        many = ManyHomes(hosted, failed={} if failed is None else failed) if hosted else None
+        trading = market.settings.trading
         keeps_peak = not trading.may_raise_peak
         if many is not None and market.plans_off_ledger:
             day_limits = await read_limits(coordinator, market.settings.organisation, slots)
-            parties, stated = (
-                [party(each.home_id) for each in hosted],
-                [each.limits for each in day_limits.groups],
-            )
+            parties = [party(each.home_id) for each in hosted]
+            stated = [each.limits for each in day_limits.groups]
             start = await begin(many, parties, stated, terms, agents=len(agents), keeps_peak=keeps_peak)
         pace = market.clock.pace
         opening = (OpenCircles if in_circles else OpenMasked)(
@@ -131,16 +130,15 @@ async def plan_day(
 async def first_terms(market: Market, period: Period, *, homes: int) -> Terms:
     """Return the terms of a day's session under the utility's tariff, starting from yesterday's prices."""
     day = market.day(period.slot_start_s)
-    slots, start_price = (
-        market.slots_of(day),
-        start_prices(period, await market.period(day - timedelta(days=1))),
-    )
+    slots = market.slots_of(day)
+    start_price = start_prices(period, await market.period(day - timedelta(days=1)))
     return masked_terms(market.tariffs(slots)[0], slots, homes=homes, start_price_per_kwh=start_price)
 
 
 async def answer_for_hosted(market: Market, session_id: str, homes: ManyHomes, start: Beginning) -> None:
     """Take part in a session for the hosted homes until it has ended, and store their plans."""
-    coordinator, party_id = market.member("coordinator"), market.town.party("coordinator")
+    coordinator = market.member("coordinator")
+    party_id = market.town.party("coordinator")
     host = Participant(
         coordinator, party_id, _Memory(market.records), pass_deadline=passing_deadlines(market)
     )

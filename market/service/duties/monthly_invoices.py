@@ -69,7 +69,8 @@ async def _write_unfinished(market: Market) -> None:
 
 
 def _is_unfinished(market: Market) -> bool:
-    entry, last = market.records.last_of(Duty.INVOICES), last_run(market.town)
+    entry = market.records.last_of(Duty.INVOICES)
+    last = last_run(market.town)
     return (
         (entry is not None and entry.outcome == INCOMPLETE)
         or (last is not None and (bool(last.held) or not last.is_finished))

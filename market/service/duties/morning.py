@@ -75,7 +75,8 @@ async def _import_meter_files(morning: Morning) -> list[DutyResult]:
 
 async def _apply_signed_readings(morning: Morning) -> None:
     """Replace readings from files with the readings that certified meters have signed."""
-    market, now_s = morning.market, int(morning.market.clock.seconds())
+    market = morning.market
+    now_s = int(morning.market.clock.seconds())
     if market.records.certified_meters():
         await market.meters.before_bills()
         for start_s in market.records.due_days():
@@ -139,7 +140,8 @@ async def _estimate_silent_meters(morning: Morning) -> None:
     market, today = morning.market, morning.today
     settings, records = market.settings, market.records
     opened = min(market.town.tariffs.first_days(), default=today)
-    homes, due = records.households(), records.due_days()
+    homes = records.households()
+    due = records.due_days()
     for day in (today - timedelta(days=back) for back in range(LATE_DAYS, 0, -1)):
         waited = (today - estimated_on(settings, day)).days
         if not settings.readings.estimate or day < opened or waited < 0:
@@ -163,7 +165,8 @@ async def _delete_unassigned_readings(morning: Morning) -> None:
 async def _bill_due_days(morning: Morning) -> list[DutyResult]:
     """Bill yesterday and each day that is marked for billing, the oldest first."""
     market, yesterday_s = morning.market, morning.event.subject_s
-    due, results = market.records.due_days(), list[DutyResult]()
+    due = market.records.due_days()
+    results = list[DutyResult]()
     closed: dict[str, list[date]] = {TOO_LATE: [], CLOSED_DURING_STOP: []}
     for start_s in sorted({*due, yesterday_s}):
         day = market.day(start_s)
@@ -243,7 +246,8 @@ STEPS: Final[Sequence[Step]] = (
 
 async def run_morning(market: Market, event: Event) -> DutyResult:
     """Run all `STEPS`, and join their results."""
-    morning, results = Morning(market, event), list[DutyResult]()
+    morning = Morning(market, event)
+    results = list[DutyResult]()
     for step in STEPS:
         results += await step(morning) or []
         if step is _bill_due_days:

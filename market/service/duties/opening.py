@@ -87,7 +87,8 @@ async def was_registered(market: Market, home: str, day: date) -> bool:
     """Tell whether a home is registered on the ledger, or was still registered when a day began."""
     if home in market.on_ledger:
         return True
-    key, start_s = registry_keys.former_home(market.town.party(home)), market.slots_of(day).start
+    key = registry_keys.former_home(market.town.party(home))
+    start_s = market.slots_of(day).start
     proof = await market.member("registrar").prove_state([("registry", key)], read_lineage(market.town))
     return any(decode(found.value.encode(), FormerHome).until_s > start_s for found in proof.values)
 
@@ -114,7 +115,8 @@ async def open_days(market: Market) -> list[str]:
 
     Returns notes for the journal, such as a tariff change or the reason why a day stays closed.
     """
-    today, rules_version = _today(market), (await market.utility.describe()).rules_version
+    today = _today(market)
+    rules_version = (await market.utility.describe()).rules_version
     note_opened(market.town, await _last_opened(market), rules_version)
     # Once a day, to add new files to the inventory.
     await asyncio.to_thread(inventory.take_stock, market.town.path)
@@ -147,7 +149,8 @@ async def open_days(market: Market) -> list[str]:
 
 async def keep_up(market: Market) -> None:
     """Before each duty, pick up a changed tariff file, and open the days that were missed during downtime."""
-    today, changed_ns = _today(market), 0
+    today = _today(market)
+    changed_ns = 0
     with suppress(OSError):  # such as of a published tariff
         changed_ns = (market.town.path / market.settings.tariff).stat().st_ctime_ns
     if market.tariff_seen == (today, changed_ns):
@@ -177,7 +180,8 @@ async def _follow_file(market: Market) -> list[str]:
 
 async def _last_opened(market: Market) -> date:
     """Return the last day opened on the ledger; if there is none, the day before the market's first day."""
-    noted, day = read_next(market.town), _today(market) + timedelta(days=AHEAD)
+    noted = read_next(market.town)
+    day = _today(market) + timedelta(days=AHEAD)
     day = max(day, noted.last_opened) if noted else day  # the clock may have been set back
     first = _today(market) + timedelta(days=1)
     with suppress(TariffError):  # `_open_day` reports it
@@ -193,7 +197,8 @@ async def _last_opened(market: Market) -> date:
 
 async def _stated_tariff(market: Market) -> Tariff:
     """Read the tariff for days to come; raise `TariffError` for a change that would close the market."""
-    stated, kept = market.town.stated_tariff(), market.town.tariffs.newest()
+    stated = market.town.stated_tariff()
+    kept = market.town.tariffs.newest()
     if kept not in (None, stated):
         await asyncio.to_thread(require_marketable, stated)  # checking a large tariff takes seconds
         require_rules(stated, (await market.utility.describe()).rules_version)
@@ -317,7 +322,8 @@ async def _match_homes(market: Market) -> None:
     returned &= present.keys() - shut_out
     await in_turns(_finish_return(market, each) for each in households if each.home in returned)
     await _allow_own_credit(market, len(present))
-    market.on_ledger, market.connections_kw = present.keys() - shut_out, present
+    market.on_ledger = present.keys() - shut_out
+    market.connections_kw = present
     note_refused(market.town, shut_out - market.without_key)
 
 
@@ -378,13 +384,15 @@ async def _add_home(market: Market, household: Household) -> bool:
         return False
     try:
         with noting_key_fault(market.town, household.home):
-            own, agent_key = market.town.member(household.home), market.town.agent(household.home).key
+            own = market.town.member(household.home)
+            agent_key = market.town.agent(household.home).key
     except KeyFileError as fault:
         log.warning("a home is not registered yet", home=household.home, reason=str(fault))
         market.without_key.add(household.home)
         return False
     market.without_key.discard(household.home)
-    party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
+    party_id = market.town.party(household.home)
+    limit_wh = _limit_wh(household)
     registrar = market.member("registrar")
     await submit_once(registrar, "accounts:open", Party(party_id=party_id))
     try:

@@ -41,7 +41,8 @@ async def place_orders(
     orders = await _orders_of(market, slot_start_s, left_wh)
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
     placed: list[Receipt[Order]] = []
-    refused, without_key = Counter[str](), list[str]()
+    refused = Counter[str]()
+    without_key = list[str]()
 
     async def place(home: str) -> None:
         try:
@@ -111,7 +112,8 @@ async def _count_displaced(market: Market, slot_start_s: int, placed: Sequence[R
     """Count the orders that were displaced from a full order book by the time the last one was placed."""
     if not placed:
         return 0
-    heights, market_id = [each.height for each in placed], market.settings.market_id
+    heights = [each.height for each in placed]
+    market_id = market.settings.market_id
     own = {
         OrderRef(market_id=market_id, slot_start_s=slot_start_s, order_id=each.result.order_id)
         for each in placed

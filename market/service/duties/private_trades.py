@@ -46,7 +46,8 @@ async def still_paid(market: Market, trades: Sequence[PrivateTrade]) -> Sequence
     if not (market.town.invoices / GAP).exists():  # every restore writes it
         return trades
     since_s = market.clock.seconds() - 2 * LATE_DAYS * DAY_S  # the ledger keeps payments for a year
-    paid, terms = set[str](), {each.term for each in trades if each.ends_at_s > since_s}
+    paid = set[str]()
+    terms = {each.term for each in trades if each.ends_at_s > since_s}
     for term in sorted(terms):
         asked = PageOfPayments(term=term, limit=1_000)
         listed = list_all_async(market.member("bank"), "escrow:list_paid", asked, Paid)
@@ -131,7 +132,8 @@ async def billed_otherwise(
         parties = [each.party_id for each in statements]
         absent = await absent_sellers(market, declared, day)
         own = trades_of_day(market, trades, day, also_billed=[*parties, *absent])
-        lost, nothing = _of_lost_trades(statements, declared), [0] * len(slots)
+        lost = _of_lost_trades(statements, declared)
+        nothing = [0] * len(slots)
         billed = [
             nothing if each.party_id in lost else list(each.private_wh) or nothing for each in statements
         ]

@@ -53,7 +53,8 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     if market.settings.trading.coordination == "none":
         return "no session: neighbours share after delivery"
     day = market.day(event.subject_s)
-    slots, period = market.slots_of(day), await market.period(day)
+    slots = market.slots_of(day)
+    period = await market.period(day)
     if period is None:
         return NOTHING_KNOWN
     metered = plans_only(market.settings.trading, period)
@@ -123,7 +124,8 @@ async def _unsolvable(homes: Sequence[Home], *, metered: bool) -> dict[str, str]
     def solve(some: Sequence[Home]) -> object:
         return FlowSolver(some).alone_kwh if metered else CommunitySolver.of(some).stand_alone()
 
-    solved, found = [each for each in homes if not (metered and is_fixed(each))], dict[str, str]()
+    solved = [each for each in homes if not (metered and is_fixed(each))]
+    found = dict[str, str]()
     for first in range(0, len(solved), BATCH):
         some = solved[first : first + BATCH]
         found |= {home.home_id: why for home, why in zip(some, faults_of(some, solve), strict=True) if why}
@@ -148,7 +150,8 @@ def _client_ids(market: Market, homes: Sequence[str]) -> tuple[dict[str, str], d
 
 async def _mandates(market: Market, client_ids: Mapping[str, str]) -> dict[str, Mandate]:
     """Return the mandate of each home's hosted agent that has one."""
-    homes, mandates = list(client_ids), list[Mandate | None]()
+    homes = list(client_ids)
+    mandates = list[Mandate | None]()
     for first in range(0, len(homes), ASKED_AT_ONCE):
         some = homes[first : first + ASKED_AT_ONCE]
         asked = AgentIds(client_ids=[client_ids[home] for home in some])

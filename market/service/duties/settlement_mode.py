@@ -23,7 +23,8 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
 
     A market that only shares keeps its even split, and a key with a fixed price keeps that.
     """
-    trading, key = market.settings.trading, market.town.sharing_key().on(market.day(period.slot_start_s))
+    trading = market.settings.trading
+    key = market.town.sharing_key().on(market.day(period.slot_start_s))
     is_wanted = trading.settlement == "metered" and trading.coordination != "none"
     has_price = key.inside_cents_per_kwh is not None or key.inside_percent is not None
     if period.sharing is None or not is_wanted or has_price:

@@ -37,14 +37,19 @@ async def commit_signed(
 
     Rules 1 and 2 cannot take a signature back after a late move, so there such a reading counts as measured.
     """
-    slots, records, party = market.slots_of(day), market.records, market.town.party
+    slots = market.slots_of(day)
+    records = market.records
+    party = market.town.party
     days = records.signed_days(slots.start)
     held = {party_id: each.digest for party_id, each in bills.items() if each.quality is Vouching.SIGNED}
     if not (days or held) or (await market.utility.describe()).rules_version < SIGNED_READINGS_WITHDRAWABLE:
         return SignedBills({}, [])
     meters = [each for each in records.certified_meters() if each.lfdi in days]
     valid = {each.meter: each for each in meters if each.counts_until(slots.stop)}
-    homes, salts, new, lfdis = records.households_of(known), {}, [], {}
+    homes = records.households_of(known)
+    salts = {}
+    new = []
+    lfdis = {}
     for home, reading in known.items():
         periods = homes[home].meters_between(slots.start, slots.stop) if homes[home].takes_part(day) else []
         if len(periods) != 1 or (meter := valid.get(periods[0].meter)) is None:

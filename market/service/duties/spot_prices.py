@@ -63,7 +63,9 @@ class _SourceAwaited(PricesAwaited):
 
 async def set_prices(market: Market) -> list[str]:
     """Set the spot prices of the days that are due, where known; return a note for each problem."""
-    notes, unanswered, exchange = [], [], _query(market)
+    notes = []
+    unanswered = []
+    exchange = _query(market)
     for day in market.town.spot_prices.waiting_days():
         try:
             notes += await _set_day(market, day, exchange)
@@ -92,7 +94,8 @@ async def await_prices(market: Market, day: date) -> list[str]:
 
 async def fetch_late_prices(market: Market) -> list[str]:
     """Fetch and store real prices for days with substitutes, so that invoices use them; return notes."""
-    town, now_s = market.town, market.clock.seconds()
+    town = market.town
+    now_s = market.clock.seconds()
     if abs(now_s - market.late_asked_s) < ASK_LATE_S:
         return []
     try:
@@ -109,7 +112,8 @@ async def fetch_late_prices(market: Market) -> list[str]:
 
 def _query(market: Market) -> ExchangeQuery:
     """Return a query for the waiting days whose prices may be published by now."""
-    now_s, settings = market.clock.seconds(), market.settings
+    now_s = market.clock.seconds()
+    settings = market.settings
     waiting = market.town.spot_prices.waiting_days()
     due = [day for day in waiting if moment_s(day - DAY, settings.day.session, settings) <= now_s]
     return ExchangeQuery(market.town, due, market.price_servers)
@@ -117,11 +121,13 @@ def _query(market: Market) -> ExchangeQuery:
 
 async def _set_day(market: Market, day: date, exchange: ExchangeQuery) -> list[str]:
     """Set a day's final spot prices. Each step is safe to repeat after a crash."""
-    kept, notes = market.town.spot_prices, list[str]()
+    kept = market.town.spot_prices
+    notes = list[str]()
     eve_s = moment_s(day - DAY, "00:00", market.settings)
     if market.clock.seconds() < eve_s:
         raise PricesAwaited(f"the spot prices of {day} come the day before")
-    tariff, period = market.town.tariff(before=day + DAY), await market.period(day)
+    tariff = market.town.tariff(before=day + DAY)
+    period = await market.period(day)
     opening = kept.read(day, Stage.PROVISIONAL)
     if tariff.spot is None or period is None or opening is None:  # the day was never opened on the ledger
         if period is None and market.clock.seconds() >= market.slots_of(day).start:
@@ -158,7 +164,8 @@ async def _find(
     market: Market, spot: Spot, period: Period, opening: DayPrices, exchange: ExchangeQuery
 ) -> tuple[DayPrices, list[str]]:
     """Return a day's prices from a source, or substitutes with a note. May raise `PricesAwaited`."""
-    day, now_s = market.day(period.slot_start_s), market.clock.seconds()
+    day = market.day(period.slot_start_s)
+    now_s = market.clock.seconds()
     until_s = moment_s(day - DAY, spot.wait_until, market.settings)
     if now_s < min(until_s, moment_s(day - DAY, market.settings.day.session, market.settings)):
         raise PricesAwaited(f"the spot prices of {day} are asked for at the session's time")
@@ -183,7 +190,8 @@ async def _find(
 
 def _bills_wait_until_s(market: Market, period: Period, unavailable_since_s: float) -> int:
     """Return how long a day waits for its source: until its month is invoiced, but at least one day."""
-    settings, month = market.settings, market.day(period.slot_start_s).replace(day=1)
+    settings = market.settings
+    month = market.day(period.slot_start_s).replace(day=1)
     invoice_day = months_later(month, 1).replace(day=settings.day.invoices_on)
     until_s = max(moment_s(invoice_day, settings.day.bills, settings), int(unavailable_since_s) + DAY_S)
     return min(until_s, period.closes_s - LAST_MORNING_S)

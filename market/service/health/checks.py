@@ -87,7 +87,8 @@ class Health:
         self._look = partial(_look, town, lambda: records, lambda: views)
         self._looking = threading.Lock()
         self._found: list[Check] = []
-        self._found_s, self._looking_since_s = 0.0, math.inf
+        self._found_s = 0.0
+        self._looking_since_s = math.inf
 
     def checks(self) -> list[Check]:
         """Return the checks, the worst first; the cached list while another thread is refreshing it."""
@@ -95,7 +96,8 @@ class Health:
             try:
                 if not self._found or time.monotonic() - self._found_s > FRESH_S:
                     self._looking_since_s = time.monotonic()
-                    self._found, self._found_s = self._look(), time.monotonic()
+                    self._found = self._look()
+                    self._found_s = time.monotonic()
             finally:
                 self._looking_since_s = math.inf
                 self._looking.release()
@@ -122,7 +124,8 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
         last = (records := open_records()).last_entry()
         found = [RECORDS.judge(partial(_records, town))]
     except (SQLAlchemyError, DatabaseUnusable) as error:
-        records, found = None, [RECORDS.failing(reason_of(error))]
+        records = None
+        found = [RECORDS.failing(reason_of(error))]
     try:
         (views := open_model()).standing()
         if records is not None and (lag := lag_of(town, records, views)):
@@ -141,7 +144,8 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
         found += _guarded(name, partial(probe, moment))
     if records is not None:
         found += _guarded("work", partial(_work, moment, records, views))
-    found, order = release.with_too_old(found), list(Part)
+    found = release.with_too_old(found)
+    order = list(Part)
     return sorted(_dated(moment, found), key=lambda each: (-each.state.level, order.index(each.part)))
 
 

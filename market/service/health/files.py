@@ -130,7 +130,8 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
 
 def _spot_prices(moment: CheckMoment) -> Check:
     town, today, problems = moment.town, moment.today, []
-    waiting, tomorrow = town.spot_prices.waiting_days(), today + timedelta(days=1)
+    waiting = town.spot_prices.waiting_days()
+    tomorrow = today + timedelta(days=1)
     try:
         spot = town.tariff(before=tomorrow + timedelta(days=1)).spot if tomorrow in waiting else None
         substituted = days_to_correct(town, today)

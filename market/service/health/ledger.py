@@ -105,7 +105,8 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
     beat = moment.service if moment.is_served and moment.service and not moment.service.has_ended else None
     if (is_own or town.is_simulated) and (beat is None or not beat.gateways):
         return
-    endpoint, auditor = endpoint_of(town), town.member("auditor")
+    endpoint = endpoint_of(town)
+    auditor = town.member("auditor")
     addresses = beat.gateways if is_own and beat is not None else endpoint.addresses
     with ThreadPoolExecutor(len(addresses)) as pool:
         gateways = list(
@@ -153,7 +154,8 @@ def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = N
         ends_s = None
     try:
         with Client([gateway], ca_certificate=roots, identity=member, patience_s=PATIENCE_S) as client:
-            found, node = client.describe(), None
+            found = client.describe()
+            node = None
             lag_s = _lag_s(found)
             with suppress(ClientError):  # such as for a wrong clock
                 node = None if member is None else client.describe_node()
@@ -164,7 +166,8 @@ def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = N
 
 def _certificate_ends_s(gateway: str) -> int | None:
     """Return the expiry time of a gateway's certificate, without verifying it, as it may have expired."""
-    context, place = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), urlsplit(f"//{gateway}")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    place = urlsplit(f"//{gateway}")
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(["h2"])
     with (
@@ -220,7 +223,8 @@ def _time(client: Client, found: Description, lag_s: float, block_age_s: int) ->
             remedy = "Wait, or name a gateway that is up to date in market.toml."
             yield PROGRESS.warning(f"the gateway catches up, {caught_up_s:.0f} s just now", remedy=remedy)
             return
-        found, lag_s = later, _lag_s(later)
+        found = later
+        lag_s = _lag_s(later)
     rests = ", and the ledger rests" if lag_s + NEXT_BLOCK_S < _age_s(found) else ""
     yield PROGRESS.ok(f"the newest block is number {found.height}{rests}")
     if -AHEAD_S <= lag_s <= block_age_s:

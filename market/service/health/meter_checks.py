@@ -58,13 +58,15 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
     meters = {each.lfdi: each for each in records.certified_meters()}
     if not meters:
         return
-    since_s, found = moment.market_s - SHOWN_S, {kind: list[str]() for kind in FindingKind}
+    since_s = moment.market_s - SHOWN_S
+    found = {kind: list[str]() for kind in FindingKind}
     for each in records.meter_findings(since_s=since_s):
         if each.kind is not FindingKind.REFUSED or meters[each.lfdi].revoked_s is None:
             found[each.kind].append(
                 f"{meters[each.lfdi].meter} on {moment.day(each.day_start_s)} ({each.detail})"
             )
-    households, last_s = records.households(), records.last_signed_days()
+    households = records.households()
+    last_s = records.last_signed_days()
     homes = homes_of_meters(households, moment.today)
     silent = [
         f"{each.meter} has signed nothing after {last}"

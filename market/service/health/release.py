@@ -71,7 +71,8 @@ def declare_release(town: Town, endpoint: Endpoint, process: Process, tasks: Sup
 
 def _read_bills(town: Town, client: Client, now_s: int) -> None:
     """Read the days around today as billing does, so that a fault shows before the next bills are due."""
-    organisation, today = town.settings.organisation, town.settings.calendar.day(now_s)
+    organisation = town.settings.organisation
+    today = town.settings.calendar.day(now_s)
     for back in range(-1, 3):
         start_s = town.settings.slots_of(today - timedelta(days=back)).start
         period = PeriodRef(organisation=organisation, slot_start_s=start_s)

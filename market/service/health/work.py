@@ -101,8 +101,10 @@ class FailingDuty(NamedTuple):
 
 def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
     """Return each duty that is being retried or was given up in the last two days, with its last error."""
-    newest, calendar = records.last_entry(), town.settings.calendar
-    since_s, awaited = 0 if newest is None else newest.at_s - 2 * DAY_S, town.spot_prices.waiting_days()
+    newest = records.last_entry()
+    calendar = town.settings.calendar
+    since_s = 0 if newest is None else newest.at_s - 2 * DAY_S
+    awaited = town.spot_prices.waiting_days()
     failed = [
         each
         for each in records.entries("skipped", from_s=since_s - int(BILL_WITHIN.total_seconds()))
@@ -170,7 +172,8 @@ def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) ->
             for each in failing
         )
         return DUTIES.failing("; ".join(failures), since_s=min(each.first_s for each in failing))
-    slot_s, sentence = moment.town.settings.slot_s, f"the last was that of {moment.shown(last.at_s)}"
+    slot_s = moment.town.settings.slot_s
+    sentence = f"the last was that of {moment.shown(last.at_s)}"
     late_s = moment.market_s - last.at_s - slot_s
     if not moment.is_served or late_s < LATE_SLOTS * slot_s:
         return DUTIES.ok(sentence)
@@ -186,7 +189,8 @@ def check_days(
 ) -> Iterator[Check]:
     """Yield the checks for days that were not opened, for missing readings, and for missing bills."""
     settings, today = moment.town.settings, moment.today
-    first, end = today - timedelta(days=OPEN_DAYS - 1), today + timedelta(days=2)
+    first = today - timedelta(days=OPEN_DAYS - 1)
+    end = today + timedelta(days=2)
     totals = views.totals(settings.slots_of(first).start, settings.slots_of(end).start)
     billed = {moment.day(each.slot_start_s): each.billed_homes for each in totals}
     if moment.last is None:
@@ -212,7 +216,8 @@ def check_days(
         return
     is_urgent = any(not billed[day] or (today - day).days > LATE_DAYS for day in unbilled)
     counts = [f"{day} ({count} of {count + billed[day]} homes)" for day, count in sorted(unbilled.items())]
-    state, since_s = State.FAILING if is_urgent else State.WARNING, _due_s(moment, min(unbilled))
+    state = State.FAILING if is_urgent else State.WARNING
+    since_s = _due_s(moment, min(unbilled))
     yield BILLS.found(state, f"not billed: {some_of(counts)}", since_s=since_s)
 
 

@@ -35,7 +35,10 @@ class Deliveries:
     def __init__(
         self, town: Town, records: Records, registrar: AsyncClient, seconds: Callable[[], float]
     ) -> None:
-        self._town, self._records, self._registrar, self._seconds = town, records, registrar, seconds
+        self._town = town
+        self._records = records
+        self._registrar = registrar
+        self._seconds = seconds
         self.manufacturers: dict[str, bytes] = {}
         self.outbox: Final = town.path / IDENTITY / "outbox"
         self._keys: dict[bytes, bytes] = {}
@@ -72,7 +75,8 @@ class Deliveries:
             if field == "tree":
                 await self._take_tree(decode(request.tree, QueuedTree))
                 return wire.DeliverResponse()
-            reading, now_s = decode(request.reading, SignedReading), int(self._seconds())
+            reading = decode(request.reading, SignedReading)
+            now_s = int(self._seconds())
             lacking_s = await asyncio.to_thread(
                 take_signed, self._town, self._records, reading, self.manufacturers, now_s=now_s
             )
@@ -98,7 +102,8 @@ class Deliveries:
         (epoch, roots), tree = self._epochs[queued.epoch], queued.tree
         if len(tree.signatures) != len(epoch.signers):
             raise MeterRefused(f"it needs the signatures of {len(epoch.signers)} signers")
-        root, chain_id = bytes.fromhex(tree.root), self._town.settings.chain_id
+        root = bytes.fromhex(tree.root)
+        chain_id = self._town.settings.chain_id
         statement = tree_statement(chain_id, epoch=epoch.number, depth=epoch.depth, root=root)
         for position, signature in zip(epoch.signers, tree.signatures, strict=True):
             verify_voucher(epoch.witnesses[position].blind_key, statement, signature)

@@ -97,7 +97,8 @@ class MeterRegistry:
 
     async def install(self, meter: CertifiedMeter, home: str) -> str:
         """Tell the ledger that a meter measures a home from now on."""
-        market, now_s = self._market, self._market.clock.seconds()
+        market = self._market
+        now_s = self._market.clock.seconds()
         refused_s, fault = self._refused.get((meter.lfdi, home), (0.0, ""))
         if now_s < refused_s + AGAIN_S:
             return fault
@@ -158,7 +159,8 @@ class MeterRegistry:
 
     async def running_epoch(self) -> Epoch | None:
         """Return the epoch whose keys sign receipts now."""
-        epoch, now_s = await self._newest(), self._market.clock.seconds()
+        epoch = await self._newest()
+        now_s = self._market.clock.seconds()
         if epoch is not None and epoch.number > 1 and now_s < epoch.starts_at_s:
             before = EpochRef(number=epoch.number - 1)
             epoch = await self._market.utility.evaluate("existence:read_epoch", before, whole(Epoch))

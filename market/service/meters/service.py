@@ -65,10 +65,12 @@ class MeterService:
     """Runs the tasks for certified meters once a manufacturer is trusted. Its faults never block a duty."""
 
     def __init__(self, market: MarketParts, endpoint: Endpoint, houses: Houses) -> None:
-        self._market, self._endpoint = market, endpoint
+        self._market = market
+        self._endpoint = endpoint
         self._simulates = isinstance(houses, SimulatedHouses)
         self._registry = MeterRegistry(market)
-        self._stack, self._busy = AsyncExitStack(), asyncio.Lock()
+        self._stack = AsyncExitStack()
+        self._busy = asyncio.Lock()
         self._started: _Started | None = None
         self._rounds: asyncio.Task[None] | None = None
         self._relayed_s = 0
@@ -162,7 +164,8 @@ class MeterService:
         return _Started(folder, server, deliveries, service, Relay(deliveries.outbox, client), simulated)
 
     async def _work(self, own: _Started, *, asks_ledger: bool) -> list[str]:
-        market, now_s = self._market, int(self._market.clock.seconds())
+        market = self._market
+        now_s = int(self._market.clock.seconds())
         if (roots := own.folder.manufacturers()) != own.deliveries.manufacturers:
             own.deliveries.manufacturers = roots
             own.server.reload()
@@ -213,7 +216,8 @@ class MeterService:
             elif meter.revoked_s is None:
                 enrolled += [meter] if certificate.is_announced else []
             elif not certificate.is_revoked:
-                registrar, reason = market.town.member("registrar"), wire.REASON_UNSPECIFIED
+                registrar = market.town.member("registrar")
+                reason = wire.REASON_UNSPECIFIED
                 await asyncio.to_thread(
                     own.service.revoke, registrar, certificate.certificate_id, reason=reason
                 )

@@ -36,7 +36,10 @@ class SimulatedMeters:
     """
 
     def __init__(self, town: Town, records: Records, client: Client, service: IdentityClient) -> None:
-        self._town, self._records, self._client, self._service = town, records, client, service
+        self._town = town
+        self._records = records
+        self._client = client
+        self._service = service
         self._running: dict[str, RunningMeter] = {}
         self._ids: dict[str, str] = {}
         self._signed: dict[date, set[str]] = {}
@@ -68,7 +71,8 @@ class SimulatedMeters:
         return [fault for day in days for fault in self._sign(day)]
 
     def _sign(self, day: date) -> list[str]:
-        slots, signed = self._town.settings.slots_of(day), self._signed[day]
+        slots = self._town.settings.slots_of(day)
+        signed = self._signed[day]
         if not (waiting := [each for each in self._running.values() if each.lfdi not in signed]):
             return []
         counted = self._records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start)
@@ -96,7 +100,8 @@ class SimulatedMeters:
 
     def certify(self, *, now_s: int) -> list[str]:
         """Let each meter take the next step towards its certificate of existence, and witness for others."""
-        client, meters = self._client, [self._running[lfdi] for lfdi in self._ids if lfdi in self._running]
+        client = self._client
+        meters = [self._running[lfdi] for lfdi in self._ids if lfdi in self._running]
         epochs = open_epochs(client, now_s)
         if not self._peers:
             self._peers = [each.connect(self._town.path) for each in self._town.settings.meters.peers]

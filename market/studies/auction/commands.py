@@ -90,7 +90,8 @@ def auction(
     plan = StudyPlan(
         base=base, users=numbers, shares=[each / 100 for each in percents], parts=only or list(Sweep)
     )
-    types, tariff = load_profiles(data, seed=seed), load_prices()
+    types = load_profiles(data, seed=seed)
+    tariff = load_prices()
     require_folder("--out", out_folder)
     tell(f"seed {seed}; {types.source}; tariff {tariff.source}")
     with _reporting() as report_step:

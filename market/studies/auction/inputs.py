@@ -27,7 +27,8 @@ HOUR_S = 3600
 LOCAL_S = 11 * HOUR_S
 """The study's UTC offset, s: daylight saving time in New South Wales, which lasts all November."""
 
-NOVEMBER, DAYS = date(2012, 11, 1), 30
+NOVEMBER = date(2012, 11, 1)
+DAYS = 30
 FILES = ("homes", "ausgrid_8homes_fy2012_13_hourly", "sgsc_nov2012_load_halfhour")
 """Names, without suffix, of the meter files that are searched for homes with data for November 2012."""
 
@@ -76,7 +77,8 @@ def _generated_profiles(seed: int) -> Profiles:
 
 def _measured_profiles(folder: Path, seed: int) -> Profiles:
     months = list(_months(folder))
-    loads, roofs = dict[str, Floats](), dict[str, Floats]()
+    loads = dict[str, Floats]()
+    roofs = dict[str, Floats]()
     for month in months:
         for home in month.homes:
             loads[home.home_id] = _mean_day(home.load_kwh, month)
@@ -143,7 +145,8 @@ CENT_PER_KWH = 10_000
 FEED_IN = 10 * CENT_PER_KWH
 """The paper's price for feeding in."""
 
-SUNDAY, MONDAY = date(2012, 11, 4), date(2012, 11, 5)
+SUNDAY = date(2012, 11, 4)
+MONDAY = date(2012, 11, 5)
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -58,7 +58,8 @@ class CallRefused(Exception):
 
     def __init__(self, call: LedgerCall, reason: str) -> None:
         super().__init__(f"{call.function} of {call.who} was refused: {reason}")
-        self.call, self.reason = call, reason
+        self.call = call
+        self.reason = reason
 
 
 class TimerFailed(Exception):
@@ -182,7 +183,8 @@ class InMemoryLedger:
 
     def tidy(self) -> None:
         """Forget all slots that are over, so that neither memory nor time grow with the days."""
-        committed, over_s = self._ledger.committed, keys.number(self._ledger.time_s - HOUR_S)
+        committed = self._ledger.committed
+        over_s = keys.number(self._ledger.time_s - HOUR_S)
         for kind in SETTLED:
             start, _ = keys.prefix_range(kind, MARKET)
             doomed = [key for key, _ in committed.scan("auction", start, keys.join(kind, MARKET, over_s))]
@@ -216,7 +218,8 @@ class SteppedLedger:
     """Runs the contract on a real solo ledger; members get their keys when they first call."""
 
     def __init__(self, engine: SteppedEngine, authority: Authority) -> None:
-        self._engine, self._authority = engine, authority
+        self._engine = engine
+        self._authority = authority
         self._identities: dict[str, ClientIdentity] = {}
         self._known: set[str] = set()
         self._now_s = BEGINS_S

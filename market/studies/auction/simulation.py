@@ -53,7 +53,8 @@ def costs_without_trade(setup: Setup, people: Population, prices: GridPrices) ->
     original, stored = (np.zeros(setup.users, dtype=np.int64) for _ in range(2))
     level_wh: Ints = np.zeros(setup.users, dtype=np.int64)
     for number, hour in enumerate(local_hours(START_S, setup.hours).tolist()):
-        price, net_wh = prices.at(START_S + number * HOUR_S), people.net_wh[:, hour]
+        price = prices.at(START_S + number * HOUR_S)
+        net_wh = people.net_wh[:, hour]
         original += people.load_wh[:, hour] * price
         store_wh = np.where(people.generating, STORAGE_WH, 0)
         after_wh = np.clip(level_wh - net_wh, 0, store_wh)
@@ -154,7 +155,8 @@ def simulate(
     """
     began_s = time.perf_counter()
     ledger = InMemoryLedger() if ledger is None else ledger
-    people, totals = draw_population(setup, profiles), EnergyTotals(setup)
+    people = draw_population(setup, profiles)
+    totals = EnergyTotals(setup)
     open_market(ledger, setup, prices)
     quotes = random_stream(setup.seed, QUOTES)
     strategy = make_strategy(setup.strategy, homes=setup.users, generator=quotes)

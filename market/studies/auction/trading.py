@@ -50,8 +50,12 @@ class OrderBookTrading:
     def __init__(
         self, setup: Setup, people: Population, strategy: Strategy, ledger: StudyLedger, totals: EnergyTotals
     ) -> None:
-        self._setup, self._strategy, self._ledger, self._totals = setup, strategy, ledger, totals
-        self._net_wh, self._own_need_wh = people.net_wh, people.own_need_wh()
+        self._setup = setup
+        self._strategy = strategy
+        self._ledger = ledger
+        self._totals = totals
+        self._net_wh = people.net_wh
+        self._own_need_wh = people.own_need_wh()
         self._stored_wh: Ints = np.zeros(setup.users, dtype=np.int64)
 
     def run(self) -> Iterator[int]:
@@ -149,7 +153,10 @@ class RequestTrading:
     def __init__(
         self, setup: Setup, people: Population, strategy: Strategy, ledger: StudyLedger, totals: EnergyTotals
     ) -> None:
-        self._setup, self._strategy, self._ledger, self._totals = setup, strategy, ledger, totals
+        self._setup = setup
+        self._strategy = strategy
+        self._ledger = ledger
+        self._totals = totals
         self._flows = Flows(people.net_wh)
         self._own_need: list[list[int]] = people.own_need_wh().tolist()
         self._intervals = random_stream(setup.seed, INTERVALS)

@@ -65,7 +65,8 @@ class Quoter:
         lowest, highest = found.feed_in_nano_per_wh, found.grid_nano_per_wh
         suggested = found.price_nano_per_wh
         if buying:
-            lowest, suggested = min(lowest + fee, highest), suggested + fee
+            lowest = min(lowest + fee, highest)
+            suggested = suggested + fee
         else:
             highest = max(highest - fee, lowest)
         situation = Situation(highest, lowest, min(max(suggested, lowest), highest))
@@ -250,7 +251,8 @@ class AuctionAgent:
 
     async def order(self, slot: int) -> None:
         """Place an order for the home's expected shortfall or surplus in a slot, unless it has one."""
-        expected_wh, just_started = int(self.expected_wh[slot]), self._just_started
+        expected_wh = int(self.expected_wh[slot])
+        just_started = self._just_started
         self._just_started = False
         if expected_wh == 0 or not self._terms.is_traded(slot):
             return
@@ -270,7 +272,8 @@ class AuctionAgent:
         self._exposures[slot] = exposure
         if not exposure.orders:
             return
-        filled_wh, expected_wh = sum(fill.energy_wh for fill in exposure.fills), int(self.expected_wh[slot])
+        filled_wh = sum(fill.energy_wh for fill in exposure.fills)
+        expected_wh = int(self.expected_wh[slot])
         fee_nano = filled_wh * int(self._terms.fee_nano_per_wh[slot]) if expected_wh > 0 else 0
         self.trades.neighbours_wh[slot] += filled_wh if expected_wh > 0 else -filled_wh
         self.trades.neighbours_nano[slot] += sum(fill.amount_nano for fill in exposure.fills) - fee_nano

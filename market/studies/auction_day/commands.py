@@ -63,7 +63,8 @@ def auction_figures(day: AuctionDay) -> dict[str, Markup]:
 
 
 def _prices(axes: Axes, day: AuctionDay) -> None:
-    hours, traded = slot_middles(day.grid.size, day.slot_s), day.volume_wh > 0
+    hours = slot_middles(day.grid.size, day.slot_s)
+    traded = day.volume_wh > 0
     axes.step(hours, day.grid / NANO_PER_WH, where="mid", color=ALONE, label="from the grid")
     axes.step(hours, day.feed_in / NANO_PER_WH, where="mid", color=SUN, label="for feeding in")
     axes.plot(hours[traded], day.price[traded] / NANO_PER_WH, "o", color=TRADING, label="neighbours, mean")
@@ -73,7 +74,8 @@ def _prices(axes: Axes, day: AuctionDay) -> None:
 
 
 def _trades(axes: Axes, day: AuctionDay) -> None:
-    hours, width = slot_middles(day.grid.size, day.slot_s), day.slot_s / 3600 * 0.4
+    hours = slot_middles(day.grid.size, day.slot_s)
+    width = day.slot_s / 3600 * 0.4
     expected = np.sum([np.maximum(home.expected_wh, 0) for home in day.homes], axis=0) / WH_PER_KWH
     surplus = np.sum([np.maximum(-home.expected_wh, 0) for home in day.homes], axis=0) / WH_PER_KWH
     traded = np.sum([np.maximum(home.neighbours_wh, 0) for home in day.homes], axis=0) / WH_PER_KWH

@@ -91,7 +91,8 @@ def _edges(day: DayResult) -> Array:
 
 def _price(axes: Axes, day: DayResult) -> None:
     """Plot the grid, feed-in and neighbours' prices; the last only in slots with trades."""
-    edges, price = _edges(day), np.where(day.traded, day.price, np.nan)
+    edges = _edges(day)
+    price = np.where(day.traded, day.price, np.nan)
     axes.stairs(100 * day.grid_price, edges, baseline=None, color=ALONE, linewidth=2.2, label="the grid asks")
     if day.neighbour_charge.any():
         above = 100 * (price + day.neighbour_charge)

@@ -88,7 +88,8 @@ def compare_settlements(
     A home loses where it pays more than alone by more than rounding to whole watt-hours can cost it.
     """
     trade_kwh = np.array([plan.trade_kwh for plan in ours.plans])
-    alone_costs, our_costs = _costs(alone), _costs(ours.plans)
+    alone_costs = _costs(alone)
+    our_costs = _costs(ours.plans)
     return rationality.report_gains(
         [home.home_id for home in community.homes],
         alone_costs,

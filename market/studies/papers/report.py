@@ -67,7 +67,8 @@ def grid_of(title: str, role: Role) -> Panel:
     """Return a panel with the grid draw of the home that sells or buys most, alone and with trading."""
 
     def panel(axes: Axes, found: Findings) -> None:
-        home, series = getattr(found, role), found.series
+        home = getattr(found, role)
+        series = found.series
         _steps(axes, found, series.grid_alone[home], color=ALONE, label="alone")
         _steps(axes, found, series.grid[home], color=TRADING, label="with trading")
         axes.set(title=f"{title} {text_label(found.users[home].home)}, {role}", ylim=(0, None))

@@ -66,7 +66,8 @@ def check_communities(
     """
     stored = {key: text.split("\n") for key, text in records.communities().items()}
     listed = town.settings.readings.communities
-    check, doubted = CommunityCheck(), set[str]()
+    check = CommunityCheck()
+    doubted = set[str]()
     ours = set(listed or (accepted for accepted, *_ in stored.values() if accepted))
     was_taken = cache(partial(_was_taken, town))
     for each in months:

@@ -45,8 +45,10 @@ def estimate_day(town: Town, records: Records, day: date, *, but: Container[str]
 
     If there are any, the day is marked for billing.
     """
-    calendar, (known, missing) = town.settings.calendar, readings_of(town, records, day)
-    silent, slots = [each for each in missing if each.home not in but], calendar.slots_of(day)
+    calendar = town.settings.calendar
+    known, missing = readings_of(town, records, day)
+    silent = [each for each in missing if each.home not in but]
+    slots = calendar.slots_of(day)
     if not silent:
         return []
     measured = [each.net_wh for each in known.values() if min(each.quality) == Quality.MEASURED]

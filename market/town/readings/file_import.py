@@ -202,7 +202,8 @@ def _warnings(town: Town, read: _ReadFile) -> list[str]:
 
 def _provisional_warnings(town: Town, read: _ReadFile) -> list[str]:
     """Return a warning that names the meters and days whose values the file marks as not final."""
-    meters, days = set[str](), set[date]()
+    meters = set[str]()
+    days = set[date]()
     for home in read.ours:
         for series in home.series:
             places = np.flatnonzero(series.qualities == Quality.ESTIMATED)
@@ -223,7 +224,8 @@ def _match_meters(
     town: Town, read: _ReadFile, wanted_s: range, imported: ImportedFile
 ) -> dict[int, dict[str, Reading]]:
     """Return the undated readings by day and stored meter ID, and report meters whose days are unusable."""
-    by_day, spelling = dict[int, dict[str, Reading]](), read.by_meter.spelling
+    by_day = dict[int, dict[str, Reading]]()
+    spelling = read.by_meter.spelling
     best = Quality.ESTIMATED if read.uploaded_by else Quality.MEASURED
     # The exact spelling of a meter ID comes last, so that it wins.
     for home in sorted(read.ours, key=lambda each: each.home_id == spelling(each.home_id)):
@@ -280,14 +282,16 @@ def _store_messages(
     town: Town, records: Records, read: _ReadFile, wanted_s: range, imported: ImportedFile
 ) -> None:
     """Store the file's dated messages, and warn of values that they do not replace."""
-    messages, kept = read.found.messages, KeptMessages()
+    messages = read.found.messages
+    kept = KeptMessages()
     dated = [meter for meter in messages if read.is_dated(meter) and isinstance(read.days.get(meter), list)]
     if not dated:
         return
     with records.transaction() as transaction:
         by_meter = homes_by_meter(transaction.households().values())
         for meter in filter(by_meter.__contains__, dated):
-            stored, calendar = by_meter.spelling(meter), town.settings.calendar
+            stored = by_meter.spelling(meter)
+            calendar = town.settings.calendar
             keep_messages(transaction, calendar, stored, by_meter[meter], messages[meter], kept, wanted_s)
     imported.homes |= kept.homes
     imported.days |= transaction.changed_days
@@ -320,7 +324,8 @@ def _wanted_days(
     town: Town, records: Records, file: Path, days: Mapping[str, list[MeterDay] | DataError]
 ) -> tuple[range, list[str]]:
     """Return the range of Unix times whose days are imported, and warnings about the days outside it."""
-    last, day_of = records.last_entry(), town.settings.calendar.day
+    last = records.last_entry()
+    day_of = town.settings.calendar.day
     now_s = max(int(time.time()), 0 if last is None else last.at_s)  # a simulation may be ahead
     first_s, end_s, sentences = 0, now_s + MOST_DAYS_AHEAD * DAY_S, []
     starts_s = sorted({day.day_start_s for own in days.values() if isinstance(own, list) for day in own})
@@ -347,7 +352,8 @@ def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:
 
 def _has_gaps(town: Town, meter: MeteredHome, by_meter: ByMeter[list[Household]]) -> bool:
     """Tell whether values are missing while a meter is installed; a changed one leaves blank cells."""
-    homes, stored = by_meter[meter.home_id], by_meter.spelling(meter.home_id)
+    homes = by_meter[meter.home_id]
+    stored = by_meter.spelling(meter.home_id)
     if not any(each.former_meters for each in homes):
         return bool(missing_intervals(meter))
     return any(
@@ -391,7 +397,9 @@ def _keep(
     `one_way` has the sign of each meter that may lack its other direction. Only net energy is stored, so
     such a meter is left out of a day on which the other direction shows.
     """
-    found, halves, calendar = set[str](), set[str](), town.settings.calendar
+    found = set[str]()
+    halves = set[str]()
+    calendar = town.settings.calendar
     with records.transaction() as transaction:  # a move may have been entered while the file was read
         by_meter = homes_by_meter(
             each for each in transaction.households().values() if uploaded_by in ("", each.home)
@@ -480,7 +488,8 @@ def keep_layout(town: Town, layout: Path) -> Path:
     ------
     DataError : there is another layout of this name
     """
-    to, content = town.path / LAYOUTS / f"{layout.stem}.yaml", layout.read_bytes()
+    to = town.path / LAYOUTS / f"{layout.stem}.yaml"
+    content = layout.read_bytes()
     if to.exists() and to.read_bytes() != content:
         problem = f"was used, but is not kept, because {to} says something else"
         raise DataError(file=layout, problem=problem, remedy="delete that file, or rename this one")

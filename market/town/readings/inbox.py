@@ -88,11 +88,14 @@ class _Age(NamedTuple):
 
 def take_inbox(town: Town, records: Records) -> list[str]:
     """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
-    inbox, notes = town.inbox, [f"{name} is taken again" for name in take_again(town, records)]
-    homes, spent_s = records.households(), defaultdict[Path, float](float)
+    inbox = town.inbox
+    notes = [f"{name} is taken again" for name in take_again(town, records)]
+    homes = records.households()
+    spent_s = defaultdict[Path, float](float)
     verdicts = list[tuple[str, str]]()
     with _sorting(town):
-        waiting, postponed = _ages(_files_in(inbox)), list[Path]()
+        waiting = _ages(_files_in(inbox))
+        postponed = list[Path]()
         for folder in (inbox / HOMES / each.home for each in homes):
             try:
                 own = _files_in(folder)
@@ -103,7 +106,8 @@ def take_inbox(town: Town, records: Records) -> list[str]:
                 postponed += [file for file in own if file not in waiting]
         for file in _oldest_first(town, waiting):
             check_stop()
-            name, began_s = _plain(file.name), time.monotonic()
+            name = _plain(file.name)
+            began_s = time.monotonic()
             if file.parent != inbox and spent_s[file.parent] > HOME_S / 2:
                 postponed.append(file)
                 continue
@@ -152,7 +156,8 @@ def _files_in(folder: Path) -> list[Path]:
 
 def _ages(waiting: Sequence[Path], *, within_s: float = math.inf) -> dict[Path, _Age]:
     """Read the ages of files in order of arrival. Stop after `within_s`, leaving out the remaining files."""
-    ages, began_s = {}, time.monotonic()
+    ages = {}
+    began_s = time.monotonic()
     for arrived_ns, _, file in sorted((each.stat().st_mtime_ns, each.name, each) for each in waiting):
         check_stop()
         ages[file] = _Age(arrived_ns, _stated_date_s(file))
@@ -238,8 +243,10 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
 
     A note names only some of many meters: such a file is imported again if `has_new_meters` is set.
     """
-    homes, names = records.households(), []
-    known, connections_kw = homes_by_meter(homes), {each.home: each.connection_kw for each in homes}
+    homes = records.households()
+    names = []
+    known = homes_by_meter(homes)
+    connections_kw = {each.home: each.connection_kw for each in homes}
     with _sorting(town):
         found = [
             each
@@ -373,7 +380,9 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
         # A link is a file that somebody delivered, not a note of the market.
         notes = [each for each in notes if not each.is_symlink()]
         found += sorted(notes, key=lambda each: (-each.stat().st_mtime_ns, each.name))
-    first, last, counts = list[FileNote](), list[FileNote](), Counter[str]()
+    first = list[FileNote]()
+    last = list[FileNote]()
+    counts = Counter[str]()
     for each in found:
         if len(first) >= most:
             break

@@ -145,7 +145,8 @@ def _by_day(
 ) -> Iterator[tuple[date, list[SeriesDelivery]]]:
     found: dict[date, list[SeriesDelivery]] = {}
     for each in deliveries:
-        first, last = calendar.day(each.start_s), calendar.day(each.end_s - 1)
+        first = calendar.day(each.start_s)
+        last = calendar.day(each.end_s - 1)
         for number in range((last - first).days + 1):
             found.setdefault(first + timedelta(days=number), []).append(each)
     return ((day, found[day]) for day in sorted(found))
@@ -162,7 +163,8 @@ def _unpacked(start_s: int, packed: bytes) -> Versioned:
 
 def _net(curves: Mapping[PointDirection, Versioned], wanted: Bools, *, lacks_direction: bool) -> Reading:
     """Return the net energy of the wanted slots, marked as an estimate while one direction is missing."""
-    net_wh, quality = np.zeros(wanted.size, np.int64), np.where(wanted, Quality.MEASURED, Quality.MISSING)
+    net_wh = np.zeros(wanted.size, np.int64)
+    quality = np.where(wanted, Quality.MEASURED, Quality.MISSING)
     for direction, (_, curve, versions) in curves.items():
         net_wh += SIGNS[direction] * curve.whole_wh().reshape(wanted.size, -1).sum(axis=1)
         marks = np.where(versions == 0, Quality.ESTIMATED, curve.quality)  # not delivered yet

@@ -21,8 +21,10 @@ def provisional_days(town: Town, records: Records, today: date) -> list[Provisio
     """Return the homes with provisional readings on days that can still be corrected, by name."""
     if town.mode.estimates_readings:  # such a market reports these homes as silent meters
         return []
-    found, calendar = defaultdict[str, set[date]](set), town.settings.calendar
-    first_s, end_s = calendar.slots_of(town.earliest_day(today)).start, calendar.slots_of(today).stop
+    found = defaultdict[str, set[date]](set)
+    calendar = town.settings.calendar
+    first_s = calendar.slots_of(town.earliest_day(today)).start
+    end_s = calendar.slots_of(today).stop
     for home in records.households():  # one at a time, because a year of all homes takes much memory
         for source in METERS:
             for start_s, readings in records.readings(first_s, end_s, source=source, home=home.home).items():

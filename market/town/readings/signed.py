@@ -87,7 +87,8 @@ def take_signed(
         raise refuse(
             FindingKind.REPLAYED, "it came before" if same else "the meter has signed the day before"
         )
-    own, first = records.days_signed_by(meter.lfdi), max(first, calendar.day(meter.enrolled_s))
+    own = records.days_signed_by(meter.lfdi)
+    first = max(first, calendar.day(meter.enrolled_s))
     earlier = (calendar.slots_of(first + timedelta(days=more)).start for more in range((day - first).days))
     return [start_s for start_s in earlier if start_s not in own]
 
@@ -118,23 +119,24 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
     slots = town.settings.slots_of(day)
     if not (days := records.signed_days(slots.start)):
         return
-    homes, places = records.households(), defaultdict(list)
+    homes = records.households()
+    places = defaultdict(list)
     for home in (each for each in homes if each.takes_part(day)):
         for period in home.meters_between(slots.start, slots.stop):
             places[period.meter].append((home, period))
     stored = records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start, {})
-    by_meter, findings = homes_by_meter(homes), list[MeterFinding]()
+    by_meter = homes_by_meter(homes)
+    findings = list[MeterFinding]()
     taken: list[tuple[CertifiedMeter, SignedDay]] = []
     for meter in records.certified_meters():
-        signed, counts = days.get(meter.lfdi), meter.counts_until(slots.stop)
+        signed = days.get(meter.lfdi)
+        counts = meter.counts_until(slots.stop)
         if signed is None or signed.is_undone or (not counts and signed.filed is None):
             continue
         if slots.start < meter.refitted_s:
             continue
-        own, most_kw = (
-            places[meter.meter],
-            max(map(abs, signed.reading.net_wh)) * 3600 / slots.step / WH_PER_KWH,
-        )
+        own = places[meter.meter]
+        most_kw = max(map(abs, signed.reading.net_wh)) * 3600 / slots.step / WH_PER_KWH
         # A day on which the flat is empty is set aside. If a move-in is entered late, that day is used
         # without another check.
         connected = [home for home, _ in own] or by_meter.get(meter.meter) or homes
@@ -183,7 +185,8 @@ def _filed(
     slots: range,
 ) -> Reading:
     """Return the meter's readings that came from files since its signed day was last applied."""
-    net_wh, quality = [0] * len(slots), [int(Quality.MISSING)] * len(slots)
+    net_wh = [0] * len(slots)
+    quality = [int(Quality.MISSING)] * len(slots)
     for home, period in own:
         known = whole_day(None if period.feed_in else stored.get(home.home), len(slots))
         for place, start_s in enumerate(slots):

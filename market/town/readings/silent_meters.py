@@ -33,7 +33,8 @@ class SilentMeter(msgspec.Struct, frozen=True, kw_only=True):
 
 def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter]:
     """Return the homes that lack readings, the longest silent first."""
-    settings, homes = town.settings, {each.home: each for each in records.households()}
+    settings = town.settings
+    homes = {each.home: each for each in records.households()}
     found: dict[str, tuple[list[date], list[date]]] = {}
     for day in _open_days(town, today):
         start_s = settings.slots_of(day).start
@@ -73,7 +74,8 @@ def estimated_days(town: Town, records: Records, today: date) -> dict[str, list[
     households = records.households()  # a query by name uses the index; most have no estimates
     estimates = records.readings(*span, source=Source.ESTIMATE, homes=[each.home for each in households])
     for start_s, made in sorted(estimates.items()):
-        day, homes = town.settings.calendar.day(start_s), [each for each in households if each.home in made]
+        day = town.settings.calendar.day(start_s)
+        homes = [each for each in households if each.home in made]
         for home, reading in readings_of(town, records, day, homes=homes).known.items():
             if reading.is_estimated:
                 found.setdefault(home, []).append(day)

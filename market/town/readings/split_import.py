@@ -78,7 +78,8 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
         for each in months()
     )
     records.change_values(changes, check.communities)
-    keys, known = {(each.point, each.direction) for each in found.points}, set[PointKey]()
+    keys = {(each.point, each.direction) for each in found.points}
+    known = set[PointKey]()
     for home, points in records.points().items():
         if own := keys.intersection(each.key for each in points):
             imported.homes.add(home)
@@ -119,7 +120,8 @@ def _is_total_only(found: SplitFile, point: PointCurves) -> bool:
 def _months(calendar: SlotCalendar, found: SplitFile, now_s: int) -> Iterator[DeliveredMonth]:
     for each in found.points:
         check_stop()
-        shared, wholes = each.shared(), (each.measured(), each.participating())
+        shared = each.shared()
+        wholes = (each.measured(), each.participating())
         rows = (*shared, *(np.where(one.quality, one.milli_wh, UNKNOWN_MILLI_WH) for one in wholes))
         stated_s = np.broadcast_to(each.created_s, each.slots)  # a zip file has messages of many days
         created_s = np.where(stated_s > 0, np.minimum(stated_s, now_s), now_s)
@@ -135,7 +137,9 @@ def _months(calendar: SlotCalendar, found: SplitFile, now_s: int) -> Iterator[De
 
 def _in_month(rows: Sequence[NDArray[Any]], offset: int, slots: int, created_s: Ints) -> PointValues:
     """Cut some rows to one month; they start at the month's slot `offset`, which may be negative."""
-    month, first, stop = PointValues.blank(slots), max(offset, 0), min(offset + len(rows[0]), slots)
+    month = PointValues.blank(slots)
+    first = max(offset, 0)
+    stop = min(offset + len(rows[0]), slots)
     for row, values in zip(month, rows, strict=False):
         row[first:stop] = values[first - offset : stop - offset]
     month.created_s[first:stop] = created_s[first - offset : stop - offset]
@@ -156,10 +160,8 @@ def _merged(
     was_there = old.quality != Quality.MISSING
     if (~wins & ((is_there & (differs | ~was_there)) | (cancelled & was_there))).any():
         imported.passed_over.add(point)
-    changed, calendar = (
-        np.flatnonzero(wins & (differs | (new.quality != old.quality))),
-        town.settings.calendar,
-    )
+    changed = np.flatnonzero(wins & (differs | (new.quality != old.quality)))
+    calendar = town.settings.calendar
     at = 0
     while at < changed.size:  # a day at a time
         day = calendar.slots_of(calendar.day(slots[changed[at]]))
@@ -170,7 +172,8 @@ def _merged(
     replaces = (is_newer & (wins | month.is_total_only)) | (wins & was_there & (new_rank > old_rank))
     merged.measured_created_s[:] = old.measured_created_s
     for name in ("measured_milli_wh", "participating_milli_wh"):  # a file may bring the shares alone
-        ours, theirs = getattr(old, name), getattr(new, name)
+        ours = getattr(old, name)
+        theirs = getattr(new, name)
         counts = (theirs != UNKNOWN_MILLI_WH) & (replaces | (ours == UNKNOWN_MILLI_WH))
         getattr(merged, name)[:] = np.where(counts, theirs, ours)
         np.copyto(merged.measured_created_s, new.created_s, where=counts & (wins | month.is_total_only))

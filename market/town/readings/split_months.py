@@ -114,7 +114,8 @@ class SplitMonth:
             (np.bincount(each.quality, minlength=len(Quality)) for each in self.values),
             np.zeros(len(Quality), dtype=np.int64),
         )
-        received, given = self.sums(PointDirection.CONSUMPTION), self.sums(PointDirection.GENERATION)
+        received = self.sums(PointDirection.CONSUMPTION)
+        given = self.sums(PointDirection.GENERATION)
         return MonthQuality(
             month=self.first,
             points=len({each.point.key for each in self.values}),
@@ -173,7 +174,9 @@ def assign_month(
     for home, points in members.items():
         for each in points if home in stays else ():
             owners.setdefault(each.key, []).append((home, each))
-    slots, found, unassigned = month_slots(calendar, first), list[OwnValues](), list[PointKey]()
+    slots = month_slots(calendar, first)
+    found = list[OwnValues]()
+    unassigned = list[PointKey]()
 
     def assign(key: PointKey, values: PointValues) -> Iterator[OwnValues]:
         rest = values.shared_milli_wh.copy()
@@ -208,5 +211,6 @@ def month_qualities(town: Town, records: Records, today: date, *, most: int) -> 
 
 def some_points(keys: Collection[PointKey]) -> str:
     """Name the first few of some metering points, and count the rest."""
-    named, more = [f"{point} ({way})" for point, way in sorted(keys)[:MOST_NAMED]], len(keys) - MOST_NAMED
+    named = [f"{point} ({way})" for point, way in sorted(keys)[:MOST_NAMED]]
+    more = len(keys) - MOST_NAMED
     return ", ".join(named) + (f" and {more} more" if more > 0 else "")

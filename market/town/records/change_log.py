@@ -176,7 +176,8 @@ class ChangeLog:
 
     def add(self, entries: Sequence[LoggedChange]) -> list[LoggedChange]:
         """Append entries, and return them with their numbers."""
-        last, rows = self.last_row(), []
+        last = self.last_row()
+        rows = []
         numbered = [replace(each, number=n) for n, each in enumerate(entries, last.number + 1 if last else 1)]
         previous = last.seal.digest if last else BEFORE_FIRST
         for it in numbered:

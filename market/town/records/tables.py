@@ -266,7 +266,8 @@ def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, o
     """
     if not rows:
         return
-    quote, names = connection.dialect.identifier_preparer.quote, table.columns.keys()
+    quote = connection.dialect.identifier_preparer.quote
+    names = table.columns.keys()
     mark = "?" if connection.dialect.paramstyle == "qmark" else "%s"
     key = [quote(each.name) for each in table.primary_key]
     changes = [f"{name} = excluded.{name}" for name in map(quote, names) if name not in key]

@@ -135,7 +135,8 @@ def test_an_amended_order_locks_what_it_can_cost_now_and_stands_behind_its_equal
     first = street.bid(anna, 100, 250)
     second = street.bid(bert, 100, 200)
     amended = street.amend(anna, first, 120, 200)
-    assert (amended.order_id, amended.position > second.position) == (first.order_id, True)
+    assert amended.order_id == first.order_id
+    assert amended.position > second.position
     assert street.account(anna).locked_nano == 24_000
     assert street.exposure(anna).buying_wh == 120
     assert street.slot().demand_wh == 220

@@ -35,7 +35,8 @@ def test_records_stay_for_eight_days_and_then_every_reader_is_told(street):
     street.advance_to(LAST_KEPT_S)
     assert street.fill(order).energy_wh == 50
     street.advance_to(LAST_KEPT_S + 1)
-    assert (kinds(street), timers(street)) == (LASTING, [])
+    assert kinds(street) == LASTING
+    assert timers(street) == []
     page = PageOfSlot(market_id=MARKET, slot_start_s=SLOT_S)
     for read in (
         street.slot,

@@ -34,13 +34,15 @@ def test_an_organisation_owes_once_for_what_it_says_twice(world):
     assert owed_wh(world) == 0
     for energy_wh in (10_000, 10_000, 4_000, 25_000):
         world.submit(SOUTH, "escrow:owe_energy", replace(SOLD, energy_wh=energy_wh))
-    assert (owed_wh(world), debt_nano(world)) == (25_000, 25_000 * PRICE)
+    assert owed_wh(world) == 25_000
+    assert debt_nano(world) == 25_000 * PRICE
 
 
 def test_nobody_lets_another_organisation_owe(world):
     """The buyer's organisation would gain, and so would a home that pays less for its energy then."""
     world.submit(AGENT, "escrow:owe_energy", replace(SOLD, buyer="south"))
-    assert (owed_wh(world), debt_nano(world)) == (0, -10_000 * PRICE), "north has let itself owe"
+    assert owed_wh(world) == 0, "north has let itself owe"
+    assert debt_nano(world) == -10_000 * PRICE, "north has let itself owe"
     for stranger in (caller("south.bob", "home"), caller("south.relay", "relayer")):
         with pytest.raises(Forbidden):
             world.submit(stranger, "escrow:owe_energy", SOLD)
@@ -51,7 +53,8 @@ def test_no_organisation_owes_beyond_its_limit(world):
     world.let_issue("south", 10_000 * PRICE - 1)
     with pytest.raises(IssuingLimitReached):
         world.submit(SOUTH, "escrow:owe_energy", SOLD)
-    assert (owed_wh(world), debt_nano(world)) == (0, 0)
+    assert owed_wh(world) == 0
+    assert debt_nano(world) == 0
 
 
 def test_only_another_member_is_owed_and_only_while_payments_are_known(world):

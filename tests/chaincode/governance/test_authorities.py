@@ -144,7 +144,9 @@ def test_a_party_goes_on_under_the_new_ca_once_its_registrar_binds_it(four):
 def test_in_a_consortium_of_two_the_other_member_decides_alone():
     two = Consortium(["north", "south"], [seat("north"), seat("south")])
     votes = approve(two, request_for(new_ca()), "south")
-    assert (votes.yes, votes.needed, last_replacement(two).generation) == (1, 1, 1)
+    assert votes.yes == 1
+    assert votes.needed == 1
+    assert last_replacement(two).generation == 1
 
 
 def test_the_only_member_with_validators_needs_only_its_validators_signature():

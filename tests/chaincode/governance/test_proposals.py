@@ -127,7 +127,8 @@ class TestVoting:
         five.vote("south", number)
         five.misbehave(evidence(key("south-1"), height=1))
         view = five.read(number)
-        assert ([vote.organisation for vote in view.votes], view.yes) == (["north", "south"], 1)
+        assert [vote.organisation for vote in view.votes] == ["north", "south"]
+        assert view.yes == 1
         assert five.vote("east", number).status is Status.OPEN
         assert five.vote("west", number).status is Status.EXECUTED
 

@@ -126,7 +126,8 @@ def test_nodes_get_twenty_blocks_notice_of_the_vote_that_passes(four):
     four.vote("north", number)
     four.vote("south", number)
     failed = four.vote("east", number)
-    assert (four.height, failed.failure) == (4, "UPGRADE_TOO_SOON")
+    assert four.height == 4
+    assert failed.failure == "UPGRADE_TOO_SOON"
     refusal = four.proposal_refused(Upgrade(version=2, from_height=24), UpgradeTooSoon)
     assert refusal.details == {"from_height": 24, "earliest": 25}
 

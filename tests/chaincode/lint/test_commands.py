@@ -37,7 +37,8 @@ def test_findings_as_json_carry_the_same(tmp_path):
 
 def test_no_findings_as_json_are_an_empty_list():
     result = RUN.invoke(app, ["lint-chaincode", "--json"])
-    assert (result.exit_code, json.loads(result.stdout)) == (0, [])
+    assert result.exit_code == 0
+    assert json.loads(result.stdout) == []
 
 
 def test_a_path_that_does_not_exist_is_said_on_stderr_and_exits_two(tmp_path):

@@ -58,7 +58,8 @@ def test_archived_rows_stay_for_thirty_days():
     before = keys_of(world)
     state_root(world, rows_of(world))
     run_until(world, world.time_s + KEPT_S - 1)
-    assert (phases(world), keys_of(world)[1:]) == ([ArchivePhase.CHECKED], before)
+    assert phases(world) == [ArchivePhase.CHECKED]
+    assert keys_of(world)[1:] == before
     with pytest.raises(AlreadyExists):
         state_root(world, rows_of(world))
 
@@ -68,7 +69,8 @@ def test_a_copy_that_lacks_a_row_drops_nothing_and_can_be_made_again():
     before = keys_of(world)
     state_root(world, rows_of(world)[1:])
     run_until(world, world.time_s + 2 * KEPT_S)
-    assert (world.events[-1].name, keys_of(world)) == ("archive_rejected", before)
+    assert world.events[-1].name == "archive_rejected"
+    assert keys_of(world) == before
     archive_and_drop(world)
     assert phases(world) == [ArchivePhase.DROPPED]
 

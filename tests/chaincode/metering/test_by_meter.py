@@ -71,7 +71,8 @@ def test_a_seller_that_does_not_deliver_pays_money_and_its_buyer_the_tariff():
 
 def test_a_buyer_that_is_away_pays_money_and_its_seller_feeds_in():
     seller, buyer = totals(period_of(), home("a", -2_000, -2_000), home("b", 0, 2_000))
-    assert (seller, buyer) == (-2_000 * SELL, 2_000 * (PRICE - SELL))
+    assert seller == -2_000 * SELL
+    assert buyer == 2_000 * (PRICE - SELL)
 
 
 @pytest.mark.parametrize(("price", "lost"), [(PRICE, 0), (100_000, EVEN - 100_000)])

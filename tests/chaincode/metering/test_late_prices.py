@@ -35,7 +35,8 @@ def test_provisional_prices_are_replaced_once(opened):
     period = set_prices(opened)
     assert [tuple(each)[:4] for each in prices_of(period)] == [(-20, -80, -60, 30), (90, 70, 70, 30)]
     assert opened.evaluate(UTILITY, "metering:read_period", REF, Period) == period
-    assert (opened.events[-1].name, bool(period.provisional)) == ("period_changed", False)
+    assert opened.events[-1].name == "period_changed"
+    assert bool(period.provisional) is False
     with pytest.raises(PricesFinal):
         set_prices(opened)
 

@@ -155,7 +155,9 @@ def test_what_a_home_cannot_pay_stays_due_and_is_paid_later():
     refuse(world, NothingDue, home)
     world.end_waiting(period)
     owed = world.owed(home)
-    assert (owed.paid_nano, owed.due_nano, world.free(home)) == (50 * SHORTFALL, 50 * SHORTFALL, 0)
+    assert owed.paid_nano == 50 * SHORTFALL
+    assert owed.due_nano == 50 * SHORTFALL
+    assert world.free(home) == 0
     for who in (home, UTILITY):
         assert refuse(world, InsufficientFunds, home, by=who).details == {
             "needed_nano": 50 * SHORTFALL,

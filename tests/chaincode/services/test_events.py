@@ -56,7 +56,9 @@ def test_a_home_whose_agent_is_silent_promises_nothing_and_is_neither_paid_nor_c
     assert (event.invited, event.offered_w, event.locked_nano) == (1, 2_000, 4_000 * PRICE)
     feeder.advance_to(event.gate_s)
     firm = feeder.event(event)
-    assert (firm.homes, firm.promised_w, feeder.account(GRID).locked_nano) == (0, 0, 0)
+    assert firm.homes == 0
+    assert firm.promised_w == 0
+    assert feeder.account(GRID).locked_nano == 0
     feeder.live()
     assert feeder.prove(event) == [0]
 

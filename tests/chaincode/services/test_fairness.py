@@ -159,7 +159,8 @@ def morning(*rows, suns_wh=SUNS_WH, rules_version=3):
     event = feeder.announce(hour=10, hours=1)
     assert event.end_s - event.start_s == HOUR_S
     first, *others = paid(feeder, event, *rows)
-    assert (any(others), feeder.free(GRID)) == (False, FUNDS_NANO - first)
+    assert not any(others)
+    assert feeder.free(GRID) == FUNDS_NANO - first
     return first / CENT
 
 

@@ -22,7 +22,9 @@ def test_demand_response_pays_what_was_delivered_up_to_the_promise():
     assert feeder.prove(event) == [200 * CENT, 200 * CENT, 160 * CENT, 110 * CENT]
     done, buyer = feeder.event(event), feeder.account(GRID)
     assert (done.phase, done.asked_wh, done.delivered_wh) == (Phase.SETTLED, 16_000, 14_200)
-    assert (buyer.free_nano, buyer.locked_nano, done.paid_nano) == (FUNDS_NANO - 670 * CENT, 0, 670 * CENT)
+    assert buyer.free_nano == FUNDS_NANO - 670 * CENT
+    assert buyer.locked_nano == 0
+    assert done.paid_nano == 670 * CENT
     with pytest.raises(AlreadyExists):
         feeder.prove(event)
 

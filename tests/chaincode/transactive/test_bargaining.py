@@ -98,7 +98,9 @@ def test_homes_that_did_not_confirm_pay_the_clearing_price_and_have_no_share(tri
         trio.confirm(home, saving_nano=saving)
     assert trio.phase() is Phase.SETTLED
     (first, second, absent) = lines(trio)
-    assert (first[:2], second[:2], absent[:2]) == ((80, 44), (7, 43), (0, 0))
+    assert first[:2] == (80, 44)
+    assert second[:2] == (7, 43)
+    assert absent[:2] == (0, 0)
     bill = trio.bill(trio.homes[2])
     assert bill.amount_nano == -150 * bill.prices_nano_per_wh[0]
 

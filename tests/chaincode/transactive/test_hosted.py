@@ -58,12 +58,10 @@ def test_two_thousand_hosted_homes_are_counted_and_only_their_host_reads_their_g
     asked = LimitsOfDay(organisation=TOWN, slot_start_s=START_S, slot_s=3_600, slots=2)
     for who, seen in ((AUDITOR, long), (street.homes[0], long[:1]), (street.agents[0], [])):
         whole, inner, _ = street.evaluate(who, "transactive:read_limits", asked, DayLimits).groups
-        assert (whole.plan.size, inner.plan.size, inner.plan.homes, inner.limits.homes) == (
-            2_101,
-            1_500,
-            seen,
-            seen,
-        )
+        assert whole.plan.size == 2_101
+        assert inner.plan.size == 1_500
+        assert inner.plan.homes == seen
+        assert inner.limits.homes == seen
 
 
 @pytest.mark.parametrize(

@@ -75,4 +75,5 @@ def test_a_period_that_was_opened_anew_takes_no_price_of_the_old_session(world):
     world.submit(UTILITY, "metering:cancel_period", REF)
     reopened = world.open_period(slots=2)
     plan(world)
-    assert (world.phase(), period_of(world)) == (Phase.SETTLED, reopened)
+    assert world.phase() == Phase.SETTLED
+    assert period_of(world) == reopened

@@ -66,11 +66,9 @@ def test_an_agent_that_is_killed_after_each_slot_lives_as_one_that_is_not(ledger
     replayed(started(ledger, whole, 12), range(12, 33))
     for hour in range(12, 33):
         replayed(started(ledger, killed, hour), [hour])
-    assert (day_of(killed), day_of(killed, 24), killed.plans()) == (
-        day_of(whole),
-        day_of(whole, 24),
-        whole.plans(),
-    )
+    assert day_of(killed) == day_of(whole)
+    assert day_of(killed, 24) == day_of(whole, 24)
+    assert killed.plans() == whole.plans()
     night = day_of(whole, 24)
     assert night.car_wh[6:8] == [8_000, 0]
     assert 20 <= min(night.indoor_c) <= max(night.indoor_c) <= 22
@@ -141,7 +139,8 @@ async def test_a_home_without_a_solution_is_left_in_normal_mode_and_told_why(led
     agent = started(ledger, store_of(replace(DRIVER, connection_kw=0.2)), 18)
     await step([agent], at(18))
     [fault] = agent.faults
-    assert (fault.kind, agent.set_points) == ("plan", None)
+    assert fault.kind == "plan"
+    assert agent.set_points is None
     assert "grid" in fault.sentence
 
 
@@ -175,7 +174,8 @@ async def test_a_home_keeps_to_its_sessions_plan_while_the_ledger_is_away(ledger
     own = OwnLedger(CALENDAR, ledger.tariff, Away(), "town.ann", lambda _day: [700] * 24)
     agent = started(own, store_of(DRIVER), 18)
     await step([agent], at(18))
-    assert ([each.kind for each in agent.faults], agent.targets.aim_w) == (["ledger"], 700)
+    assert [each.kind for each in agent.faults] == ["ledger"]
+    assert agent.targets.aim_w == 700
 
 
 @pytest.mark.parametrize(("back", "level_wh"), [(25, 8_000), (27, 0)], ids=["an hour", "three hours"])

@@ -81,7 +81,9 @@ async def test_the_cheapest_start_is_chosen_and_sent_once(ledger, hour, ready_by
     agent = pressed(ledger, hour, ready_by)
     await live(agent, hour, ready_by + 1)
     run = run_of(agent.store)
-    assert (agent.devices.starts, run.stage, agent.faults) == (1, RunStage.STARTED, [])
+    assert agent.devices.starts == 1
+    assert run.stage == RunStage.STARTED
+    assert agent.faults == []
     assert at(best) <= run.start_s <= at(best + 0.5)  # a start that is planned for now waits for a tick
     assert run.end_s <= at(ready_by)
 
@@ -105,7 +107,9 @@ def test_the_start_follows_the_energy_that_the_joint_plan_expects_from_neighbour
 async def test_a_suggestion_stays_as_it_is_and_nothing_is_sent(ledger):
     agent = pressed(ledger, 6, 20, replace(WASHER, started_by=""))
     await live(agent, 6, 21)
-    assert (run_of(agent.store).start_s, agent.devices.starts, agent.faults) == (at(9), 0, [])
+    assert run_of(agent.store).start_s == at(9)
+    assert agent.devices.starts == 0
+    assert agent.faults == []
 
 
 async def test_without_prices_and_telemetry_it_still_starts_in_time(ledger, monkeypatch):
@@ -119,7 +123,8 @@ async def test_without_prices_and_telemetry_it_still_starts_in_time(ledger, monk
     monkeypatch.setattr(type(ledger), "tariffs", fail(TariffError("the tariff has ended")))
     monkeypatch.setattr(Link, "read", fail(DeviceError("the meter is away")))
     await live(agent, 6, 13)
-    assert (agent.devices.starts, run_of(agent.store).start_s) == (1, at(10))
+    assert agent.devices.starts == 1
+    assert run_of(agent.store).start_s == at(10)
 
 
 @pytest.mark.parametrize("failure", [Killed(), DeviceError("no answer in time")])
@@ -132,7 +137,8 @@ async def test_a_start_that_may_have_arrived_is_not_repeated_and_the_family_is_t
     except Killed:
         agent = Agent(HOME, ledger, agent.store, agent.devices)
     await live(agent, 10.5, 13)
-    assert (agent.devices.starts, run_of(agent.store).stage) == (1, RunStage.UNKNOWN)
+    assert agent.devices.starts == 1
+    assert run_of(agent.store).stage == RunStage.UNKNOWN
     assert "unknown whether the washing machine has started" in agent.plan.faults[0].sentence
 
 
@@ -158,7 +164,8 @@ async def test_a_switch_that_somebody_has_turned_on_gets_no_start_when_it_is_off
     await live(agent, 10, 10.5)
     agent.devices.refusal = None
     await live(agent, 10.5, 12)
-    assert (agent.devices.starts, run_of(agent.store).stage) == (0, RunStage.ALREADY_ON)
+    assert agent.devices.starts == 0
+    assert run_of(agent.store).stage == RunStage.ALREADY_ON
 
 
 def test_a_run_that_is_cancelled_during_a_tick_is_not_started(ledger):

@@ -127,7 +127,8 @@ def test_no_model_changes_what_a_neighbours_devices_are_told(ledger, monkeypatch
 
 def test_a_model_out_of_bounds_is_named_and_unsteered_until_it_is_corrected(ledger):  # noqa: F811
     ann, other = ticked(batch(ledger, bob(battery=TINY)))
-    assert (len(ann.devices.sent), other.devices.sent) == (3, [])
+    assert len(ann.devices.sent) == 3
+    assert other.devices.sent == []
     [fault] = other.faults
     assert fault.sentence.endswith("battery.efficiency: is 4.94066e-324; write a number from 0.1 to 1")
     other.store.households["bob"] = bob(battery=BATTERY)
@@ -186,7 +187,8 @@ def test_a_home_whose_answer_fails_within_a_session_trades_nothing(ledger, solve
     with pytest.raises(SolveFailed):
         getattr(ManyHomes(homes), solve)(*asked)
     trades_kwh = getattr(ManyHomes(homes, failed=failed), solve)(*asked)[:, :24]
-    assert (trades_kwh.any(axis=1).tolist(), list(failed)) == ([True, False, True], ["bob"])
+    assert trades_kwh.any(axis=1).tolist() == [True, False, True]
+    assert list(failed) == ["bob"]
 
 
 @pytest.mark.long
@@ -196,7 +198,8 @@ def test_firm_trades_are_found_without_a_home_whose_answer_fails(ledger):  # noq
     homes[0] = with_fields(
         homes[0], devices=(load, with_fields(sun, available_kwh=np.full(24, 2.0)), battery)
     )
-    assert (planned_together(homes, failed).homes, list(failed)) == ([0, 2], ["bob"])
+    assert planned_together(homes, failed).homes == [0, 2]
+    assert list(failed) == ["bob"]
 
 
 def planned_together(homes, failed):
@@ -261,7 +264,8 @@ def test_a_home_buys_no_grid_energy_from_neighbours_to_pass_its_connection():
 @pytest.mark.long
 def test_firm_trades_are_found_without_a_home_that_lifts_the_price_above_the_cap():
     homes, failed = beside_two_neighbours(bob(heat_pump=HOT), peak_per_kw=0.01), {}
-    assert (planned_together(homes, failed).homes, list(failed)) == ([0, 2], ["bob"])
+    assert planned_together(homes, failed).homes == [0, 2]
+    assert list(failed) == ["bob"]
 
 
 @pytest.mark.long
@@ -273,4 +277,5 @@ def test_firm_trades_are_found_without_the_costliest_home_if_the_prices_do_not_c
 
     monkeypatch.setattr(day_ahead, "run_in_process", stall_beside_bob)
     homes, failed = beside_two_neighbours(bob(heat_pump=HOT)), {}
-    assert (planned_together(homes, failed).homes, list(failed)) == ([0, 2], ["bob"])
+    assert planned_together(homes, failed).homes == [0, 2]
+    assert list(failed) == ["bob"]

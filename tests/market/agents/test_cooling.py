@@ -39,7 +39,8 @@ def planned_for(pump, *, state=COOLING, prices=DEAR_EVENING, trades_wh=NOTHING):
 
 def test_rooms_are_cooled_before_the_dear_hours_and_stay_within_the_band():
     planned = planned_for(HeatPump(cooling=Cooling()))
-    assert (planned.heat_pump_wh[15] > 1_000, sum(planned.heat_pump_wh[16:21])) == (True, 0)
+    assert planned.heat_pump_wh[15] > 1_000
+    assert sum(planned.heat_pump_wh[16:21]) == 0
     assert 22.49 <= min(planned.indoor_c) < max(planned.indoor_c) <= 25.51
 
 
@@ -82,7 +83,8 @@ def test_an_agent_cools_its_house_through_a_day_and_rests_in_the_dear_hours(ledg
         live_through([agent], at(hour))
         close_slots([agent], at(hour + 1))
     day = day_of(agent.store)
-    assert (sum(day.heat_pump_wh[9:15]) > 4_000, sum(day.heat_pump_wh[16:21])) == (True, 0)
+    assert sum(day.heat_pump_wh[9:15]) > 4_000
+    assert sum(day.heat_pump_wh[16:21]) == 0
     assert 22 < min(day.indoor_c) < max(day.indoor_c) < 26
     assert day.is_cooling == [True] * 24
 

@@ -29,7 +29,8 @@ async def test_demand_response_is_delivered_and_a_late_slot_makes_up_for_an_oven
     home = replace(STORES, battery=HomeBattery(capacity_kwh=9, power_kw=3))
     agent = agent_of(home, grid, around=changed(AROUND, load_wh=load_wh), hour=9)
     await live(agent, range(9, 18))
-    assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (1_000, PromiseVerdict.ALL)
+    assert grid.promise_of.power_w == 1_000
+    assert agent.plan.pledges[0].verdict == PromiseVerdict.ALL
     assert any(each.reason is ActionReason.GRID and each.from_s == at(18) for each in agent.plan.actions)
     net_wh = await live(agent, range(18, 20))
     assert net_wh[18] == -600
@@ -70,7 +71,8 @@ async def test_nothing_is_promised_that_cannot_be_delivered_or_does_not_pay(
     grid = grid_of(terms, range(18, 20), usual_wh=usual_wh)
     agent = agent_of(home, grid)
     await live(agent, [12])
-    assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (0, verdict)
+    assert grid.promise_of.power_w == 0
+    assert agent.plan.pledges[0].verdict == verdict
 
 
 async def test_a_promise_that_the_gate_cuts_is_delivered_as_it_stands(agent_of):

@@ -17,14 +17,17 @@ def test_in_normal_mode_a_battery_stores_spare_sun_with_losses_and_covers_use_do
     assert (seen[10].grid_w, seen[10].stored_wh) == (0, 1_425)
     assert (seen[15].grid_w, seen[15].stored_wh) == (-1_500, 5_000)
     assert (seen[16].grid_w, seen[16].stored_wh) == (0, round(5_000 - 500 / 0.95))
-    assert (seen[24].grid_w, seen[24].stored_wh, devices.counted_wh) == (500, 1_000, 500)
+    assert seen[24].grid_w == 500
+    assert seen[24].stored_wh == 1_000
+    assert devices.counted_wh == 500
 
 
 def test_a_set_point_is_obeyed_up_to_the_batterys_power_and_until_it_expires():
     devices = SimulatedDevices(HOME, AROUND, at_s=at(0))
     devices.apply(SetPoints(until_s=at(0.5), battery_w=9_000))
     seen = devices.read(at(1))
-    assert (seen.battery_w, devices.counted_wh) == ((2_000 - 500) / 2, 1_250)
+    assert seen.battery_w == (2_000 - 500) / 2
+    assert devices.counted_wh == 1_250
 
 
 def test_a_battery_that_is_told_to_discharge_passes_the_familys_reserve():

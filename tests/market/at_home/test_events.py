@@ -61,7 +61,8 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
             report = json.loads(town.grid(f"event {programme} {day}T{start} --json"))
             (promise,) = report["promises"]
             asked_wh = promise["power_w"] * (1 if ready_h else 2)
-            assert (report["event"]["phase"], promise["penalty_nano"]) == ("settled", 0)
+            assert report["event"]["phase"] == "settled"
+            assert promise["penalty_nano"] == 0
             assert promise["power_w"] >= 500
             assert report["event"]["delivered_wh"] == asked_wh
             assert 0 < promise["earned_nano"] <= PRICE * asked_wh + READY * promise["power_w"] * ready_h

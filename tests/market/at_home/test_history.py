@@ -33,7 +33,8 @@ def test_hours_come_back_whole_from_quarters_in_another_zone(day):
     slots, other = HOURS.slots_of(day), SlotCalendar(time_zone("Asia/Kolkata"), 900)
     days = {slots.start: counting(len(slots), indoor_c=[20.5] * len(slots))}
     moved = in_calendar(days, HOURS, other)
-    assert (len(moved), in_calendar(moved, other, HOURS)) == (2, days)
+    assert len(moved) == 2
+    assert in_calendar(moved, other, HOURS) == days
 
 
 def test_a_store_converts_its_readings_once_and_drops_the_plan_of_the_old_slots(tmp_path):

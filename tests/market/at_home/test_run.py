@@ -53,7 +53,9 @@ def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_devic
         agent.start()
         agent.until_step(lambda step: says("the portal at", "the ledger at")(step) and step.set_points)
         shown = wattloom_home("status", agent.folder.path)
-        assert (shown.exit_code, "cannot be reached" in shown.output, forced.exists()) == (1, True, True)
+        assert shown.exit_code == 1
+        assert "cannot be reached" in shown.output
+        assert forced.exists()
         assert not has_loaded_numba(agent)
         agent.stop()
         assert not forced.exists()
@@ -66,7 +68,8 @@ def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_devic
 
     assert wattloom_home("leave", agent.folder.path).exit_code == 0
     agent.start()
-    assert (agent.process.wait(PATIENCE_S), forced.exists()) == (2, False)
+    assert agent.process.wait(PATIENCE_S) == 2
+    assert not forced.exists()
     assert "has moved back" in agent.said
     assert "Traceback" not in agent.said
 
@@ -104,11 +107,9 @@ def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forc
         eventually(lambda: float(rig.home_assistant.api.state("sensor.grid_power").state) > 11_000)
         rig.house.writes.clear()
         unasked = wattloom_home("check", agent.folder.path)
-        assert (unasked.exit_code, "add --yes to consent" in unasked.output, rig.house.writes) == (
-            2,
-            True,
-            [],
-        )
+        assert unasked.exit_code == 2
+        assert "add --yes to consent" in unasked.output
+        assert rig.house.writes == []
         checked = wattloom_home("check", agent.folder.path, "--yes").output
         assert "passed  pause the car: asked 0.0 kW, measured 0.0 kW" in checked
         assert "the car has passed" in checked

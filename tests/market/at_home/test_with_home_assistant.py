@@ -151,7 +151,9 @@ def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_unti
     shown.publish(api, source)
     plan, saving = api.state(sensors.PLAN), api.state(sensors.SAVING)
     assert (plan.state, plan.attributes["actions"][0]["start"]) == ("car_charge", "2026-06-10T10:00:00+00:00")
-    assert (len(plan.attributes["price_per_kwh"]), saving.state, saving.unit) == (24, "-0.25", "EUR")
+    assert len(plan.attributes["price_per_kwh"]) == 24
+    assert saving.state == "-0.25"
+    assert saving.unit == "EUR"
     assert state_and_notifications() == ("steering", [])
     family.report(faults=["the battery does not follow"], unsteered=("battery",))
     shown.publish(api, source)

@@ -40,8 +40,10 @@ async def test_money_of_invoices_that_the_market_lacks_is_neither_asked_nor_paid
     async with opened(Town(town.path)) as market:
         await invoices_of(market, JULY)
         anns, bobs = await warnings_of(market)
-        assert ("account lacks" in anns, "ask for a transfer" in anns) == (True, False)
-        assert ("account has" in bobs, "pay it back" in bobs) == (True, False)
+        assert "account lacks" in anns
+        assert "ask for a transfer" not in anns
+        assert "account has" in bobs
+        assert "pay it back" not in bobs
 
         reference = f"by-hand-{last_invoice}"
         assert f"--reference {reference}" in anns
@@ -61,7 +63,8 @@ async def test_earnings_that_wait_behind_a_lost_invoices_debt_are_named(lost, tm
         file.write_text(file.read_text().replace("AT1,0.5,0", "AT1,0,1"))
         await morning_after(market, day)
         _, [invoice] = await invoices_of(market, AUGUST)
-        assert (invoice.invoice.total_cents < 0, invoice.payment.due_cents) == (True, 0)
+        assert invoice.invoice.total_cents < 0
+        assert invoice.payment.due_cents == 0
         assert "of its earnings stay in its account" in " ".join(await warnings_of(market))
 
         await even_out(market, "ann", debt_nano, "by-hand-2")

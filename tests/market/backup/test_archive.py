@@ -57,7 +57,8 @@ def test_a_backup_has_the_code_of_a_home_and_its_wallet_while_that_is_open(tmp_p
         file = back_up(town, tmp_path / "town.tar.gz").file
     desk = desk_of(restored(file, tmp_path / "new", on=FIRST)[0], "ann")
     with Wallet(desk.path / "wallet", chain_id="town", organisation="town") as wallet:
-        assert (desk.code(), [each.name for each in wallet.purses()]) == (code, [purse])
+        assert desk.code() == code
+        assert [each.name for each in wallet.purses()] == [purse]
 
 
 def test_a_backup_is_verified_with_its_blocks_and_says_what_it_holds(lost):
@@ -177,7 +178,8 @@ def test_old_backups_are_deleted_but_not_another_markets_nor_for_a_damaged_one(t
 
     (town.keys / "bank" / "client.key").write_text("damaged")
     done = attempt("market backup --keep 1", town.path, "--to", folder)
-    assert (done.exit_code, "keys/bank/client.key" in done.output) == (1, True)
+    assert done.exit_code == 1
+    assert "keys/bank/client.key" in done.output
     [damaged] = set(map(str, folder.iterdir())) - {str(theirs), newest}
     assert len(list(folder.iterdir())) == 3
     assert attempt("market verify-backup", damaged).exit_code == 1
@@ -204,7 +206,8 @@ def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
     (own / "loop.csv").symlink_to("loop.csv")
     (own / "other").symlink_to(town.keys)
     taken = back_up(town, tmp_path)
-    assert (taken.file.is_file(), taken.problems) == (True, [])
+    assert taken.file.is_file()
+    assert taken.problems == []
     left_out = [name.partition(":")[0] for name in taken.left_out]
     assert left_out == ["readings/homes/ann/loop.csv", "readings/homes/ann/other"]
     (town.keys / "loop.key").symlink_to("loop.key")
@@ -233,7 +236,8 @@ def test_no_name_size_or_number_of_a_homes_files_prevents_a_whole_backup(tmp_pat
         "is larger than a meter file may be",
     ]
     kept = archive.read_manifest(taken.file).files
-    assert ("readings/homes/ann/a%0A.db" in kept, sum("homes/bob/" in each for each in kept)) == (True, 20)
+    assert "readings/homes/ann/a%0A.db" in kept
+    assert sum("homes/bob/" in each for each in kept) == 20
 
 
 def test_a_homes_files_and_refused_ones_get_only_so_much_room(tmp_path, monkeypatch):
@@ -299,6 +303,8 @@ def test_a_credit_whose_bank_file_the_lost_machine_may_have_written_waits(tmp_pa
     again, _ = restored(back_up(town, tmp_path).file if is_in_backup else before, tmp_path / "new", on=OPENS)
     resumed = resume(again, 1, copy=None if is_in_backup else town.invoices)
     plan = preview(again.invoices, today=OPENS, customers=customers)
-    assert (plan.ready, [each.faults for each in plan.held], resumed.held) == ([], [[IN_DOUBT]], range(1, 2))
+    assert plan.ready == []
+    assert [each.faults for each in plan.held] == [[IN_DOUBT]]
+    assert resumed.held == range(1, 2)
     release(again.invoices, {1})
     assert len(preview(again.invoices, today=OPENS, customers=customers).ready) == 1

@@ -39,7 +39,8 @@ def test_a_verification_that_is_stopped_leaves_nothing_plain(sealed, tmp_path, m
             verify_backup(file, key=folder / "ann")
     finally:
         signal.signal(number, before)
-    assert (ended.value.code, list(tmp_path.iterdir())) == (128 + number, [])
+    assert ended.value.code == 128 + number
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_either_private_key_opens_it_and_the_market_comes_back(sealed, tmp_path):
@@ -63,7 +64,9 @@ def test_without_its_key_nothing_is_restored_and_it_is_not_called_damaged(sealed
     done = attempt(
         "market restore --take-over", file, tmp_path / "town", *(("--key", folder / key) if key else ())
     )
-    assert (done.exit_code, told in done.output, list(tmp_path.iterdir())) == (2, True, [])
+    assert done.exit_code == 2
+    assert told in done.output
+    assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize(
@@ -79,7 +82,8 @@ def test_a_damaged_one_is_refused(sealed, tmp_path, damage):
     _, folder, file = sealed
     (tmp_path / file.name).write_bytes(damage(file.read_bytes()))
     done = attempt("market verify-backup", tmp_path / file.name, "--key", folder / "ann")
-    assert (done.exit_code, "is not a whole backup" in done.output) == (1, True)
+    assert done.exit_code == 1
+    assert "is not a whole backup" in done.output
 
 
 def test_a_wrong_public_key_is_refused_and_a_private_one_is_not_repeated(sealed, tmp_path):
@@ -91,11 +95,14 @@ def test_a_wrong_public_key_is_refused_and_a_private_one_is_not_repeated(sealed,
         (private, "is a private key"),
     ):
         done = attempt("market backup", town.path, "--to", tmp_path, "--encrypt-to", key)
-        assert (done.exit_code, told in done.output, private in done.output) == (2, True, False)
+        assert done.exit_code == 2
+        assert told in done.output
+        assert private not in done.output
         unit = attempt(
             "unit --to", tmp_path, "market", "backup", town.path, "--to", tmp_path, "--encrypt-to", key
         )
-        assert (unit.exit_code, told in unit.output) == (2, True)
+        assert unit.exit_code == 2
+        assert told in unit.output
     assert list(tmp_path.iterdir()) == []
     assert attempt("market backup-key", folder / "ann").exit_code == 2
 
@@ -113,7 +120,8 @@ def test_the_target_never_holds_anything_plain_and_old_ones_go_without_a_private
     (stranger := tmp_path / "town-20200101T000000Z-00000000.tar.gz.age").write_bytes(file.read_bytes())
     back_up(town, tmp_path)
     told = ask("market backup --keep 1", town.path, "--to", tmp_path, "--encrypt-to", public)
-    assert (told["deleted"], set(tmp_path.iterdir())) == (2, {stranger, tmp_path / told["file"]})
+    assert told["deleted"] == 2
+    assert set(tmp_path.iterdir()) == {stranger, tmp_path / told["file"]}
 
 
 def test_a_disk_that_is_full_at_the_last_write_is_noticed(sealed):

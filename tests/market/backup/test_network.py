@@ -71,7 +71,8 @@ async def test_a_restore_names_the_keys_that_were_replaced_after_the_backup(tmp_
         async with connected(new, clock) as market:
             agents = await market.member("ann").evaluate("registry:list_agents", PageOfAgents(), Page[Client])
         live = [each.client_id for each in agents.items if each.authorised_by == new.member("ann").client_id]
-        assert (replaced.may_act, live) == (True, [replaced.new_id])
+        assert replaced.may_act is True
+        assert live == [replaced.new_id]
 
 
 async def test_a_restore_forgets_the_revoked_key_of_an_agent_at_home(tmp_path):
@@ -182,7 +183,8 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
         assert (new.keys / "ca/ca.pem").read_bytes() == (old.keys / "ca/ca.pem").read_bytes()
 
         again = imported(new, "home,meter\n,AT4\ncleo,AT3\n", clock)
-        assert ([each.home for each in again.new], doubted_names(again)) == (["home0001", "cleo"], [])
+        assert [each.home for each in again.new] == ["home0001", "cleo"]
+        assert doubted_names(again) == []
         assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is RenewalResult.UNKNOWN_KEY
         (new.keys / "cleo" / "pairing.json").write_text("{}")
         await renew_keys(new, endpoint_at(new, clock), take_back=["cleo"])
@@ -233,7 +235,8 @@ async def test_a_move_that_was_entered_late_gets_its_own_last_day_again(tmp_path
             before = await amounts_nano(running, WEEK[:3])
         new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
         async with connected(new, clock) as market:
-            assert (missed.left, market.records.household("ann").until) == (["ann"], WEEK[0])
+            assert missed.left == ["ann"]
+            assert market.records.household("ann").until == WEEK[0]
             for day in missed.billed_days:
                 deliver(new, day)
             await live(market, WEEK[4:5])

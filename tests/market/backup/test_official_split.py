@@ -54,7 +54,9 @@ def test_a_copy_of_the_first_invoices_is_taken_and_its_new_homes_are_named(tmp_p
     told = list(_resumed(resume(new, len(sent), copy=old.invoices)))
     assert read_gap(new.invoices).unbooked
     again = run(new, now_s=JUNE_S)
-    assert (again.invoices, again.notes, read_gap(new.invoices).unbooked) == ([], [], ())
+    assert again.invoices == []
+    assert again.notes == []
+    assert read_gap(new.invoices).unbooked == ()
     assert [each for each in told if each.endswith(f"lacks: {bernd}")]
 
 
@@ -96,7 +98,8 @@ def test_a_metering_point_that_the_copy_bills_to_a_new_member_is_not_billed_to_t
     assert min(each.month for each in again.held if "enter that move" in each.reasons[0]) == date(2025, 1, 1)
     import_members(new, moved)
     again = run(new, now_s=JUNE_S)
-    assert (again.invoices, [each for each in again.held if "move" in each.reasons[0]]) == ([], [])
+    assert again.invoices == []
+    assert [each for each in again.held if "move" in each.reasons[0]] == []
 
 
 def test_members_of_the_copy_get_their_names_back_in_any_order_and_a_stranger_gets_none(tmp_path):

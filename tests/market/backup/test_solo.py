@@ -52,7 +52,9 @@ async def test_all_comes_back_private_and_nothing_is_invoiced_twice(lost, tmp_pa
         assert await invoices_of(market, JULY) == ("no invoices: nothing is new", lost.issued)
         with market.records.change_log() as log:
             restore, run = log.entries(most=2)
-        assert (restore.subject, run.subject, run.fields[0].after) == ("restore", "invoice-run", "1-2")
+        assert restore.subject == "restore"
+        assert run.subject == "invoice-run"
+        assert run.fields[0].after == "1-2"
         assert verify_log(market.records, []).entries == restore.number
     assert bank_files(town) == ["debits-1-2.xml", "owed-1-2.json", "payouts-1-2.xml"]
 
@@ -110,11 +112,9 @@ async def test_invoices_that_were_sent_and_lost_are_neither_numbered_nor_collect
     async with opened(town) as market:
         market.records.change_household("ann", until=date(2024, 7, 31))
         note, issued = await invoices_of(market, JULY)
-        assert ("2024-06: invoices that were sent are lost" in note, issued, bank_files(town)) == (
-            True,
-            [],
-            [],
-        )
+        assert "2024-06: invoices that were sent are lost" in note
+        assert issued == []
+        assert bank_files(town) == []
 
         day = date(2024, 7, 31)
         market.records.change_household("ann", since=day)
@@ -175,7 +175,8 @@ def test_a_restore_needs_its_confirmation_a_possible_number_and_an_empty_folder(
         ("full", "--take-over", "is not empty"),
     ):
         done = attempt(f"market restore {words}", lost.after, tmp_path / folder)
-        assert (done.exit_code, told in done.output) == (2, True), done.output
+        assert done.exit_code == 2, done.output
+        assert told in done.output, done.output
     assert sorted(each.name for each in tmp_path.rglob("*")) == ["full", "notes"]
 
 
@@ -207,7 +208,8 @@ def test_recovery_links_and_pairings_end_and_invitations_are_counted(lost, tmp_p
     again, outcome = restored(back_up(town, tmp_path).file, tmp_path / "again")
     with closing(Accounts(again.accounts_url)) as accounts:
         assert [bool(accounts.invitation(each, now_s=now_s)) for each in codes] == [False, True, True]
-        assert (bool(accounts.sign_in("al", "four words in a row")), accounts.tokens.all()) == (True, [])
+        assert bool(accounts.sign_in("al", "four words in a row")) is True
+        assert accounts.tokens.all() == []
         [for_staff] = [each.link_id for each in accounts.open_links(now_s=now_s) if not each.home]
     assert not (again.keys / "ann" / "pairing.json").exists()
     counts = [each.partition(";")[0] for each in outcome.notes]
@@ -258,7 +260,8 @@ def test_a_market_of_an_earlier_release_is_backed_up_unchanged_and_migrated_when
     settings = old / "market.toml"
     settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))
     taken = back_up(Town(old), tmp_path)
-    assert (taken.problems, list(old.glob("*.format-*"))) == ([], [])
+    assert taken.problems == []
+    assert list(old.glob("*.format-*")) == []
     town, _ = restored(taken.file, tmp_path / "new", last_invoice=taken.facts.last_invoice)
     assert read_issued(town.path / "invoices") == read_issued(old / "invoices") != []
     bills = "market bills --month 2024-06 --home home0002"
@@ -289,9 +292,11 @@ async def test_a_move_that_only_the_copy_shows_holds_the_old_tenants_invoice_bac
     resume(town, 3, copy=old.invoices)
     assert await invoices(town) == sent
     [held] = last_run(town).held
-    assert (held.home, "bills its meter to eve" in held.reasons[0]) == ("ann", True)
+    assert held.home == "ann"
+    assert "bills its meter to eve" in held.reasons[0]
     enter_move(town)
-    assert (await invoices(town), last_run(town).held) == (sent, [])
+    assert await invoices(town) == sent
+    assert last_run(town).held == []
 
 
 @pytest.mark.parametrize("is_killed", [False, True])

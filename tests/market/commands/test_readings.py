@@ -43,7 +43,9 @@ def test_a_faulty_home_is_named_and_the_others_are_shown(tmp_path):
     file.write_text(file.read_text() + "2025-06-01T00:00Z,bob,much\n")
     result = call("check", file, "--json")
     facts = json.loads(result.stdout)
-    assert (result.exit_code, facts["homes"][0]["load_kwh"], list(facts["left_out"])) == (2, 12, ["bob"])
+    assert result.exit_code == 2
+    assert facts["homes"][0]["load_kwh"] == 12
+    assert list(facts["left_out"]) == ["bob"]
     assert "bob is left out" in result.stderr
 
 

@@ -36,7 +36,8 @@ def test_a_day_is_shown_from_each_change_of_price_to_the_next(tmp_path):
 def test_list_and_check_say_that_a_published_tariff_has_ended():
     assert "2025-12-31 (ended)" in call("list").stdout
     checked = call("check", "at-upper-austria-2025")
-    assert (checked.exit_code, "the tariff ended on 2025-12-31" in checked.stderr) == (0, True)
+    assert checked.exit_code == 0
+    assert "the tariff ended on 2025-12-31" in checked.stderr
 
 
 @pytest.mark.parametrize(
@@ -50,7 +51,8 @@ def test_the_end_of_a_tariff_is_reported_from_60_days_before(today, verb):
 @pytest.mark.parametrize(("day", "is_warned"), [("2025-10-31", False), ("2025-12-01", True)])
 def test_showing_a_day_near_the_end_of_a_published_tariff_warns(day, is_warned):
     shown = call("show", "at-upper-austria-2025", "--at", day)
-    assert (shown.exit_code, "the tariff ends on 2025-12-31" in shown.stderr) == (0, is_warned)
+    assert shown.exit_code == 0
+    assert ("the tariff ends on 2025-12-31" in shown.stderr) == is_warned
 
 
 def test_fixed_charges_are_shown_by_the_month_or_day_that_they_are_due_for():

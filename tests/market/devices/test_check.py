@@ -97,10 +97,8 @@ def test_a_heat_pump_passes_only_if_it_shows_a_target_other_than_its_usual_one(t
 def test_a_battery_with_modes_only_is_not_asked_to_discharge(tmp_path):
     household = replace(BATTERY_ALONE, battery=replace(HOUSEHOLD.battery, modes_only=True))
     report = checked(Shaped(battery=lambda told: told and 2_200), tmp_path, household)
-    assert (report.has_passed, [each.action for each in report.steps]) == (
-        True,
-        ["charge", "hold", "release"],
-    )
+    assert report.has_passed is True
+    assert [each.action for each in report.steps] == ["charge", "hold", "release"]
 
 
 def test_a_profile_steers_only_while_its_set_up_has_passed_and_others_are_only_advised(tmp_path):
@@ -159,5 +157,7 @@ def test_a_page_starts_follows_and_stops_a_check_while_the_agent_steers_nothing(
     guard.release()
     assert [each[1:] for each in home.writes] == [("battery", 2_000)]
     check.cancel()
-    assert (home.told("battery"), check.report.is_running, check.report.passed) == (None, False, ())
+    assert home.told("battery") is None
+    assert check.report.is_running is False
+    assert check.report.passed == ()
     assert {each.reason for each in check.report.steps} == {"stopped"}

@@ -119,7 +119,8 @@ def test_a_mode_that_evcc_has_chosen_itself_only_delays_ours(site, devices):
     site.own_mode = "hold"
     site.wait(30)
     steer(devices, site, 4_000, ticks=30)
-    assert (site.inverter_writes, devices.status.notes) == (["hold", "charge"], ())
+    assert site.inverter_writes == ["hold", "charge"]
+    assert devices.status.notes == ()
 
 
 def test_an_expired_set_point_is_not_repeated(site, link):
@@ -148,7 +149,8 @@ def test_readings_that_evcc_only_keeps_are_not_believed(site, link):
     site.has_soc, site.pv_w = False, 5_000
     site.wait(30)
     seen = link.read(0)
-    assert (seen.stored_wh, "no state of charge" in seen.notes[0]) == (None, True)
+    assert seen.stored_wh is None
+    assert "no state of charge" in seen.notes[0]
     with pytest.raises(DeviceError, match="grid power stays at -400 W"):
         link.read(FROZEN_S + 1)
 

@@ -133,4 +133,5 @@ def test_no_battery_in_evcc_stays_forced(tmp_path, seeds):
             site.wait(120)
         forced += [seed] * (site.mode != "normal")
         steered += bool(site.inverter_writes)
-    assert (forced, steered) == ([], len(seeds))
+    assert forced == []
+    assert steered == len(seeds)

@@ -142,7 +142,8 @@ def test_set_points_expire_although_nobody_says_so():
     guard.read(EVENING_S + 179)
     assert link.sent[-1] is not None
     guard.read(EVENING_S + 180)
-    assert (link.sent[-1], guard.status.set_points) == (None, None)
+    assert link.sent[-1] is None
+    assert guard.status.set_points is None
 
 
 @pytest.mark.parametrize("stored_wh", [float("inf"), 1e300])
@@ -182,9 +183,11 @@ def test_an_implausible_reading_is_named_and_nothing_is_steered_by_it(reading, s
     with pytest.raises(DeviceError, match=sentence) as refusal:
         guard.read(EVENING_S + 60)
     guard.apply(SetPoints(until_s=EVENING_S + 200, battery_w=1_000))
-    assert (link.sent[-1], guard.status.notes) == (None, (str(refusal.value),))
+    assert link.sent[-1] is None
+    assert guard.status.notes == (str(refusal.value),)
     link.now = QUIET
-    assert (tick(guard, 120, battery_w=1_000).battery_w, guard.status.notes) == (1_000, ())
+    assert tick(guard, 120, battery_w=1_000).battery_w == 1_000
+    assert guard.status.notes == ()
 
 
 @pytest.mark.parametrize(
@@ -212,7 +215,8 @@ def test_a_battery_that_runs_the_wrong_way_is_not_tried_again_at_once():
     guard = guarded(link := Link(battery_w=-1_000))
     for minute in range(5):
         assert tick(guard, 60 * minute, battery_w=1_000)
-    assert (guard.read(EVENING_S + 300).left_out, link.sent[-1]) == (("battery",), None)
+    assert guard.read(EVENING_S + 300).left_out == ("battery",)
+    assert link.sent[-1] is None
     assert tick(guard, 299 + PAUSE_S, battery_w=1_000) is None
     assert "with 1.0 kW, it discharges with 1.0 kW; check the signs" in guard.status.notes[0]
     assert tick(guard, 300 + PAUSE_S, battery_w=1_000)

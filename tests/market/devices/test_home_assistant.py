@@ -267,7 +267,8 @@ def test_a_thermostat_that_takes_no_value_is_left_out_and_the_inverter_is_writte
     monkeypatch.setattr(devices.link._api, "call", refused)
     for tick in range(1, 7):
         now = steer(devices, EVENING_S + 20 * tick, battery_w=0, heat_pump_c=21.5)
-    assert (now.left_out, str(devices.status)) == (("heat_pump",), "Hold the battery")
+    assert now.left_out == ("heat_pump",)
+    assert str(devices.status) == "Hold the battery"
     assert "the heat pump is left out" in devices.status.notes[0]
     assert [each for each in rig.house.writes if "mode" in each[0]] == [("select.battery_mode", CHARGE)]
 
@@ -279,7 +280,9 @@ def test_battery_and_charger_pass_the_check_and_are_left_as_they_were(rig, opene
     report = check_devices(devices)
     assert report.passed == ("battery", "car"), report
     assert [each.measured_w for each in report.steps] == [2_000, 0, -2_000, None, 0, 5_500, None]
-    assert (rig.house.is_forced, rig.house.set_point_w, devices.status.unchecked) == (False, 0, ())
+    assert rig.house.is_forced is False
+    assert rig.house.set_point_w == 0
+    assert devices.status.unchecked == ()
 
 
 def test_a_dry_run_writes_nothing(rig, opened):
@@ -287,7 +290,8 @@ def test_a_dry_run_writes_nothing(rig, opened):
     steer(devices, **ALL)
     assert str(devices.status) == "Would charge the battery with 2.0 kW, pause the car, heat to 21.5 °C"
     assert devices.record([SettledSlot(0, 1, 1, 0)], slot_s=3_600, currency="EUR") == 0
-    assert (rig.house.writes, state(rig, "timer.wattloom_battery")) == ([], "idle")
+    assert rig.house.writes == []
+    assert state(rig, "timer.wattloom_battery") == "idle"
 
 
 @pytest.mark.parametrize(
@@ -501,7 +505,8 @@ def test_an_agent_cools_a_room_before_the_dear_hours_and_the_automation_ends_tha
         power_w = min(max(room.needed_w(rig.house.target_c, 3_600, Conditions(35)), -2_000), 0)
         room.advance(3_600, power_w, Conditions(35))
         cooled[at_s] = power_w < 0
-    assert (list(cooled.values()), rig.house.target_c) == ([True, False], 25.5)
+    assert list(cooled.values()) == [True, False]
+    assert rig.house.target_c == 25.5
     rig.home_assistant.api.call("timer.finish", {"entity_id": "timer.wattloom_cooling"})
     eventually(lambda: rig.house.target_c == 24)
     assert {entity_id for entity_id, _ in rig.house.writes} == {"climate.living_room"}  # never the mode
@@ -511,7 +516,8 @@ def test_nothing_for_cooling_is_written_once_the_family_has_switched_to_heating(
     devices = checked_for_cooling(rig, opened, monkeypatch)
     for at_s in (EVENING_S, EVENING_S + 900):
         steer(devices, at_s, heat_pump_c=23)
-    assert (rig.house.target_c, str(devices.status)) == (23, "Cool to 23.0 °C")
+    assert rig.house.target_c == 23
+    assert str(devices.status) == "Cool to 23.0 °C"
     devices.read(EVENING_S + 910)
     rig.house.set(thermostat="heat", target_c=21)
     settle(rig)
@@ -519,4 +525,5 @@ def test_nothing_for_cooling_is_written_once_the_family_has_switched_to_heating(
     opened(with_cooling, COOLED).read(EVENING_S + 920)  # a new agent, which finds the timer running
     devices.close()
     settle(rig)
-    assert (rig.house.writes, state(rig, "timer.wattloom_cooling")) == ([], "idle")
+    assert rig.house.writes == []
+    assert state(rig, "timer.wattloom_cooling") == "idle"

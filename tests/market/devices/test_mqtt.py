@@ -101,7 +101,8 @@ def test_a_bad_message_is_named_and_changes_nothing(bridge, devices, payload, se
     reported(bridge, devices)
     bridge.publish(payload)
     now = eventually(lambda: (now := devices.read(EVENING_S)).notes and now)
-    assert (now.grid_w, sentence in now.notes[0]) == (400, True), now.notes
+    assert now.grid_w == 400, now.notes
+    assert sentence in now.notes[0], now.notes
     assert reported(bridge, devices, grid_w=401).notes == ()
 
 
@@ -122,7 +123,8 @@ def test_a_home_that_floods_a_shared_connection_is_not_heard_for_a_while(
         bridge.publish(json.dumps(READINGS).encode().ljust(60_000))
     eventually(lambda: bob_is_heard_after_anna(401))
     now = anna.read(EVENING_S)
-    assert (now.grid_w, bob.read(EVENING_S).notes) == (400, ())
+    assert now.grid_w == 400
+    assert bob.read(EVENING_S).notes == ()
     assert "too many messages come on wattloom/anna/telemetry" in now.notes[0]
 
     monkeypatch.setattr("market.devices.broker.UNHEARD_S", -1)

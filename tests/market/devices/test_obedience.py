@@ -57,7 +57,8 @@ def test_a_device_that_does_not_follow_is_shown_released_and_named_while_others_
     assert str(guard.status) == "Heat to 21.0 °C"
     [note] = guard.status.notes
     assert note.startswith(f"the {device} does not follow")
-    assert (home.told(device), guard.read(home.at_s).left_out) == (None, (device,))
+    assert home.told(device) is None
+    assert guard.read(home.at_s).left_out == (device,)
     assert [each for each in home.writes if each[1] == "heat_pump"] == [(EVENING_S, "heat_pump", 21)]
 
 
@@ -156,24 +157,29 @@ def test_a_release_that_a_device_refuses_is_owed_but_not_repeated_at_each_tick()
     with pytest.raises(DeviceError, match="no answer"):
         guard.release()
     home.steer(guard, PAUSE_S - 20)
-    assert (len(tries_s), guard.is_released) == (1, False)
+    assert len(tries_s) == 1
+    assert guard.is_released is False
     del home.release
     home.steer(guard, 60)
-    assert (home.told("battery"), guard.is_released) == (None, True)
+    assert home.told("battery") is None
+    assert guard.is_released is True
 
 
 def test_nothing_is_steered_by_an_old_reading_of_the_meter():
     home = Shaped(poll_s=900, sun_w=100, described={"battery": DeviceTraits(reading_s=900)})
     statuses = home.steer(home.guarded(), 700, heat_pump_c=21)
     assert statuses[0].set_points
-    assert (statuses[-1].set_points, home.told("heat_pump")) == (None, None)
+    assert statuses[-1].set_points is None
+    assert home.told("heat_pump") is None
     assert "has not been reported for over 10 minutes" in statuses[-1].notes[0]
 
 
 def test_a_device_that_is_only_read_is_left_out_without_a_warning(tmp_path):
     home = Shaped(described={"battery": DeviceTraits(is_steered=False)})
     home.steer(guard := home.guarded(record=DeviceRecord(tmp_path)), 60, battery_w=0)
-    assert (home.writes, guard.status.notes, guard.read(home.at_s).left_out) == ([], (), ("battery",))
+    assert home.writes == []
+    assert guard.status.notes == ()
+    assert guard.read(home.at_s).left_out == ("battery",)
     assert "battery" not in guard.status.unchecked
 
 

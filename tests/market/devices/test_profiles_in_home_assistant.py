@@ -425,7 +425,10 @@ def test_a_pair_of_sensors_and_a_battery_that_is_only_read(home):
         },
     )
     now = steer(link, battery_w=1_000)
-    assert (now.grid_w, now.battery_w, home.model.battery, home.writes()) == (-1_500, -600, None, [])
+    assert now.grid_w == -1_500
+    assert now.battery_w == -600
+    assert home.model.battery is None
+    assert home.writes() == []
     assert not link.traits()["battery"].is_steered
 
 

@@ -80,7 +80,8 @@ def test_a_select_that_always_shows_normal_fails_the_check(home_with):
     assert check_devices(home.start_agent(), now_s=home.time, stop=home).has_passed
     home.server.freeze("select.sonnen_mode")
     report = check_devices(home.guard, now_s=home.time, stop=home)
-    assert (report.steps[0].verdict, home.guard.status.unchecked) == ("failed", ("battery",))
+    assert report.steps[0].verdict == "failed"
+    assert home.guard.status.unchecked == ("battery",)
     assert "select.sonnen_mode was set to manual, and shows timeofuse" in report.steps[0].detail
     assert not home.make.is_forced
 
@@ -200,7 +201,8 @@ def test_a_discharge_waits_while_frozen_readings_may_hide_the_homes_own_use(home
     home.make.load_w = 2_000
     home.live(1_800)
     home.steer(-4_600, 60)
-    assert (home.make.stored_wh < RESERVE_WH, home.make.is_forced) == (True, False)
+    assert home.make.stored_wh < RESERVE_WH
+    assert home.make.is_forced is False
     home.make.stored_wh = 3_500
     home.server.frozen.clear()
     home.live(40)

@@ -29,7 +29,8 @@ def test_an_unclear_time_is_refused(text, zone, words):
 
 
 def test_prices_and_power_are_read_exactly():
-    assert (price_nano_per_wh("--price", "0.290001"), power_w("--kw", "2.3")) == (290_001, 2_300)
+    assert price_nano_per_wh("--price", "0.290001") == 290_001
+    assert power_w("--kw", "2.3") == 2_300
 
 
 @pytest.mark.parametrize("text", ["", "much", "0,5", "-1", "nan", "inf", "1e9999", "101", "0.0000001"])

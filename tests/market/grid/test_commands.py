@@ -107,7 +107,8 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
             "only the key that acts first" in (await grid("enrol", town.path, "--to", tmp_path / "twin"))[1]
         )
         exit_code, output = await grid("enrol", town.path)
-        assert (exit_code, "was handed its key" in output) == (0, True)
+        assert exit_code == 0
+        assert "was handed its key" in output
         (town.keys / "grid-operator").rename(tmp_path / "kept")
         assert (await grid("enrol --replace", town.path))[0] == (await grid("status", *utility))[0] == 0
         assert "revoked" in (await grid("status", *own))[1]
@@ -170,7 +171,9 @@ async def test_money_that_fund_and_refund_move_is_logged_also_if_it_is_a_homes(t
         assert "lacks this booking: no room" in (await grid("refund 1 --reference e", *utility))[1]
         (town.path / "records.db").write_text("no database, and long enough to be looked at" * 9)
         exit_code, output = await grid("refund 4 --reference d", *utility)
-        assert (exit_code, "lacks this booking" in output, "has 0.00 free" in output) == (0, True, True)
+        assert exit_code == 0
+        assert "lacks this booking" in output
+        assert "has 0.00 free" in output
 
 
 @pytest.mark.long
@@ -185,4 +188,5 @@ async def test_reports_show_what_was_delivered_and_an_audit_agrees(tmp_path):
         assert "town.ann 2.00 2.00 2.00 1.16 0.00 town.bob 2.00 2.00 1.00 0.50 0.40" in told
         assert "reserve reserve 0.5 0.02 2 4.00 75 %" in (await grid("status --days 36600", *there))[1]
         code, told = await grid("audit --days 36600", *there)
-        assert (code, told.endswith("2 of 2 settled events agree")) == (0, True)
+        assert code == 0
+        assert told.endswith("2 of 2 settled events agree")

@@ -220,6 +220,7 @@ async def test_the_same_with_the_real_server(tmp_path, request):
                     ):
                         (tmp_path / "secret").write_text(secret)
                         done = await grid(words, "--town", town.path, "--secret-file", tmp_path / "secret")
-                        assert (done[0], sentence in done[1]) == (code, True), done
+                        assert done[0] == code, done
+                        assert sentence in done[1], done
             finally:
                 process.kill()

@@ -328,7 +328,8 @@ async def test_an_organisation_owes_for_no_sale_at_a_time_that_it_cannot_bill(tw
             opened = PeriodRef(organisation="vale", slot_start_s=terms.slot_start_s)
             utility.submit("metering:cancel_period", opened)
         assert await ann.is_announced(payment), "without periods, any time may still get one"
-    assert (is_safe, confirmed) == (False, [])
+    assert is_safe is False
+    assert confirmed == []
 
 
 async def test_a_home_announces_only_what_its_bill_can_count(two, monkeypatch):
@@ -497,7 +498,8 @@ async def test_a_node_vouches_and_confirms_only_as_far_as_its_organisation_may_o
         asked = {"buyer": "hills", "term": 1, "commitment_ids": list(names)}
         signature = hills.sign(sales_statement(CHAIN_ID, seller="vale", **asked))
         confirmed = await node.confirm(SalesQuestion(signature=signature, **asked))
-    assert ([names[each] for each in confirmed], owed) == ([900], [STEP_WH])
+    assert [names[each] for each in confirmed] == [900]
+    assert owed == [STEP_WH]
 
 
 @pytest.mark.long

@@ -119,7 +119,8 @@ async def test_purses_bought_since_the_backup_are_paid_for_once_by_those_who_hav
         assert "north.ann (3.00)" in signed.check().sentence
     deposit(town)
     wait_for(lambda: count_signed(town) == 4, "Ann and her old purse are charged again")
-    assert (purse_view(town, old.name).balance_nano, town.free_nano("north.ann")) == (0, 0)
+    assert purse_view(town, old.name).balance_nano == 0
+    assert town.free_nano("north.ann") == 0
     assert unopened_nano(town) >= 3 * UNIT  # more, if a purse was filled before its order was back
 
 

@@ -94,13 +94,15 @@ def test_a_reset_or_a_jump_costs_its_own_day_and_not_the_next(at, jump_wh, told)
     for later in range(at, FIVE_MINUTES.stop, 300):
         messages[later] = {name: value + shift[name] for name, value in messages[later].items()}
     days, faults = count(messages)
-    assert (days, told in faults) == ([None, RIGHT], True)
+    assert days == [None, RIGHT]
+    assert told in faults
 
 
 def test_a_large_connection_needs_its_limit():
     messages = {at: {"import_wh": 10**6 + 20 * at} for at in FIVE_MINUTES}  # 72 kW
     days, faults = count(messages)
-    assert (days, "max_power_kw" in faults) == ([None, None], True)
+    assert days == [None, None]
+    assert "max_power_kw" in faults
     assert count(messages, max_power_kw=80) == ([[18_000] * 96] * 2, "")
 
 
@@ -121,7 +123,8 @@ def test_an_export_register_that_appears_is_not_taken_for_energy():
 def test_a_reader_that_repeats_itself_gives_no_slots_of_zero(at, minutes, days, told):
     messages = house()
     found, faults = count(messages | dict.fromkeys(range(at, at + 60 * minutes + 1, 300), messages[at]))
-    assert (found, told in faults) == (days, True)
+    assert found == days
+    assert told in faults
 
 
 @pytest.mark.parametrize(
@@ -159,7 +162,8 @@ def changing(shown, *, mean_w=500, period_s=300, seed=1):
 def test_coarse_registers_are_signed_only_if_a_setting_accepts_them(step_wh, mean_w):
     messages = changing(lambda wh: wh // step_wh * step_wh, mean_w=mean_w)
     days, faults = count(messages)
-    assert (days, f"import register counts in steps of {step_wh} Wh" in faults) == ([None, None], True)
+    assert days == [None, None]
+    assert f"import register counts in steps of {step_wh} Wh" in faults
     assert None not in count(messages, allow_standstill=True)[0]
     assert None not in count(messages, allow_coarse_registers=True)[0]
 
@@ -168,13 +172,15 @@ def test_coarse_registers_are_signed_only_if_a_setting_accepts_them(step_wh, mea
 @pytest.mark.parametrize("step_wh", [0.1, 1, 10])
 def test_fine_registers_are_not_taken_for_coarse_ones(step_wh, seed):
     days, faults = count(changing(lambda wh: wh // step_wh * step_wh, mean_w=200 + 600 * seed, seed=seed))
-    assert (None in days, faults) == (False, "")
+    assert None not in days
+    assert faults == ""
 
 
 def test_a_coarse_export_register_and_a_coarse_morning_cost_their_days():
     coarse, fine = changing(lambda wh: wh // 1_000 * 1_000, mean_w=900), changing(int, mean_w=900)
     days, faults = count({at: fine[at] | {"export_wh": coarse[at]["import_wh"]} for at in fine})
-    assert (days, "export register counts in steps of 1000 Wh" in faults) == ([None, None], True)
+    assert days == [None, None]
+    assert "export register counts in steps of 1000 Wh" in faults
     days, _ = count({at: coarse[at] if at < NOON else fine[at] for at in fine})  # the PIN is entered at noon
     assert [day is None for day in days] == [True, False]
 
@@ -183,7 +189,8 @@ def test_a_coarse_export_register_and_a_coarse_morning_cost_their_days():
 def test_kilowatt_hours_are_not_signed_as_watt_hours(decimals, mean_w):
     messages = changing(lambda wh: round(wh / 1_000, decimals), mean_w=mean_w)
     days, faults = count(messages)
-    assert (days, "unit seems to be kWh" in faults) == ([None, None], True)
+    assert days == [None, None]
+    assert "unit seems to be kWh" in faults
 
 
 def test_an_empty_flat_that_uses_almost_nothing_is_signed_if_it_may_stand_still():

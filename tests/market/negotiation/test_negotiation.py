@@ -77,7 +77,9 @@ def test_a_declined_negotiation_has_ended_without_an_agreement():
 
 
 def test_the_sides_take_turns():
-    assert (OFFERED.my_turn, COUNTERED.my_turn, seen_by_buyer(COUNTERED).my_turn) == (True, False, True)
+    assert OFFERED.my_turn is True
+    assert COUNTERED.my_turn is False
+    assert seen_by_buyer(COUNTERED).my_turn is True
     with pytest.raises(OutOfTurn):
         COUNTERED.add(signed(COUNTERED.draft(MessageKind.ACCEPT)), at_s=NOW_S)  # its own proposal
 

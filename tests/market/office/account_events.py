@@ -251,7 +251,8 @@ class Months:
             [account] = [each for each in model.accounts if it.home in each]
             earlier = [each for each in model.of(account) if each not in new]
             stated, it.announced = issued.balance, it.open
-            assert (issued.pay_cents, stated.document_cents) == (it.open, it.cents)
+            assert issued.pay_cents == it.open
+            assert stated.document_cents == it.cents
             assert stated.closing_cents == model.balance(account)
             assert issued.headline_cents <= max(stated.closing_cents + model.withheld(account), 0)
             homes, closing_cents, paid_cents = self.last_stated.get(it.home, ((), 0, 0))

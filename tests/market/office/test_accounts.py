@@ -139,10 +139,8 @@ async def test_she_is_asked_for_the_corrected_month_and_then_owes_nothing(tmp_pa
         await clerk.book(DEBIT, RETURN)
         await clerk.moves_out_late()
         arrears = await clerk.ask("arrears")
-        assert ([each["item"]["open_cents"] for each in arrears["overdue"]], arrears["refunds"]) == (
-            [720],
-            [],
-        )
+        assert [each["item"]["open_cents"] for each in arrears["overdue"]] == [720]
+        assert arrears["refunds"] == []
         await clerk.run("collect-again", 1, "--write")
         assert clerk.in_files("again") == ["7.20"]
         await asyncio.to_thread(see_the_same, clerk.portal, await clerk.ask("account", "ann"))
@@ -217,7 +215,8 @@ async def test_bookkeeping_is_refused_without_the_newest_journal_file(tmp_path, 
         (clerk.town.invoices / "bank/booked-1.json").unlink()
         words = clerk.town.path, "--month", "2024-07", "--to", tmp_path / "books"
         refused = await asyncio.to_thread(attempt, "market bookkeeping", *words)
-        assert (refused.exit_code, (tmp_path / "books").exists()) == (2, False)
+        assert refused.exit_code == 2
+        assert not (tmp_path / "books").exists()
         assert "has lost files (booked-1.json)" in refused.stderr
 
 

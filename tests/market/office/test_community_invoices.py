@@ -111,7 +111,8 @@ def test_a_quarter_equals_a_calculation_by_hand_and_each_range_has_no_gap(tmp_pa
     assert len(lacking(texts["Firma"][0], "RE-2025", "USt. 0", "Erstattung")) == 3
     export = make_export(date(2025, 4, 1), issued, Receivables(town.invoices), None)
     own_vat = {each.vat_percent: each.cents for each in export.sums if each.item == "self-billed VAT"}
-    assert (export.problems, own_vat[13]) == ([], booked(town)["Emil"]["income_vat_cents"])
+    assert export.problems == []
+    assert own_vat[13] == booked(town)["Emil"]["income_vat_cents"]
     with closing(town.records()) as records:
         exported = export_homes(town, records, separator=";").decode("utf-8-sig")
     assert len(import_members(town, exported).unchanged) == 5
@@ -147,7 +148,8 @@ def test_a_joining_fee_is_charged_once_whatever_is_corrected(town):
     assert fees() == [(date(2025, 2, 1), 2_000)]
     assert 2_000 < booked(town)["Anna"]["net_cents"] < 2_300
     change(town, "home0001", joining_fee_paid="yes")
-    assert ([each.asked_cents for each in run(town).invoices], fees()) == ([-2_000], [])
+    assert [each.asked_cents for each in run(town).invoices] == [-2_000]
+    assert fees() == []
 
 
 @pytest.mark.long
@@ -165,7 +167,9 @@ def test_a_treatment_that_reaches_back_corrects_its_months_and_the_books_take_th
         if row["month"] == "2025-02":
             net[row["vat_treatment"]] += round(float(row["net"]) * 100)
             income[row["income_treatment"]] += round(float(row["income"]) * 100)
-    assert (export.problems, net["at-small-business"], income["at-reverse-charge"]) == ([], 0, 0)
+    assert export.problems == []
+    assert net["at-small-business"] == 0
+    assert income["at-reverse-charge"] == 0
     assert net["at-vat-20"] > 0 > income["at-small-business"]
     assert run(town).invoices == []
 

@@ -60,7 +60,8 @@ def test_numbers_are_read_as_their_format_shows_them(take):
     }
     rows = [[meter, "Ida", "Weg", 3, (1067, "00000"), "Dresden", (17.5, '0 "kW"')] for meter in shown]
     result = take(xlsx([[*HEADER, "connection_kw"], *rows]))
-    assert (said(result.faults), column(result, "meter")) == ([], list(shown.values()))
+    assert said(result.faults) == []
+    assert column(result, "meter") == list(shown.values())
     assert set(column(result, "address")) == {"Weg 3, 01067 Dresden"}
     assert set(column(result, "connection_kw")) == {"17.5"}
 
@@ -206,4 +207,5 @@ def test_a_small_workbook_that_unpacks_to_gigabytes_is_refused(take):
 
 def test_a_row_of_totals_does_not_become_a_home(take):
     result = take("meter,connection_kw\nSUM1,14\nTotal,14\nGesamtergebnis,14\nSumme:,14\n")
-    assert (column(result, "meter"), [each.line for each in result.faults]) == (["SUM1"], [3, 4, 5])
+    assert column(result, "meter") == ["SUM1"]
+    assert [each.line for each in result.faults] == [3, 4, 5]

@@ -44,10 +44,13 @@ def run(*words):
 
 def test_a_preview_changes_nothing_and_an_import_can_be_run_again(town, records, take):
     assert [each.home for each in take(ROWS).new] == ["home0001", "home0002"]
-    assert (len(records.households()), (town.keys / "home0001").exists()) == (2, False)
+    assert len(records.households()) == 2
+    assert not (town.keys / "home0001").exists()
     assert take(ROWS, apply=True).is_applied
     home = records.household("home0001")
-    assert (home.meter, home.since, records.customers()["home0001"]) == ("0071", FIRST, ZOE)
+    assert home.meter == "0071"
+    assert home.since == FIRST
+    assert records.customers()["home0001"] == ZOE
     again = take(ROWS, apply=True, today=OPENS + timedelta(days=9))
     assert (again.new, again.changed, again.unchanged) == ([], [], ["home0001", "home0002"])
 
@@ -145,7 +148,9 @@ def test_each_bad_cell_is_named_with_its_line_column_and_remedy(take):
     for column, cell, sentence in BAD_CELLS:
         cells = good | {column: cell}
         [fault] = take(f"{';'.join(cells)}\n{';'.join(cells.values())}\n").faults
-        assert (fault.line, fault.column, sentence in fault.sentence) == (2, column, True), (cell, fault)
+        assert fault.line == 2, (cell, fault)
+        assert fault.column == column, (cell, fault)
+        assert sentence in fault.sentence, (cell, fault)
 
 
 def test_a_bad_row_stops_all_unless_the_good_ones_are_asked_for(records, take):
@@ -154,7 +159,9 @@ def test_a_bad_row_stops_all_unless_the_good_ones_are_asked_for(records, take):
     assert [(each.line, each.column) for each in result.faults] == [
         *((4, "name"), (4, "language"), (5, "meter"), (6, ""), (7, ""))
     ]
-    assert (result.is_applied, result.bad_rows, records.customers()) == (False, 4, {})
+    assert result.is_applied is False
+    assert result.bad_rows == 4
+    assert records.customers() == {}
     assert take(text, apply=True, skip_bad_rows=True).is_applied
     assert list(records.customers()) == ["home0001", "home0002"]
 
@@ -232,7 +239,8 @@ def test_an_import_that_was_stopped_is_finished_by_the_next(
         patch.setattr(owner, step, lambda *given, **named: next(steps, power_cut)(*given, **named))
         with pytest.raises(KeyboardInterrupt):
             take(ROWS, apply=True)
-    assert ((town.keys / "home0001").exists(), records.customers()) == (True, {})
+    assert (town.keys / "home0001").exists()
+    assert records.customers() == {}
     assert [each.home for each in take(ROWS, apply=True).new] == ["home0001", "home0002"]
     assert town.member("home0002").key.public_key.spki != town.agent("home0002").key.public_key.spki
     assert not list(town.keys.glob("*.new"))
@@ -268,7 +276,8 @@ def test_the_records_go_before_the_file_and_a_check_says_so(town, records, take)
     take("home,name\nann,Ann Miller\n", apply=True)
     homes = customers_of(town, records).homes
     assert (homes["ann"].name, homes["ann"].iban, homes["home0001"].since) == ("Ann Miller", IBAN, FIRST)
-    assert (homes["ann"].until, records.customers()["ann"].until) == (date(2024, 7, 1), None)
+    assert homes["ann"].until == date(2024, 7, 1)
+    assert records.customers()["ann"].until is None
     assert "delete ann from customers.yaml" in checked()
     file.unlink()
     assert "name the utility in customers.yaml" in checked()
@@ -305,7 +314,8 @@ def test_homes_are_found_by_name_address_and_meter(town, records, take):
 def test_commands_import_search_edit_and_export(town, records, tmp_path):
     (file := tmp_path / "homes.csv").write_text(f"{ROWS}0073,Bad,,,AT1,,\n")
     code, _, errors = run("import-homes", town.path, file, "--write")
-    assert (code, f"{file}, line 4, column iban: AT1 is no valid IBAN" in errors) == (2, True)
+    assert code == 2
+    assert f"{file}, line 4, column iban: AT1 is no valid IBAN" in errors
     assert "imported: 2 new" in run("import-homes", town.path, file, "--write", "--skip-bad-rows")[1]
     assert (
         "name: Carl Berg -> Carl Tal" in run("customer", town.path, "home0002", "--set", "name=Carl Tal")[1]

@@ -218,7 +218,8 @@ async def test_a_first_run_half_a_year_late_evens_out_the_account_of_a_tenant_wh
         report(market, "ann", last_day=date(2024, 5, 31))
         await market.clock.wait_until(now_s := start_s(date(2024, 12, 2)))
         run = await write_run(Office(town, market.records, market.utility, market.member("bank"), now_s))
-        assert ([each.home for each in run.held], run.uneven_accounts) == (["ann"], [])
+        assert [each.home for each in run.held] == ["ann"]
+        assert run.uneven_accounts == []
         await morning_after(market, date(2024, 12, 2))
         _, issued = await invoices_of(market, date(2024, 12, 5))
         assert {each.home: len(each.days) for each in issued} == {"ann": 0, "bob": 2, "sun": 2}
@@ -281,13 +282,12 @@ async def test_a_changed_meter_that_stays_silent_is_estimated_and_corrected(tmp_
         morning = counted_wh("AT1", days[1])[:11]
         await check(market, days[1], ann=morning + counted_wh("AT1", days[0])[11:], bob="AT2", sun="AT3")
         [ann] = market.records.statements(start_s(days[1]), start_s(days[1]) + 1, home="ann")
-        assert (ann.estimated, (await bill_of(market, "ann", days[1])).quality) == (True, Quality.STATED)
+        assert ann.estimated is True
+        assert (await bill_of(market, "ann", days[1])).quality == Quality.STATED
 
         hand_in(market, days[1], ["AT8"])
         await morning_after(market, days[4])
         await check(market, days[1], ann=morning + counted_wh("AT8", days[1])[11:], bob="AT2", sun="AT3")
         [ann] = market.records.statements(start_s(days[1]), start_s(days[1]) + 1, home="ann")
-        assert (bool(ann.estimated), (await bill_of(market, "ann", days[1])).quality) == (
-            False,
-            Quality.MEASURED,
-        )
+        assert bool(ann.estimated) is False
+        assert (await bill_of(market, "ann", days[1])).quality == Quality.MEASURED

@@ -153,11 +153,13 @@ async def test_the_head_goes_on_the_ledger_once_a_day_and_the_command_compares_i
 
         add(records, "ann")
         verified = await asyncio.to_thread(CliRunner().invoke, commands, ["verify-log", str(town.path)])
-        assert (verified.exit_code, "entries 1 to 2" in verified.output) == (0, True), verified.output
+        assert verified.exit_code == 0, verified.output
+        assert "entries 1 to 2" in verified.output, verified.output
         assert "from 3 on are not on the ledger yet" in verified.output
         await asyncio.to_thread(drop_newest, records, 2)
         refused = await asyncio.to_thread(CliRunner().invoke, commands, ["verify-log", str(town.path)])
-        assert (refused.exit_code, "entry 2 of the change log" in refused.output) == (1, True)
+        assert refused.exit_code == 1
+        assert "entry 2 of the change log" in refused.output
 
 
 async def test_the_running_service_records_the_head(tmp_path, monkeypatch):

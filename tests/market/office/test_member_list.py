@@ -95,7 +95,8 @@ def test_tariffs_and_reverse_charge_come_along_and_no_joining_fee_is_charged_aga
             take((town, records), one_row(home, {"vat_treatment": "private", "joining_fee_paid": "no"}))
         assert len(take((town, records), table).unchanged) == 2  # the treasurer's choices stay
     assert [(each.tariffs[0].name, each.joining_fee_paid) for each in (ida, otto)] == [("Basis", True)] * 2
-    assert (bool(ida.vat_treatments), otto.vat_treatments[0].name) == (False, "at-reverse-charge")
+    assert bool(ida.vat_treatments) is False
+    assert otto.vat_treatments[0].name == "at-reverse-charge"
     said = " ".join(each.sentence for each in result.warnings)
     for text in ("has no tariff Basis", "has no tariff Standard", "B2B mandate", "without a VAT ID; choose"):
         assert text in said

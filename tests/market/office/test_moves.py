@@ -95,7 +95,8 @@ def test_readings_follow_a_move_through_every_correction_and_none_is_lost(read):
     assert (read.kept("ann"), read.kept("cleo")) == ([100, *[None] * 4], [None, 200, 300, 400, 500])
 
     [ann, cleo] = read.move(stays=True).homes
-    assert (ann.until, cleo.is_taken_back) == (None, True)
+    assert ann.until is None
+    assert cleo.is_taken_back is True
     assert (read.kept("ann"), read.kept("cleo")) == ([100, 200, 300, 400, 500], [None] * 5)
     assert read.records.readings(0, 2**40, source=Source.LIVE) == {start_s(DAYS[3]): live}
     read.move(last_day=DAYS[3], next_home="cleo")

@@ -78,7 +78,8 @@ def test_a_community_installed_in_april_bills_its_first_quarter_and_corrects_a_d
     import_values(town, points)  # before any member is known
     import_members(town)
     preview, written = run(town, preview_run), run(town)
-    assert (written.held, preview.invoices) == ([], written.invoices)
+    assert written.held == []
+    assert preview.invoices == written.invoices
     cents, milli_wh = cents_by_member(points)
     assert asked_cents(town) == cents
     assert {each.due_cents == each.asked_cents for each in written.invoices} == {True}
@@ -128,11 +129,9 @@ def test_a_community_installed_in_april_bills_its_first_quarter_and_corrects_a_d
 
     genesis = proof.state.lineage.genesis_hash
     verdict = check_split_proof(proof, genesis)
-    assert (verdict.wrong, verdict.bill, [each.nano_per_wh for each in verdict.points]) == (
-        [],
-        second,
-        [102_500, 80_000],
-    )
+    assert verdict.wrong == []
+    assert verdict.bill == second
+    assert [each.nano_per_wh for each in verdict.points] == [102_500, 80_000]
     assert verdict.billed_received_milli_wh == verdict.received_milli_wh
     assert (
         verdict.billed_given_milli_wh
@@ -208,7 +207,8 @@ def test_newer_values_replace_older_ones_but_provisional_ones_never_final_ones(t
     taken, substituted = imported(3, "L2", INSTALLED_S + 9)
     assert (len(taken.days), taken.warnings) == (1, [])
     for late in (imported(4, "L3", INSTALLED_S + 99), imported(5, "L1", INSTALLED_S)):
-        assert (late[0].days, "they are newer, or final" in late[0].warnings[0]) == (set(), True)
+        assert late[0].days == set()
+        assert "they are newer, or final" in late[0].warnings[0]
     [march] = qualities(town)
     assert (march.substituted, march.received_milli_wh, march.uneven_slots) == (5 * 92, substituted, 0)
 
@@ -255,7 +255,8 @@ def test_members_are_exported_as_they_are_imported_and_a_new_price_keeps_the_old
 )
 def test_a_bad_row_of_members_changes_nothing(town, rows, fault):
     result = import_members(town, f"{HEADING}{rows}\n")
-    assert (result.is_applied, [fault in each.sentence for each in result.faults]) == (False, [True])
+    assert result.is_applied is False
+    assert [fault in each.sentence for each in result.faults] == [True]
 
 
 def test_a_tariff_with_grid_fees_is_refused_and_a_stopped_service_is_no_fault(town):
@@ -293,7 +294,8 @@ def test_an_invoice_stands_while_values_are_cancelled_and_their_replacement_corr
         return run(town, now_s=now_s)
 
     cancelled, replaced = run_after(1, 1), run_after(5, 2)
-    assert (cancelled.invoices, [each.home for each in cancelled.held]) == ([], ["home0002"])
+    assert cancelled.invoices == []
+    assert [each.home for each in cancelled.held] == ["home0002"]
     [correction] = replaced.invoices
     assert (correction.home, correction.is_correction) == ("home0002", True)
     assert correction.asked_cents == pytest.approx(100 * 9.99 * 1.2, abs=1)  # at night it had had no share
@@ -328,14 +330,13 @@ def test_days_that_an_erased_member_has_paid_are_not_billed_again(town):
     import_values(town, points)
 
     report = run(town, now_s=later_s)
-    assert (report.invoices, [each.home for each in report.held]) == ([], ["home0006"])
+    assert report.invoices == []
+    assert [each.home for each in report.held] == ["home0006"]
     assert f"invoice {paid.number} has billed its meter until 2025-03-15" in report.held[0].reasons[0]
     import_members(town, f"home;meter;direction;since\nhome0006;{point_id(2)};consumption;2025-03-16\n")
     report = run(town, now_s=later_s)
-    assert (report.held, [(each.home, each.is_correction) for each in report.invoices]) == (
-        [],
-        [("home0006", False)],
-    )
+    assert report.held == []
+    assert [(each.home, each.is_correction) for each in report.invoices] == [("home0006", False)]
 
 
 @pytest.mark.long

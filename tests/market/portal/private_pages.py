@@ -56,7 +56,9 @@ def check_settlement_names_no_meter(street, auditor, buyer):
 
     with patch("market.portal.console.escrow.hold_database", side_effect=HoldNodeUnusable("is lost")):
         page = auditor.get("/console/escrow").text
-    assert ("Paid for energy" in page, "cannot be read" in page, "Held now" in page) == (True, True, False)
+    assert "Paid for energy" in page
+    assert "cannot be read" in page
+    assert "Held now" not in page
 
     family = street.family(buyer).browser
     page, answer = family.get("/home/meter").text, family.get("/home/meter.json")

@@ -61,15 +61,19 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
             return script.post(f"{api}/meter-files?name=day.csv", data=content, **more)
 
         first, again = upload(day).json(), upload(day + b"\n" * 100_000).json()  # longer than a form may be
-        assert (first["homes"], first["changed_days"], again["changed_days"]) == (2, [str(FIRST)], [])
+        assert first["homes"] == 2
+        assert first["changed_days"] == [str(FIRST)]
+        assert again["changed_days"] == []
         refused = upload(b"no meter file")
-        assert (refused.status_code, "day.csv" in refused.json()["fields"][0]["message"]) == (422, True)
+        assert refused.status_code == 422
+        assert "day.csv" in refused.json()["fields"][0]["message"]
         assert upload(b"0" * (17 << 20)).json()["status"] == 413
 
         page = script.get(f"{api}/invoices?limit=1").json()
         rest = script.get(f"{api}/invoices?after={page['next_after']}").json()
         found = [(each["number"], each["due_cents"]) for each in page["invoices"] + rest["invoices"]]
-        assert (found, rest["next_after"]) == ([(1, 2_600), (2, 1_300)], None)
+        assert found == [(1, 2_600), (2, 1_300)]
+        assert rest["next_after"] is None
         stored = office.town.invoices / rest["invoices"][0]["file"]
         assert script.get(f"{api}/invoices/2.pdf").content == stored.read_bytes()
         assert script.get(f"{api}/bookkeeping/2024-05").json() == (
@@ -78,20 +82,24 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
         assert len(script.get(f"{api}/bookkeeping/2024-05/invoices.csv").text.splitlines()) > 2
     read = office.boss.get("/office/homes/ann.json").json["last_reading"]
     author = office.boss.get("/office/changes.json").json["changes"][0]["by"]
-    assert (read, author) == (str(FIRST), {"way": "token", "name": "boss", "token": "crm"})
+    assert read == str(FIRST)
+    assert author == {"way": "token", "name": "boss", "token": "crm"}
 
 
 def test_customers_are_created_once_changed_and_listed_in_pages(office):
     api = caller(office, make_token(office.boss, "customers"))
     created, repeated = (api("/customers", "POST", json=EVA) for _ in range(2))
     home = created.json["home"]
-    assert (created.status_code, repeated.status_code, repeated.json["home"]) == (201, 200, home)
+    assert created.status_code == 201
+    assert repeated.status_code == 200
+    assert repeated.json["home"] == home
     assert created.location == f"/api/v1/customers/{home}"
     assert api("/customers", "POST", json=EVA | {"name": "Somebody Else"}).status_code in (409, 422)
     assert office.portal.records.customers()[home].address == ("Weg 9", "4020 Linz")
 
     wrong = api(f"/customers/{home}", "PATCH", json={"email": "eva@example.org", "iban": "AT00"})
-    assert (wrong.status_code, [each["field"] for each in wrong.json["fields"]]) == (422, ["iban"])
+    assert wrong.status_code == 422
+    assert [each["field"] for each in wrong.json["fields"]] == ["iban"]
     assert api(f"/customers/{home}").json["fields"]["email"] == ""
     for _ in range(2):
         changed = api(f"/customers/{home}", "PATCH", json={"email": "eva@example.org"}).json["fields"]
@@ -171,7 +179,8 @@ def test_generated_requests_get_only_the_answers_that_the_description_promises(o
 
 def test_a_token_of_a_single_sign_on_account_ends_when_single_sign_on_is_turned_off(office):
     api, accounts = caller(office, make_token(office.boss, "customers")), office.portal.accounts
-    assert (office.town.settings.sign_on, api("/customers").status_code) == (None, 200)
+    assert office.town.settings.sign_on is None
+    assert api("/customers").status_code == 200
     of_provider = replace(accounts.account("boss"), is_local=False)
     with patch.object(type(accounts), "account", return_value=of_provider):
         assert api("/customers").status_code == 401

@@ -55,7 +55,8 @@ def test_a_refund_is_written_only_by_a_colleagues_approval_of_what_was_previewed
     page = carl.post("/office/bank/refund", data=form).location
     assert carl.post("/office/bank/refund", data=form).location == page, "a second click asks only once"
     assert "A colleague must approve" in carl.get(page).text
-    assert (carl.post(page, data=APPROVE).status_code, refunds(office)) == (409, [])
+    assert carl.post(page, data=APPROVE).status_code == 409
+    assert refunds(office) == []
     bea = signed_in(office.app, office.portal, Role.STAFF, name="bea", permissions=[Permission.BILLING])
     assert (bea.post(page, data=APPROVE).status_code, bea.get("/office/approvals.json").json) == (
         403,
@@ -69,14 +70,16 @@ def test_a_refund_is_written_only_by_a_colleagues_approval_of_what_was_previewed
     ann = CUSTOMERS["ann"]
     records.put_households((), customers={"ann": msgspec.structs.replace(ann, iban=CUSTOMERS["bob"].iban)})
     assert "have changed since this request" in dora.get(page).text
-    assert (dora.post(page, data=APPROVE).status_code, refunds(office)) == (409, [])
+    assert dora.post(page, data=APPROVE).status_code == 409
+    assert refunds(office) == []
     records.put_households((), customers={"ann": ann})
 
     [line] = dora.get(f"{page}.json").json["preview"]["lines"]
     assert (line["cents"], line["iban"].replace(" ", "")) == (-5_000, ann.iban.replace(" ", ""))
     assert dora.post(page, data=APPROVE).status_code == 303
     assert b">50.00</InstdAmt>" in dora.get("/office/bank-files/refund-1.xml").data
-    assert (dora.post(page, data=APPROVE).status_code, refunds(office)) == (404, ["refund-1.xml"])
+    assert dora.post(page, data=APPROVE).status_code == 404
+    assert refunds(office) == ["refund-1.xml"]
     newest = dora.get("/office/changes.json").json["changes"][:3]
     assert [(each["subject"], each["by"]["name"]) for each in newest] == [
         ("bank", "dora"),
@@ -96,11 +99,10 @@ def test_a_debt_above_the_limit_is_neither_written_off_nor_marked_as_paid_by_one
     form = {"invoice": "1", "note": "insolvent", "confirmed": "1"}
     marked, waived = (carl.post(f"/office/bank/{e}", data=form).location for e in ("mark-paid", "write-off"))
     by_command = run(office, "write-off", 1, "--note", "gone", "--write")
-    assert (by_command.exit_code, "a second person must approve" in by_command.output) == (2, True)
-    assert ([each.cents for each in waiting_requests(office.portal.records)], open_cents()) == (
-        [2_600] * 3,
-        2_600,
-    )
+    assert by_command.exit_code == 2
+    assert "a second person must approve" in by_command.output
+    assert [each.cents for each in waiting_requests(office.portal.records)] == [2_600] * 3
+    assert open_cents() == 2_600
     number = waiting_requests(office.portal.records)[-1].number
     assert "write-off" in run(office, "approvals").output
     assert "your own request" in run(office, "approvals", number, "--approve").output

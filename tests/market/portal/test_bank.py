@@ -75,17 +75,16 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
     confirmed(staff, "statement", file=upload(COLLECTED))
     assert staff.get("/office/invoices").text.count(">Paid<") == 2
     assert "debits-1-2.xml" not in staff.get("/office/invoices").text  # nobody is to hand it in twice
-    assert (balances(office), ann.get("/money.json").json["invoices"][0]["payment"]["state"]) == (
-        [20, 10],
-        "paid",
-    )
+    assert balances(office) == [20, 10]
+    assert ann.get("/money.json").json["invoices"][0]["payment"]["state"] == "paid"
 
     assert "None counts twice" in staff.post("/office/bank/statement", data={"file": upload(COLLECTED)}).text
 
     stranger = transfer(500, "<b>thanks</b>", name="<i>Eve</i>", day="2024-05-27")
     preview, booked = confirmed(staff, "statement", file=upload(COLLECTED, RETURNED, stranger))
     assert "The account lacks the money. (AM04) The bank&#39;s fee is €3.00." in preview
-    assert ("the ledger has counted it" in booked, balances(office)) == (True, [0, 10])
+    assert "the ledger has counted it" in booked
+    assert balances(office) == [0, 10]
     assert (
         "Ihre Bank hat die Lastschrift zurückgegeben"
         in ann.get("/money", headers={"Accept-Language": "de"}).text
@@ -102,7 +101,8 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
         notices = [each.subject for each in FINDERS[Topic.INVOICE](office.portal, "ann", NOW_S)]
     assert "We collect your invoice for April 2024 again" in notices
     refused = staff.post("/office/bank/collect-again", data={"invoice": "1", "confirmed": 1})
-    assert (refused.status_code, "is in again-1.xml" in refused.text) == (422, True)
+    assert refused.status_code == 422
+    assert "is in again-1.xml" in refused.text
     assert staff.get("/office/bank/movements.json?q=1").json["found"] == 3
     with zipfile.ZipFile(io.BytesIO(ann.post("/home/data.zip", data={"password": PASSWORD}).data)) as export:
         assert [each["cents"] for each in json.loads(export.read("bank.json"))] == [2_600, -2_900, 500]
@@ -137,17 +137,16 @@ def test_commands_preview_book_and_refund_and_change_nothing_without_the_ledger(
         away.setattr("market.office.bank_files.PATIENCE_S", 0.1)
         assert "to book: 4 matched, 0 in doubt" in run(office, "statement", file).stdout
         refused = run(office, "statement", file, "--write")
-        assert (refused.exit_code, "nothing is changed" in refused.stderr) == (1, True)
+        assert refused.exit_code == 1
+        assert "nothing is changed" in refused.stderr
         assert "may be missing" in run(office, "arrears").stderr
     assert "booked: 4 matched" in run(office, "statement", file, "--write").stdout
     assert json.loads(run(office, "statement", file, "--write", "--json").stdout)["known"] == 4
     assert "overdue: 26.00 (up to 30 days 26.00," in run(office, "arrears").stdout
     assert "refund-1.xml" in run(office, "refund", 2, "--write").stdout
     assert run(office, "mark-paid", 1, "--note", "cash", "--write").exit_code == 0
-    assert (json.loads(run(office, "arrears", "--json").stdout)["overdue"], balances(office)) == (
-        [],
-        [20, 10],
-    )
+    assert json.loads(run(office, "arrears", "--json").stdout)["overdue"] == []
+    assert balances(office) == [20, 10]
 
 
 @pytest.mark.usefixtures("rules_1")
@@ -163,7 +162,8 @@ def test_rules_1_take_back_a_return_from_the_homes_own_money(request, tmp_path):
     on_ledger(office, receive)
     assert json.loads(run(office, "arrears", "--json").stdout)["overdue"] == []
     (file := tmp_path / "may.xml").write_bytes(document(RETURNED))
-    assert (run(office, "statement", file, "--write").exit_code, balances(office)) == (0, [0, 11])
+    assert run(office, "statement", file, "--write").exit_code == 0
+    assert balances(office) == [0, 11]
 
 
 def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(office):
@@ -183,5 +183,6 @@ def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(offic
         ("mail", {}, "es gibt keinen Mailserver; nennen Sie einen unter [mail] in market.toml"),
     ):
         page = staff.post(f"/office/{path}", data=form, headers={"Accept-Language": "de"})
-        assert (page.status_code, "<b>x" in page.text) == (422, False)
+        assert page.status_code == 422
+        assert "<b>x" not in page.text
         assert words in page.text, re.findall('role="alert">(.*)', page.text)

@@ -91,7 +91,8 @@ def test_a_clerk_sees_the_fault_mends_it_and_gets_a_later_file(town, sign_in):
     assert "Hand it to your bank by 17 Jul 2024" in staff.post(PAGE, follow_redirects=True).text
     assert "in no bank file yet" not in staff.get("/office/invoices").text
     assert b">invoice-1<" in staff.get(f"{PAGE}/debits-1-1-2.xml").data
-    assert (ask("market bank-files --write", town.path)["written"], check_of(town).state) == ([], "ok")
+    assert ask("market bank-files --write", town.path)["written"] == []
+    assert check_of(town).state == "ok"
 
     renew = f"{PAGE}/payouts-1-2/renew"
     assert [staff.get(renew).status_code, staff.post(renew).status_code] == [200, 400]
@@ -122,9 +123,11 @@ def test_no_payment_is_called_ready_while_a_restore_holds_the_invoices(town, sig
     assert ask("market bank-files", town.path)["ready"]
     write_gap(town.invoices, Gap(held_since_s=start_s(JULY)))
     said = attempt("market bank-files", town.path)
-    assert ("are ready" in said.stdout, "resume-invoices" in said.stderr) == (False, True)
+    assert "are ready" not in said.stdout
+    assert "resume-invoices" in said.stderr
     page = sign_in("", Role.STAFF).get("/office/bank-files").text
-    assert ('id="ready"' in page, "resume-invoices" in page) == (False, True)
+    assert 'id="ready"' not in page
+    assert "resume-invoices" in page
 
 
 def test_a_deposit_is_paid_back_once_also_to_an_erased_home(town, portal, app):
@@ -164,7 +167,8 @@ def test_a_family_hears_of_a_debit_that_its_invoice_does_not_announce(town, port
 def test_page_and_command_export_the_same_month(town, sign_in, tmp_path):
     staff, export = sign_in("", Role.STAFF), "/office/bookkeeping?month=2024-07"
     found = ask("market bookkeeping --month 2024-07 --to", tmp_path / "books", town.path)
-    assert ([each["number"] for each in found["invoices"]], found["problems"]) == ([1, 2], [])
+    assert [each["number"] for each in found["invoices"]] == [1, 2]
+    assert found["problems"] == []
     assert staff.get("/office/bookkeeping.json?month=2024-07").json == found
     assert "agree to the cent" in staff.get(export).text
     for table in ("invoices", "bank", "sums"):

@@ -130,7 +130,9 @@ def test_members_pay_for_their_further_meters_and_for_a_common_meter_by_weights(
     # 4/7 of that are 0.69 and 1.03. Each member pays a fee of 2.00, and the other meters pay none.
     run, balances = write(town, DAYS)
     assert asked(run) == {ANN: 600 + 300 + 69 + 103 + 200, BOB: -480 + 51 + 77 + 200}
-    assert (balances, run.warnings, run.held) == ([0, 0], [], [])
+    assert balances == [0, 0]
+    assert run.warnings == []
+    assert run.held == []
     text = read_pdf(pdf_of(town.invoices, read_issued(town.invoices)[0]).read_bytes())
     assert not lacking(
         text, "Member no. 101", "Stairs (57.14 %), Energy from the grid", "G, Energy from neighbours"
@@ -140,7 +142,8 @@ def test_members_pay_for_their_further_meters_and_for_a_common_meter_by_weights(
     assert weigh(staff, **{ANN: "1", BOB: "3"}).status_code == 303
     assert faults(weigh(staff)) == ["since"], "an invoiced month stays split"
     run, balances = write(town, today=date(2025, 3, 9))
-    assert (asked(run), balances) == ({ANN: 75 - 172, BOB: 225 - 128}, [0, 0])
+    assert asked(run) == {ANN: 75 - 172, BOB: 225 - 128}
+    assert balances == [0, 0]
 
 
 def test_the_preview_of_a_corrected_price_has_the_members_shares_of_other_meters(town, portal, staff):
@@ -215,7 +218,8 @@ def test_doubtful_prices_get_a_warning_and_keep_their_amounts(town, staff):
     file.write_text(re.sub("includes_suppliers_vat.*", "", file.read_text()))
     page = staff.get("/office/prices")
     assert reclaim in page.text
-    assert (prefilled(page)["energy_cents"], "including its supplier" in page.text) == ("30", True)
+    assert prefilled(page)["energy_cents"] == "30"
+    assert "including its supplier" in page.text
     preview = enter(staff, feed_in_cents="0.08", inside_cents="0.145", shared_fee="1'234.50")
     for each in (preview, staff.get("/office/prices")):
         assert re.findall(r"If you mean ([\d.]+) ct", each.text)[:2] == ["14.5", "8"]

@@ -46,7 +46,8 @@ def test_a_day_on_which_clocks_change_is_traded_shown_and_billed(living, sign_in
     slots = portal.slots_of(sunday)
     assert len(slots) == 4 * hours
     [session] = portal.views.sessions(slots.start, slots.stop)
-    assert (session.slots, session.traded_wh > 0) == (4 * hours, True)
+    assert session.slots == 4 * hours
+    assert session.traded_wh > 0
     assert browser.get(f"/money/day/{sunday}.json").json["rebate_nano"] > 0
     assert len(portal.records.statements(slots.start, slots.stop)) == 3
     bill = browser.get(f"/money/day/{sunday}")

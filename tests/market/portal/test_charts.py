@@ -46,8 +46,11 @@ def test_value_axes_have_round_ticks_and_a_unit_in_the_readers_language():
             ["0,0", "0,2", "0,4", "0,6", "0,8", "1,0"],
             "25.000",
         )
-    assert (labels(power), power.bottom, power.top) == (["-0,5", "0,0", "0,5", "1,0", "1,5"], -500, 1_500)
-    assert (labels(prices), prices.unit) == (["0", "10", "20", "30", "40"], "ct/kWh")
+    assert labels(power) == ["-0,5", "0,0", "0,5", "1,0", "1,5"]
+    assert power.bottom == -500
+    assert power.top == 1_500
+    assert labels(prices) == ["0", "10", "20", "30", "40"]
+    assert prices.unit == "ct/kWh"
     assert labels(money)[:2] == ["1,00", "0,80"], "earnings have no minus sign"
 
 
@@ -172,7 +175,8 @@ def test_a_family_sees_the_sums_of_a_day_only_if_they_hide_each_home(
     sums |= {"given_wh": -min(own_wh), "received_wh": max(own_wh)}
     sums |= {"to_other_utilities_wh": 0, "from_other_utilities_wh": 0}
     assert (found["days"], found["withheld"]) == (([sums], []) if is_shown else ([], [day]))
-    assert ("Shared among 3 homes" in page, 'id="withheld"' in page) == (is_shown, not is_shown)
+    assert ("Shared among 3 homes" in page) == is_shown
+    assert ('id="withheld"' in page) == (not is_shown)
 
 
 @pytest.mark.parametrize(("unmatched_wh", "spare_wh", "used_wh"), [(-200, 700, 300), (150, 500, 450)])
@@ -181,4 +185,5 @@ def test_energy_of_missed_trades_counts_as_spare_or_as_used(unmatched_wh, spare_
         unmatched_wh=Int64Array([unmatched_wh]), kept_wh=Int64Array([200]), missed_wh=Int64Array([200])
     )
     sums = sum_up([[-500], [300]], [1, 1], [Rule.USE], agreed)
-    assert (sum(offers_wh(sums)), used_by_neighbours_wh(sums)) == (spare_wh, used_wh)
+    assert sum(offers_wh(sums)) == spare_wh
+    assert used_by_neighbours_wh(sums) == used_wh

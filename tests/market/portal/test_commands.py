@@ -54,7 +54,8 @@ def test_the_portal_of_a_replay_warns_unless_it_goes_by_its_clock(town, monkeypa
     monkeypatch.setattr("gc.freeze", lambda: None)
     monkeypatch.setattr("wattloom.logs.configure", lambda: None)
     served = CliRunner().invoke(commands, ["market", "portal", str(town.path), *options])
-    assert (served.exit_code, "add --replayed" in served.stderr) == (0, is_warned)
+    assert served.exit_code == 0
+    assert ("add --replayed" in served.stderr) == is_warned
 
 
 def test_nobody_is_invited_to_a_home_that_does_not_exist(town):

@@ -70,11 +70,9 @@ def test_a_country_gets_settings_and_a_tariff_that_fit(tmp_path, options, wanted
 
 def test_an_unknown_country_makes_no_folder(tmp_path):
     result = init(tmp_path / "new", "--country", "DE")
-    assert (result.exit_code, "write AT or CH" in result.output, (tmp_path / "new").exists()) == (
-        2,
-        True,
-        False,
-    )
+    assert result.exit_code == 2
+    assert "write AT or CH" in result.output
+    assert not (tmp_path / "new").exists()
 
 
 def test_the_community_is_saved_and_logged_and_a_wrong_entry_changes_nothing(portal, staff):
@@ -86,11 +84,9 @@ def test_the_community_is_saved_and_logged_and_a_wrong_entry_changes_nothing(por
         ("pay_within_days", "0"),
     ):
         refused = staff.post("/office/community", data=COMMUNITY | {name: text})
-        assert (refused.status_code, f'problem" id="about-{name}"' in refused.text, file.exists()) == (
-            422,
-            True,
-            False,
-        )
+        assert refused.status_code == 422
+        assert f'problem" id="about-{name}"' in refused.text
+        assert not file.exists()
     assert staff.post("/office/community", data=COMMUNITY).status_code == 303
     utility = customers_in_file(portal.town).utility
     assert (utility.name, utility.address[1], utility.payouts_in_chf) == ("No: 1 & <Co>", "8002 Zürich", True)
@@ -185,9 +181,11 @@ def test_prices_are_saved_by_their_first_day_and_billed_days_keep_theirs(portal,
         ("inside_cents", "31"),
     ):
         refused = staff.post("/office/prices", data=later | {name: text})
-        assert (refused.status_code, f'problem" id="about-{name}"' in refused.text) == (422, True)
+        assert refused.status_code == 422
+        assert f'problem" id="about-{name}"' in refused.text
     assert staff.post("/office/prices", data={"text": "name: x"}).status_code == 422
-    assert ({each: each.read_bytes() for each in files}, logged(staff)) == (files, before)
+    assert {each: each.read_bytes() for each in files} == files
+    assert logged(staff) == before
 
     assert staff.post("/office/prices", data=later).status_code == 303
     page = staff.get("/office/prices.json").json
@@ -195,7 +193,8 @@ def test_prices_are_saved_by_their_first_day_and_billed_days_keep_theirs(portal,
         ("2026-01-01", "27.5", "7", "2", "0", "0"),
         ("2026-04-01", "30", "7", "0", "0", "0"),
     ]
-    assert (page["inside_cents"], {each[:2] for each in logged(staff)}) == ("20", {("tariff", "portal")})
+    assert page["inside_cents"] == "20"
+    assert {each[:2] for each in logged(staff)} == {("tariff", "portal")}
 
     by_day = page["text"].replace("fixed:\n", "fixed:\n- {name: Meter, per_day: 0.1}\n")
     assert staff.post("/office/prices", data={"text": by_day}).status_code == 303
@@ -209,11 +208,14 @@ def test_prices_are_saved_by_their_first_day_and_billed_days_keep_theirs(portal,
 )
 def test_the_vat_of_another_country_is_refused(portal, staff, own, foreign):
     refused = staff.post("/office/community", data=COMMUNITY | {"vat_treatment": foreign})
-    assert (refused.status_code, customers_in_file(portal.town)) == (422, None)
+    assert refused.status_code == 422
+    assert customers_in_file(portal.town) is None
     assert staff.post("/office/community", data=COMMUNITY | {"vat_treatment": own}).status_code == 303
     if portal.town.settings.is_official:
         page = staff.get("/office/community").text
-        assert ("is another country" in refused.text, own in page, foreign in page) == (True, True, False)
+        assert "is another country" in refused.text
+        assert own in page
+        assert foreign not in page
     portal.town.change_periods(
         portal.records, lambda _: [Household(home="ann", meter="M1")], today=date(2026, 1, 1), now_s=0
     )
@@ -265,7 +267,9 @@ def test_no_escape_in_a_tariff_gets_new_prices_past_the_log(portal, staff):
     dearer = text.replace("cents_per_kwh: 9", "cents_per_kwh: 90")
 
     half = staff.post("/office/prices", data={"text": dearer.replace("Tarif der Gemeinschaft", r'"\ud800"')})
-    assert (half.status_code, file.read_text("utf-8"), logged(staff)) == (422, text, [])
+    assert half.status_code == 422
+    assert file.read_text("utf-8") == text
+    assert logged(staff) == []
     assert "only half of a character" in half.text
 
     staff.post("/office/prices", data={"text": dearer.replace("Tarif der Gemeinschaft", r'"\ud83c\udf1e"')})
@@ -315,7 +319,8 @@ def test_a_community_that_has_billed_keeps_its_currency(portal, staff):
     portal.records.put_split_statements(start_s, portal.town.stated_tariff(), {})
     text = (portal.town.path / "tariff.yaml").read_text("utf-8")
     answer = staff.post("/office/prices", data={"text": text.replace("EUR", "CHF")})
-    assert (answer.status_code, portal.town.stated_tariff().currency) == (422, "EUR")
+    assert answer.status_code == 422
+    assert portal.town.stated_tariff().currency == "EUR"
     assert "the accounts are in EUR" in answer.text
     assert staff.post("/office/prices", data={"text": text}).status_code == 303
 

@@ -71,7 +71,10 @@ def test_each_month_has_the_costs_of_the_replay(tmp_path, own_portal, sign_in, s
         own_portal.records.put_community_day(start_s, day)
     july, june = sign_in("", Role.STAFF).get("/console/savings.json").json["months"]
     [earlier, *_] = own_portal.records.community_days().values()
-    assert (july["month"], july["days"], june["month"], june["days"]) == ("2024-07-01", 1, "2024-06-01", 2)
+    assert july["month"] == "2024-07-01"
+    assert july["days"] == 1
+    assert june["month"] == "2024-06-01"
+    assert june["days"] == 2
     for name, way in (("alone_nano", "alone"), ("sharing_nano", "sharing"), ("actual_nano", "market")):
         shown = [july[name] / EURO, (june[name] - getattr(earlier, name)) / EURO]
         assert shown == pytest.approx([each.ways[way].total for each in replayed], abs=1e-5), way
@@ -130,7 +133,8 @@ def test_a_new_battery_brings_the_offer_and_only_the_family_agrees_to_it_alone(o
     assert guest.post("/home/balance").status_code == 403
     assert consents() == {Purpose.DEVICES}
     page = family.post("/home/balance", follow_redirects=True).text
-    assert (AGREE in page, "You have agreed" in page) == (False, True)
+    assert AGREE not in page
+    assert "You have agreed" in page
     assert consents() == {Purpose.DEVICES, Purpose.BALANCE}
 
 

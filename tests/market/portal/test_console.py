@@ -217,7 +217,8 @@ def test_blocks_are_filtered_by_contract_page_by_page(console, monkeypatch):
     assert listed == heights[::-1]
     assert len(listed) > 2
     refused = console.auditor.get("/console/blocks?contract=%25")
-    assert (refused.status_code, "accounts, auction" in refused.text) == (400, True)
+    assert refused.status_code == 400
+    assert "accounts, auction" in refused.text
 
 
 @pytest.mark.parametrize("contract", ["", "governance"])
@@ -240,7 +241,8 @@ def test_empty_blocks_are_folded_away(console, monkeypatch):
     )
     page = console.auditor.get("/console/blocks?before=7").text.partition('id="blocks"')[2]
     shown, folded = (re.findall(r'href="/console/blocks/(\d+)"', each) for each in page.split('id="empty"'))
-    assert (shown, folded) == (["6", "4", "2"], ["5", "3", "1"])
+    assert shown == ["6", "4", "2"]
+    assert folded == ["5", "3", "1"]
 
 
 def test_a_tls_certificate_counts_real_days_in_a_simulation(console):
@@ -307,7 +309,8 @@ def test_pages_of_a_search_follow_each_other_and_the_export_has_all(console, mon
 )
 def test_what_cannot_be_found_is_said_in_words(console, path, status, told):
     answer = console.auditor.get(path)
-    assert (answer.status_code, told in answer.text) == (status, True)
+    assert answer.status_code == status
+    assert told in answer.text
 
 
 def test_arrays_are_unpacked_and_other_bytes_stay_text():

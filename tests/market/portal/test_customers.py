@@ -40,7 +40,8 @@ def staff(sign_in):
 def test_a_list_beyond_the_limits_is_refused_and_the_portal_goes_on(staff, monkeypatch):
     with little_memory(monkeypatch):
         refused = staff.post("/office/import", data={"file": (io.BytesIO(swollen()), "homes.zip")})
-    assert (refused.status_code, "memory" in refused.text) == (422, True)
+    assert refused.status_code == 422
+    assert "memory" in refused.text
     assert preview(staff).status_code == 200
 
 
@@ -58,9 +59,11 @@ def imported(staff):
 @pytest.mark.long
 def test_a_bad_file_is_explained_in_the_clerks_language_and_its_good_rows_can_be_taken(staff, portal):
     shown = preview(staff, f"{ROWS};AT4;Dora;;en;;AT00\n", headers={"Accept-Language": "de"})
-    assert (shown.status_code, "AT00 ist keine gültige IBAN" in shown.text) == (422, True)
+    assert shown.status_code == 422
+    assert "AT00 ist keine gültige IBAN" in shown.text
     assert "Ann &lt;b&gt;Müller" in shown.text
-    assert (confirm(staff, shown).status_code, portal.records.customers()) == (422, {})
+    assert confirm(staff, shown).status_code == 422
+    assert portal.records.customers() == {}
     assert confirm(staff, shown, skip_bad_rows="1").status_code == 200
     assert list(portal.records.customers()) == ["ann", "bob", "home0001"]
     assert "homes.csv: is no table of homes" in preview(staff, "hello").text
@@ -71,9 +74,11 @@ def test_a_bad_file_is_explained_in_the_clerks_language_and_its_good_rows_can_be
 def test_auditors_and_homes_see_no_customer_and_change_none(imported, sign_in):
     auditor, home = sign_in("", Role.AUDITOR), sign_in("bob")
     for path in ("/office/import", "/office/homes/ann", "/office/homes.csv", "/office/invitations"):
-        assert (auditor.get(path).status_code, home.get(path).status_code) == (403, 404)
+        assert auditor.get(path).status_code == 403
+        assert home.get(path).status_code == 404
     for path in ("/office/import", "/office/homes/ann", "/office/invitations"):
-        assert (auditor.post(path).status_code, home.post(path).status_code) == (403, 404)
+        assert auditor.post(path).status_code == 403
+        assert home.post(path).status_code == 404
     assert "Linz" not in auditor.get("/homes").text + auditor.get("/homes.json").text
     assert auditor.get("/homes.json?q=linz").json["found"] == 0
 
@@ -84,7 +89,8 @@ def test_a_customer_is_edited_after_a_preview_and_the_home_sees_the_visit(import
     assert [(each.home, each.part) for each in portal.accounts.visits.newest()] == [("ann", "customer")]
     form = {"address": "Via Roma, 5\r\n39100 Bozen", "mandate_reference": "M-1"}
     refused = staff.post("/office/homes/ann", data=form)
-    assert (refused.status_code, 'id="fault-mandate_signed_on"' in refused.text) == (422, True)
+    assert refused.status_code == 422
+    assert 'id="fault-mandate_signed_on"' in refused.text
     shown = staff.post("/office/homes/ann", data=form | {"mandate_signed_on": "2024-05-01", "meter": "X"})
     assert portal.records.customers()["ann"].mandate is None
     assert confirm(staff, shown, name="Somebody Else").status_code == 409
@@ -102,7 +108,9 @@ def test_two_thousand_homes_are_paged_and_searched(staff, portal):
     people = {each.home: Customer(name=f"Family {each.meter}x", address=("Weg 1",)) for each in homes}
     portal.records.put_households(homes, customers=people)
     page = staff.get("/homes?q=weg&page=2").text
-    assert (page.count('name="home"'), "Page 2 of 40" in page, "q=weg&amp;page=3" in page) == (50, True, True)
+    assert page.count('name="home"') == 50
+    assert "Page 2 of 40" in page
+    assert "q=weg&amp;page=3" in page
     assert staff.get("/homes.json?page=999&state=nonsense").json["homes"] == [
         ["h1998", "M1998"],
         ["h1999", "M1999"],
@@ -193,4 +201,5 @@ def test_open_amounts_follow_new_invoices(staff, town, tmp_path):
 
 def test_a_german_page_says_in_german_why_a_file_cannot_be_read(staff):
     page = preview(staff, "PK\3\4 cut off", headers={"Accept-Language": "de"})
-    assert (page.status_code, "(ist nicht lesbar: " in page.text) == (422, True)
+    assert page.status_code == 422
+    assert "(ist nicht lesbar: " in page.text

@@ -70,7 +70,8 @@ def running_demo(scratch, options, *, last_words, stop):
             yield RunningDemo(url, "".join(lines), process, next(scratch.glob("wattloom-*/town")))
             demo.send_signal(stop)
             assert "Traceback" not in "".join(lines) + demo.stderr.read()
-            assert (demo.wait(), list(scratch.iterdir())) == (0, [])
+            assert demo.wait() == 0
+            assert list(scratch.iterdir()) == []
             assert [each for each in started if each.is_running() and each.status() != "zombie"] == []
         finally:
             demo.kill()
@@ -89,11 +90,13 @@ def follow_tour(url):
         for link in (link for step in steps for link in step["links"]):
             with page.expect_navigation() as opened:
                 page.locator(".tour").get_by_text(link["label"], exact=True).click()
-            assert (opened.value.status, page.url) == (200, url + link["path"])
+            assert opened.value.status == 200
+            assert page.url == url + link["path"]
             if link["path"] == "/office/invoices":
                 page.get_by_role("button", name="Preview").click()
                 preview = page.inner_text("#preview")
-                assert ("up to May 2026" in preview, "No invoice is due." in preview) == (True, True), preview
+                assert "up to May 2026" in preview, preview
+                assert "No invoice is due." in preview, preview
             assert re.search(
                 r"Jun, \d\d:\d\d Demo, 60\N{MULTIPLICATION SIGN}", page.inner_text("#demo-banner")
             )
@@ -124,7 +127,8 @@ def check_past(url, family_name, *, homes, past_days):
     assert len({each["home"] for each in invoices.values()}) == homes
     [payment] = staff("/office/bank/movements.json")["lines"]
     [(number, cents)] = payment["shares"].items()
-    assert (payment["name"], cents) == (invoices[int(number)]["name"], invoices[int(number)]["due_cents"])
+    assert payment["name"] == invoices[int(number)]["name"]
+    assert cents == invoices[int(number)]["due_cents"]
     listed = staff("/office/invoices.json")
     assert (listed["payments"][number]["state"], listed["last_run"]["notes"]) == ("paid", [])
     assert invoices[int(number)]["printed"].startswith("INV-2026-")
@@ -226,12 +230,15 @@ def opened(path, *, past_days=None, data=None):
 
 def test_a_new_demo_has_a_week_that_ends_with_invoices_and_keeps_it_when_resumed(tmp_path, capsys):
     made, past_days = opened(tmp_path / "town")
-    assert (made.first, past_days, made.town.settings.day.invoices_on) == (date(2026, 5, 26), 7, 2)
+    assert made.first == date(2026, 5, 26)
+    assert past_days == 7
+    assert made.town.settings.day.invoices_on == 2
     with closing(made.town.records()) as records:
         customers = customers_of(made.town, records).homes.values()
     assert sorted(each.mandate is None for each in customers) == [False, True]
     resumed, past_days = opened(tmp_path / "town", past_days=3)
-    assert (resumed.first, past_days) == (made.first, 7)
+    assert resumed.first == made.first
+    assert past_days == 7
     assert "keeps its 7" in capsys.readouterr().err
 
 
@@ -241,20 +248,24 @@ def test_the_neighbour_in_a_new_demo_has_a_house_that_is_cooled_on_sunny_days(tm
         neighbour = records.household(example.cast_of(made)[1])
     devices = made.houses.devices(neighbour, DeviceState(), made.start_s)
     fortnight = devices.read(made.start_s + 14 * 86_400)
-    assert (fortnight.is_cooling, fortnight.heat_pump_w > 50) == (True, True)
+    assert fortnight.is_cooling is True
+    assert fortnight.heat_pump_w > 50
 
 
 def test_a_demo_that_an_earlier_release_has_kept_keeps_its_days_and_settings(tmp_path):
     [kept] = example.connect([example.open_example(tmp_path / "town", homes=2)])  # as release 0.3.0 does
     settings = (kept.town.path / SETTINGS).read_text()
     resumed, past_days = opened(tmp_path / "town")
-    assert (resumed.first, resumed.days, past_days) == (date(2026, 5, 12), 14, 1)
+    assert resumed.first == date(2026, 5, 12)
+    assert resumed.days == 14
+    assert past_days == 1
     assert (kept.town.path / SETTINGS).read_text() == settings
 
 
 def test_short_measurements_shorten_the_past(tmp_path, capsys):
     made, past_days = opened(tmp_path / "town", data=write_days(tmp_path / "data", days=12, homes=2))
-    assert (made.days, past_days) == (4, 2)
+    assert made.days == 4
+    assert past_days == 2
     assert "the past is shortened to 2" in capsys.readouterr().err
 
 
@@ -263,14 +274,16 @@ def test_generated_homes_of_other_days_are_neither_used_nor_overwritten(tmp_path
     left.write_text(text := "slot_start,home_id,load_kwh,pv_kwh\n2026-05-04T00:00+02:00,home0001,0.1,0\n")
     with pytest.raises(SettingsError, match="has another market's days; delete it"):
         opened(tmp_path / "town")
-    assert (left.read_text(), list(tmp_path.iterdir())) == (text, [left])
+    assert left.read_text() == text
+    assert list(tmp_path.iterdir()) == [left]
 
 
 def test_a_taken_port_is_refused_with_a_remedy_for_make_before_anything_is_made(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         refused = attempt(f"market demo --address {address} --to", tmp_path / "town")
-    assert (refused.exit_code, list(tmp_path.iterdir())) == (1, [])
+    assert refused.exit_code == 1
+    assert list(tmp_path.iterdir()) == []
     [(assignment, other)] = re.findall(r"`make serve (ADDRESS=(.+?))`", refused.stderr)
     planned = subprocess.check_output(["make", "-n", "serve", assignment], cwd=Path(__file__).parents[3])
     assert f'--address "{other}"' in planned.decode()
@@ -291,5 +304,6 @@ def test_a_network_that_cannot_be_shown_is_refused_before_anything_is_made(
     monkeypatch.chdir(tmp_path)
     (tmp_path / "notes.txt").touch()
     refused = attempt(f"market demo --engine cometbft --address {free_address()} {options}")
-    assert (refused.exit_code, told in refused.stderr) == (2, True)
+    assert refused.exit_code == 2
+    assert told in refused.stderr
     assert [each.name for each in tmp_path.iterdir()] == ["notes.txt"]

@@ -72,7 +72,8 @@ def test_the_day_of_a_cooled_home_speaks_of_cooling(browser, portal):
     plan = Plan(from_s=now_s, net_wh=[0], stored_wh=[0], indoor_c=[23], actions=[action], is_cooling=True)
     portal.records.put_plans({"bare": plan})
     page = browser.get("/today").text
-    assert ("Cools ahead with sun" in page, "Heating" in page) == (True, False)
+    assert "Cools ahead with sun" in page
+    assert "Heating" not in page
 
 
 def test_the_tariff_is_shown_by_time_of_day(browser):

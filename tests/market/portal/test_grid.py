@@ -82,14 +82,14 @@ def test_staff_announce_once_and_cancel(console):
     logged = console.staff.get("/office/changes.json").json["changes"][0]["fields"]
     assert [each["after"] for each in logged] == ["repeated", "evening", form["start"], "120"]
     new, *others = events_of(console)
-    assert (new["start_s"], new["offered_w"], others) == (at(TODAY, 24 + 18), 3_000, before)
+    assert new["start_s"] == at(TODAY, 24 + 18)
+    assert new["offered_w"] == 3_000
+    assert others == before
     assert console.staff.post("/console/grid/cancel", data=form).status_code == 303
     assert events_of(console) == before
     last = console.staff.get("/office/changes.json").json["changes"][0]
-    assert (last["by"]["name"], [each["after"] for each in last["fields"]]) == (
-        "staff",
-        ["cancelled", *form.values()],
-    )
+    assert last["by"]["name"] == "staff"
+    assert [each["after"] for each in last["fields"]] == ["cancelled", *form.values()]
 
 
 def test_a_form_whose_answer_is_lost_is_in_the_log(console, monkeypatch):
@@ -139,7 +139,9 @@ def test_staff_test_the_reserve_from_the_next_slot(console):
 def test_a_refused_form_says_why_and_changes_nothing(console, changes, status, words):
     form = {"programme": "evening", "start": "2024-06-08T18:00", "minutes": "120"} | changes
     before, answer = events_of(console), console.staff.post("/console/grid/announce", data=form)
-    assert (answer.status_code, words in answer.text, events_of(console)) == (status, True, before)
+    assert answer.status_code == status
+    assert words in answer.text
+    assert events_of(console) == before
 
 
 def test_only_staff_announce_and_only_with_the_key_that_the_market_keeps(console):

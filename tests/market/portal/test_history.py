@@ -13,7 +13,8 @@ def test_a_month_beside_a_day_is_shown_per_day(sign_in, day):
     browser = sign_in("home0001")
     found = browser.get(f"/history.json?first={day}&second={day:%Y-%m}").json
     one, month = found["first"], found["second"]
-    assert (one["days"], month["days"]) == (1, 1)
+    assert one["days"] == 1
+    assert month["days"] == 1
     unnamed = dict.fromkeys(("name", "first", "last"))
     assert one | unnamed == month | unnamed
     assert one["total_nano"] == browser.get(f"/money/day/{day}.json").json["total_nano"]
@@ -32,7 +33,8 @@ def test_a_period_without_bills_is_said_to_have_none(sign_in, portal):
 def test_nonsense_is_refused_in_words(sign_in, name):
     browser = sign_in("home0001")
     answer = browser.get(f"/history?first={name}")
-    assert (answer.status_code, "Choose days between" in answer.text) == (422, True)
+    assert answer.status_code == 422
+    assert "Choose days between" in answer.text
     assert browser.get(f"/history.json?second_until={name}").status_code == 422
 
 

@@ -50,15 +50,15 @@ def test_a_refused_invitation_leaves_no_link_and_no_entry_but_one_that_may_have_
         ("250 OK", "554 spam", 554),
     ):
         page = carl.post(PAGE, data=MAIL).text
-        assert (to_mail(carl), invited(carl), carl.get("/office/users.json").json["links"]) == (
-            ["ann"],
-            [],
-            [],
-        )
+        assert to_mail(carl) == ["ann"]
+        assert invited(carl) == []
+        assert carl.get("/office/users.json").json["links"] == []
         assert f"ann</a>: the mail server answers {code}" in page.partition("were not sent")[2]
     inbox.answer = None
     page = carl.post(PAGE, data=MAIL).text
-    assert ("were not sent" in page, "may have been sent" in page, to_mail(carl)) == (False, True, [])
+    assert "were not sent" not in page
+    assert "may have been sent" in page
+    assert to_mail(carl) == []
     assert invited(carl) == [("ann", [("way", "", "mail"), ("email", "", "ann@example.org")])]
 
 
@@ -66,7 +66,8 @@ def test_a_server_that_keeps_hanging_up_leaves_the_other_homes_on_the_list(carl,
     monkeypatch.setattr(inviting, "MOST_UNANSWERED", 1)
     change(carl, "bob", email="bob@example.org")
     inbox.answer = None
-    assert (carl.post(PAGE, data=MAIL).status_code, to_mail(carl)) == (503, ["bob"])
+    assert carl.post(PAGE, data=MAIL).status_code == 503
+    assert to_mail(carl) == ["bob"]
 
 
 @pytest.mark.parametrize("hangs", [False, True])

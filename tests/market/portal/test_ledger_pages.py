@@ -217,7 +217,8 @@ def test_a_hold_counts_until_its_last_second_and_purses_beyond_the_limit_are_nam
 )
 def test_what_cannot_be_shown_is_said_in_words(site, path, status, told):
     answer = site.get(path)
-    assert (answer.status_code, told in answer.text) == (status, True)
+    assert answer.status_code == status
+    assert told in answer.text
 
 
 def test_pages_say_so_while_the_ledger_is_away(sign_in):

@@ -109,12 +109,14 @@ def test_commands_preview_write_and_send(office):
     office.portal.records.change_household("ann", consents=chosen((), [Purpose.SUPPORT], at_s=0))
     (auditor := signed_in(office, Role.AUDITOR)).post("/homes", data={"home": "ann"})
     assert exported_reminders(auditor) == []
-    assert ("3 waiting" in run(office, "mail").output, office.inbox) == (True, [])
+    assert "3 waiting" in run(office, "mail").output
+    assert office.inbox == []
     office.inbox.answer = "451 4.3.0 Try again"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 1
     office.inbox.answer = "250 OK"
     assert run(office, "mail", "invoice-1", "--send").exit_code == 0
-    assert (run(office, "mail", "invoice-1", "--send").exit_code, len(office.inbox)) == (2, 1)
+    assert run(office, "mail", "invoice-1", "--send").exit_code == 2
+    assert len(office.inbox) == 1
 
 
 def test_a_home_sees_a_visit_when_staff_fetch_its_documents_in_any_way(office, monkeypatch):

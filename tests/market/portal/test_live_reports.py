@@ -23,7 +23,8 @@ def test_only_one_report_waits_while_the_service_writes(records):
         with records.transaction():
             both = [threads.submit(reports.exchange, home, BalanceReport(draw_w=1), at_s=7) for home in "ab"]
             answered, waiting = wait(both, timeout=60, return_when=FIRST_COMPLETED)
-        assert (len(answered), len(waiting)) == (1, 1)
+        assert len(answered) == 1
+        assert len(waiting) == 1
     reports.exchange("c", BalanceReport(draw_w=3), at_s=8)
     assert sorted(records.fresh_reports(0)) == ["a", "b", "c"]
 

@@ -45,7 +45,8 @@ def test_the_examples_washing_machine_runs_once_and_its_dishwasher_gets_a_sugges
         browser.post(f"/home/appliances/{kind}/run", data={"ready_by": "15:00"})
     go_on(1)
     page = browser.get("/home/appliances").text
-    assert ("Your agent sent the start at" in page, "The best start is at" in page) == (True, True)
+    assert "Your agent sent the start at" in page
+    assert "The best start is at" in page
     go_on(4)
     assert "The best start" not in browser.get("/home/appliances").text
     start_s = browser.get("/home/appliances.json").json["runs"][1]["start_s"]
@@ -190,4 +191,5 @@ def test_a_home_lets_its_agent_order_and_tells_those_orders_from_its_own(sign_in
     buyer.post("/home/orders")
     assert not portal.records.household("home0002").agent_orders
     page = buyer.get("/market/orders").text
-    assert ("A program buys" in page, "Your agent buys" in page) == (True, False)
+    assert "A program buys" in page
+    assert "Your agent buys" not in page

@@ -48,20 +48,16 @@ def test_a_test_message_arrives_and_a_running_service_has_the_same_settings(port
         assert "No password is stored" in staff.post("/office/mail/test", data={"to": "me@example.org"}).text
         save(staff, form, "secret")
         sent = staff.post("/office/mail/test", data={"to": "me@example.org"})
-        assert (sent.status_code, [(each["From"], each["To"]) for each in inbox]) == (
-            200,
-            [("kassa@example.org", "me@example.org")],
-        )
+        assert sent.status_code == 200
+        assert [(each["From"], each["To"]) for each in inbox] == [("kassa@example.org", "me@example.org")]
         with connected(service.mail, service.path) as server:
             assert server.noop()[0] == 250
 
         inbox.answer = "554 5.1.8 sender address rejected"
         refused = staff.post("/office/mail/test", data={"to": "me@example.org"})
-        assert (refused.status_code, "554" in refused.text, "market.toml" in refused.text) == (
-            422,
-            True,
-            False,
-        )
+        assert refused.status_code == 422
+        assert "554" in refused.text
+        assert "market.toml" not in refused.text
     file.write_text(file.read_text() + "[")
     assert service.mail.user == "energy"  # an edit with a mistake does not switch e-mail off
 
@@ -72,11 +68,13 @@ def test_a_test_message_arrives_and_a_running_service_has_the_same_settings(port
 def test_the_password_is_never_shown_and_is_deleted_with_its_server(portal, staff, change, capfd):
     town, before = portal.town, (portal.town.path / "market.toml").read_text()
     stale = staff.post(PAGE, data=FORM | {"digest": "0", "mail_password": PASSWORD})
-    assert (stale.status_code, town.mail) == (409, None)
+    assert stale.status_code == 409
+    assert town.mail is None
     save(staff, FORM, PASSWORD)
     assert save(staff, FORM | {"mail_invoices_from": "2026-06-01"})["has_password"]
     stored = town.path / town.mail.password_file
-    assert (files_with(town.path, PASSWORD), stored.stat().st_mode & 0o777) == ([bytes(stored)], 0o600)
+    assert files_with(town.path, PASSWORD) == [bytes(stored)]
+    assert stored.stat().st_mode & 0o777 == 0o600
     pages = [staff.get(path + end).text for path in (PAGE, "/office/changes") for end in ("", ".json")]
     assert PASSWORD not in "".join([*pages, stale.text, *capfd.readouterr()])
 
@@ -100,9 +98,12 @@ def test_wrong_settings_are_refused_by_their_field(portal, staff):
         ("mail_security", {"mail_security": "none", "mail_host": "smtp.example.org"}),
     ):
         answer = staff.post(PAGE, data=FORM | wrong)
-        assert (answer.status_code, f'id="fault-{name}"' in answer.text) == (422, True), name
+        assert answer.status_code == 422, name
+        assert f'id="fault-{name}"' in answer.text, name
     answer = confirm(staff, staff.post(PAGE, data=FORM), mail_password="geheimnüss")
-    assert (answer.status_code, "geheimn" in answer.text, portal.town.mail) == (422, False, None)
+    assert answer.status_code == 422
+    assert "geheimn" not in answer.text
+    assert portal.town.mail is None
     assert save(staff, FORM | {"mail_user": 'a"b\\c'})["user"] == 'a"b\\c'
 
 
@@ -114,7 +115,8 @@ def test_the_form_closes_together_with_that_of_the_bank_account(portal, staff, m
         portal.accounts.invite(Role.STAFF, "", now_s=0), "chair", "three plain words", now_s=0
     )
     assert [confirm(staff, preview).status_code, staff.post("/office/mail/test").status_code] == [409, 409]
-    assert ("mail_host" in staff.get(PAGE).text, portal.town.mail) == (False, None)
+    assert "mail_host" not in staff.get(PAGE).text
+    assert portal.town.mail is None
     assert "market.toml" in staff.post("/office/mail").text
 
 

@@ -38,7 +38,8 @@ def save(staff, path, form):
     """Preview and confirm a form; return the page that follows."""
     before = staff.get("/office/changes.json").json["changes"]
     preview = staff.post(path, data=form)
-    assert (preview.status_code, staff.get("/office/changes.json").json["changes"]) == (200, before)
+    assert preview.status_code == 200
+    assert staff.get("/office/changes.json").json["changes"] == before
     saved = confirm(staff, preview)
     assert saved.status_code == 303
     return staff.get(saved.location)
@@ -83,7 +84,8 @@ def test_a_member_joins_gets_a_second_point_and_leaves(portal, staff):
     changes = staff.get("/office/changes.json").json["changes"]
     assert [each["by"]["way"] for each in changes if each["subject"] == "points"] == ["portal"] * 6
     log = staff.get("/office/changes", headers=GERMAN).text
-    assert ("Verbrauch ab 2025-01-01" in log, "2025-01-01.." in log) == (True, False)
+    assert "Verbrauch ab 2025-01-01" in log
+    assert "2025-01-01.." not in log
 
 
 @austrian
@@ -118,9 +120,11 @@ def test_wrong_entries_are_refused_with_their_reason_and_change_nothing(portal, 
         (NEW, BERND | end | {"from_home": "home0001", "until": ""}, 'id="fault-until"'),
     ):
         answer = staff.post(path, data=form)
-        assert (answer.status_code, said in answer.text) == (422, True), form
+        assert answer.status_code == 422, form
+        assert said in answer.text, form
     stale = staff.post(POINTS, data=end | {"digest": "0"})
-    assert (stale.status_code, "since the preview" in stale.text) == (409, True)
+    assert stale.status_code == 409
+    assert "since the preview" in stale.text
     assert (portal.records.points(), portal.records.customers()) == before
 
 
@@ -165,14 +169,16 @@ def test_a_home_named_new_keeps_its_page(portal, staff):
 def test_a_member_who_has_already_left_is_added_and_gets_the_file_that_waited(portal, staff):
     first = first_month(portal)
     refused = meter_file(portal, staff, first, "CH1", 0.2)
-    assert (f'href="{NEW}?meter=CH1"' in refused.text, "wattloom market" in refused.text) == (True, False)
+    assert f'href="{NEW}?meter=CH1"' in refused.text
+    assert "wattloom market" not in refused.text
     form = ANNA | {"meter": "CH1", "since": str(first), "until": str(first + timedelta(days=9))}
     too_early = staff.post(NEW, data=form | {"since": "2020-01-01", "until": "2020-02-01"})
     assert too_early.status_code == 422
     assert "read again: 1" in save(staff, NEW, form).text
     assert staff.get("/office/invoices.json").json["waiting_days"] == [str(first)]
     taken = staff.post(NEW, data=form | BERND)
-    assert (taken.status_code, portal.records.customers()["home0001"].name) == (422, "Anna <b>")
+    assert taken.status_code == 422
+    assert portal.records.customers()["home0001"].name == "Anna <b>"
 
 
 def test_billing_waits_for_a_file_beyond_the_connection_until_the_limit_is_raised(portal, staff):
@@ -182,7 +188,8 @@ def test_billing_waits_for_a_file_beyond_the_connection_until_the_limit_is_raise
     meter_file(portal, staff, first, "CH1", 0.2)
     refused, link = meter_file(portal, staff, first, "CH2", 7.25), "/office/homes/home0002#connection"
     for page in (refused, staff.get("/office/invoices"), staff.get("/office/readings", headers=GERMAN)):
-        assert (link in page.text, "wattloom market" in page.text) == (True, False)
+        assert link in page.text
+        assert "wattloom market" not in page.text
         assert 'name="bill"' not in page.text
 
     assert staff.post("/office/homes/home0002", data={"connection_kw": "0"}).status_code == 422
@@ -219,7 +226,8 @@ def test_months_without_any_file_get_one_sentence(portal, staff, monkeypatch):
     portal.town.invoices.mkdir(exist_ok=True)
     keep_run(portal.town, RunReport(today=portal.today(), through=months[1], held=held))
     page = staff.get("/office/invoices").text
-    assert ([f"reason {each}" in page for each in months], "empty-months" in page) == ([True, False], True)
+    assert [f"reason {each}" in page for each in months] == [True, False]
+    assert "empty-months" in page
 
 
 @pytest.mark.parametrize("portal", ["AT", "CH"], indirect=True)
@@ -238,4 +246,5 @@ def test_a_treasurers_pages_speak_of_members(portal, staff, app):
     pages = {path: each.text for path, each in answers.items()}
     found = {path: re.findall(r"[^<>]*(?:Haushalt|Kunden?\b)[^<>]*", page) for path, page in pages.items()}
     assert {path: words for path, words in found.items() if words} == {}
-    assert ("EEG Sonnenhang" in pages["/console"], "Add a member" in staff.get("/homes").text) == (True, True)
+    assert "EEG Sonnenhang" in pages["/console"]
+    assert "Add a member" in staff.get("/homes").text

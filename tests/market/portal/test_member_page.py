@@ -200,7 +200,8 @@ def test_own_prices_are_never_guessed_and_stay_with_the_member(portal, sign_in):
         {"since": "1"},
     ):
         answer = bernd.post(PRICES, data={"since": "2025-01-01", "supplier": "24"} | wrong)
-        assert (answer.status_code, portal.accounts.prices.of("home0002")) == (422, [])
+        assert answer.status_code == 422
+        assert portal.accounts.prices.of("home0002") == []
     assert staff.post(GRID_FEE, data={"since": "2025-01-01", "grid": "-1"}).status_code == 422
     bernd.post(PRICES, data={"since": "2025-03-02", "supplier": "23.456"})
     assert saving()["saved_cents"] is None  # 1 March has no price

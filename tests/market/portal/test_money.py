@@ -144,7 +144,8 @@ def test_a_bill_that_is_being_corrected_shows_no_rebate(sign_in, portal, day, mo
         meanwhile.setattr(portal.views, "basis", lambda _: None)
         for path in ("/today", "/money", f"/money/day/{day}"):
             page = browser.get(path).text
-            assert ("Your energy cost" in page, "a rebate of" in page) == (True, False)
+            assert "Your energy cost" in page
+            assert "a rebate of" not in page
     assert all("a rebate of" in browser.get(path).text for path in ("/today", "/money"))
 
 
@@ -220,7 +221,8 @@ def test_earnings_by_services_are_shown_without_opening_the_account(sign_in, por
     )
     monkeypatch.setattr(portal.views, "movements", lambda *_: [earned])
     card = browser.get("/money").text.partition('id="services"')[2].partition("</section>")[0]
-    assert ("you get" in card, "1.10" in card) == (True, True)
+    assert "you get" in card
+    assert "1.10" in card
 
 
 def cents_in(html):

@@ -68,7 +68,9 @@ def stated(town):
 
 def test_a_preview_names_the_changes_their_day_and_what_recent_readings_would_have_cost(town):
     found = json.loads(command(town, NEW, "--json").stdout)
-    assert (found["first"], found["is_applied"], stated(town)) == ("2024-06-20", False, fixed(20))
+    assert found["first"] == "2024-06-20"
+    assert found["is_applied"] is False
+    assert stated(town) == fixed(20)
     assert [(each["what"], each["before"][:17], each["after"][:17]) for each in found["changes"]] == [
         ("name", "20 cents", "30 cents"),
         ("charges Energy", "cents_per_kwh: 20", "cents_per_kwh: 30"),
@@ -148,7 +150,8 @@ def test_a_preview_that_another_change_has_outdated_enters_nothing(staff, town):
 )
 def test_a_mistake_is_named_by_its_field_and_changes_nothing(staff, town, text, told):
     answer = staff.post("/office/tariff", data={"text": text, "digest": ""})
-    assert (answer.status_code, stated(town)) == (422, fixed(20))
+    assert answer.status_code == 422
+    assert stated(town) == fixed(20)
     assert told in html.unescape(answer.text)
 
 
@@ -163,7 +166,8 @@ def test_a_published_tariff_is_not_overwritten(town):
     file = town.path / SETTINGS
     file.write_text(file.read_text().replace('"tariff.yaml"', '"at-upper-austria-2025"'))
     result = command(town, NEW, "--write")
-    assert (result.exit_code, stated(town)) == (2, fixed(20))
+    assert result.exit_code == 2
+    assert stated(town) == fixed(20)
     assert "names a published tariff" in result.stderr
 
 
@@ -204,4 +208,5 @@ def test_a_billed_price_is_corrected_beside_the_ledger(town, portal, staff):
         assert [row[3] for row in rows_of(preview, "effect")] == ["€1.44", "€0.72"]  # 5 cents and VAT
         assert price_forms.confirm(browser, preview).status_code == 303
     [correction] = staff.get("/office/prices/correction.json").json["corrections"]
-    assert (correction["valid_until"], (town.path / "tariff.yaml").read_text()) == (str(june(11)), text)
+    assert correction["valid_until"] == str(june(11))
+    assert (town.path / "tariff.yaml").read_text() == text

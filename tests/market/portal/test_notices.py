@@ -158,7 +158,8 @@ async def test_an_invoice_of_the_service_is_reported(subscribe, inbox, app, port
 
 def test_a_copied_cookie_cannot_have_notices_sent_to_its_thief(sign_in, inbox):
     answer = sign_in("home0001").post(PAGE, data={"address": "thief@example.org", "topic": "unusual"})
-    assert (answer.status_code, inbox) == (403, [])
+    assert answer.status_code == 403
+    assert inbox == []
 
 
 def test_nobody_floods_others_by_the_form(sign_in, inbox):
@@ -166,7 +167,8 @@ def test_nobody_floods_others_by_the_form(sign_in, inbox):
     for address in ("", "ann", "a@example.org, b@example.org", "a@example.org\nBcc: b@example.org"):
         assert browser.post(PAGE, data=KNOWN | {"address": address}).status_code == 422
     answers = [browser.post(PAGE, data=KNOWN | {"address": "a@example.org"}).status_code for _ in range(6)]
-    assert (answers[-1], len(inbox)) == (429, 5)
+    assert answers[-1] == 429
+    assert len(inbox) == 5
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,8 @@ def test_staff_enrol_a_genuine_meter_for_one_home_and_revoke_it_for_good(portal,
         ("home0001", second, "has the certified meter m-1"),
     ):
         refused = enrol(home, pem)
-        assert (refused.status_code, reason in refused.text) == (422, True), reason
+        assert refused.status_code == 422, reason
+        assert reason in refused.text, reason
     [row] = staff.get(f"{PAGE}.json").json["meters"]
     assert (row["home"], row["state"]) == ("home0001", "waiting")
 

@@ -43,7 +43,8 @@ def test_staff_preview_and_save_a_late_move_and_auditors_only_look(portal, sign_
     assert "The change is saved" in staff.post(MOVE, data=hidden_fields(preview) | {"save": 1}).text
     assert staff.get(f"{MOVE}.json").json["next_home"]["since"] == str(day)
     homes = portal.records.readings(start_s, start_s + 1, source=Source.METER)[start_s]
-    assert ("cleo" in homes, "home0001" in homes) == (True, False)
+    assert "cleo" in homes
+    assert "home0001" not in homes
 
 
 def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, sign_in, day):
@@ -56,7 +57,8 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
     auditor = sign_in("", Role.AUDITOR)
     for page in ("/office/readings", "/office/readings.json"):
         seen = ["no home has the meter" in each.get(page).text for each in (staff, auditor)]
-        assert (seen, "new.csv" in auditor.get(page).text) == ([True, False], True)
+        assert seen == [True, False]
+        assert "new.csv" in auditor.get(page).text
     assert "Write the time as" in staff.post(METER, data={"meter": "<NEW>", "at": "noon"}).text
     saved = staff.post(METER, data={"meter": "<NEW>", "at": f"{day}T11:00", "save": 1})
     assert "imported again: new.csv" in saved.text

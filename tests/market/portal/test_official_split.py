@@ -61,7 +61,8 @@ def test_months_whose_file_has_not_come_are_named_once_and_list_no_member(portal
     import_values(portal.town, community(date(2025, 1, 31), 1, consumers=(100, 50, 100), producers=(100, 30)))
     staff = sign_in("", Role.STAFF)
     page = staff.get("/office/split").text
-    assert (page.count("no values yet"), re.findall(r'id="month-([^"]*)', page)) == (2, ["2025-01-01"])
+    assert page.count("no values yet") == 2
+    assert re.findall(r'id="month-([^"]*)', page) == ["2025-01-01"]
     run = asyncio.run(clerks_run(portal.town, portal.records, portal.ledger(), is_preview=False))
     assert {each.month.month for each in run.held} == {1, 2, 3}
     page = staff.get("/office/invoices").text
@@ -90,7 +91,8 @@ def test_a_treasurer_bills_in_the_browser_and_a_member_checks_it(portal, sign_in
     )
     points[1].marks[0] = "L3"
     taken = upload(staff, "/office/readings", "march.csv", report_csv(points))
-    assert (taken.status_code, "No member has these metering points" in taken.text) == (200, True)
+    assert taken.status_code == 200
+    assert "No member has these metering points" in taken.text
     assert upload(staff, "/office/readings", "notes.csv", "a;b\n1;2\n").status_code == 422
     preview = upload(staff, "/office/import", "members.csv", MEMBERS)
     assert point_id(4) in preview.text
@@ -114,10 +116,8 @@ def test_a_treasurer_bills_in_the_browser_and_a_member_checks_it(portal, sign_in
         r"names ([0-9a-f]{64})", CliRunner().invoke(bill_commands, ["check", str(proof)]).output
     )[1]
     checked = CliRunner().invoke(bill_commands, ["check", str(proof), "--genesis", genesis])
-    assert (
-        checked.exit_code,
-        f"{point_id(4)}: {sum(points[3].shared) / 1e6:.3f} kWh at 8 cents" in checked.output,
-    ) == (0, True)
+    assert checked.exit_code == 0
+    assert f"{point_id(4)}: {sum(points[3].shared) / 1e6:.3f} kWh at 8 cents" in checked.output
     with zipfile.ZipFile(io.BytesIO(anna.post("/home/data.zip", data={"password": PASSWORD}).data)) as export:
         assert [
             each["shared_milli_wh"] for each in msgspec.json.decode(export.read("shared_energy.json"))

@@ -82,7 +82,8 @@ def test_the_demo_takes_a_form_that_its_fast_clock_has_outrun(sign_in, form):
 def test_a_home_orders_nothing_for_days_on_which_it_is_not_billed(sign_in, portal, form):
     portal.records.put_households([Household(home="later", meter="later", since=date(2100, 1, 1))])
     answer = sign_in("later").post("/market/orders", data=form)
-    assert (answer.status_code, "does not take part" in answer.text) == (422, True)
+    assert answer.status_code == 422
+    assert "does not take part" in answer.text
 
 
 def test_the_field_price_keeps_its_unit_and_the_form_takes_cents(sign_in, form):
@@ -172,4 +173,5 @@ def test_a_slot_that_the_ledger_has_closed_is_left_out_while_the_portals_time_la
     replace(portal, now_s=lambda: portal.now_s() - 3_600).attach(browser.application)
     assert browser.get("/market/orders.json").json["books"][0]["slot_start_s"] == form["slot"]
     closed = browser.post("/market/orders", data=form | {"slot": form["slot"] - 3_600})
-    assert (closed.status_code, "takes no more orders" in closed.text) == (422, True)
+    assert closed.status_code == 422
+    assert "takes no more orders" in closed.text

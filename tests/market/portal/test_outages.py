@@ -49,7 +49,8 @@ def test_staff_learn_which_database_is_away_and_what_to_do(portal, tmp_path, mon
 
         with postgres.closed(town.records_url):  # the portal still knows who asks
             page = staff.get("/homes")
-            assert (page.status_code, FOR_FAMILIES in page.text) == (503, False)
+            assert page.status_code == 503
+            assert FOR_FAMILIES not in page.text
             assert "Market: records" in page.text
             assert "not currently accepting connections" in page.text
             assert family.get("/homes").status_code == 404
@@ -57,13 +58,15 @@ def test_staff_learn_which_database_is_away_and_what_to_do(portal, tmp_path, mon
         for name, url in (("records", town.records_url), ("accounts", town.accounts_url)):
             with postgres.read_only(url):
                 [check] = [each for each in staff.get("/console.json").json["checks"] if each["name"] == name]
-                assert (check["state"], "only reads" in check["sentence"]) == ("failing", True)
+                assert check["state"] == "failing"
+                assert "only reads" in check["sentence"]
         assert staff.post("/homes", data={"home": "a\0b"}).status_code == 400
 
         with postgres.away():
             signing_in = app.test_client().post("/sign-in?next=/console", data={"name": "a", "password": "b"})
             for page in (*map(staff.get, ("/console", "/console/members", "/homes")), signing_in):
-                assert (page.status_code, FOR_FAMILIES in page.text) == (503, False)
+                assert page.status_code == 503
+                assert FOR_FAMILIES not in page.text
                 for words in ("Portal: accounts", "Start the database server", "wattloom market status"):
                     assert words in page.text
                 assert "127.0.0.1" not in page.text  # anybody may be asking
@@ -71,5 +74,6 @@ def test_staff_learn_which_database_is_away_and_what_to_do(portal, tmp_path, mon
             assert {each["name"] for each in answer.json["checks"]} == {"records", "views", "accounts"}
             assert "127.0.0.1" not in answer.text
             page = family.get("/today")
-            assert (FOR_FAMILIES in page.text, 'href="/console"' in page.text) == (True, True)
+            assert FOR_FAMILIES in page.text
+            assert 'href="/console"' in page.text
         assert staff.get("/homes").status_code == 200

@@ -61,7 +61,8 @@ def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_nei
     computer, hosted, before = Computer(app), portal.town.agent(HOME).key, portal.records.household(HOME)
     welcome = msgspec.json.decode(computer.pair(code_of(family).lower()).data, type=Welcome)
     assert welcome.model.battery == before.battery is not None
-    assert (welcome.market.tariff, len(welcome.readings) > 6) == (portal.tariff, True)
+    assert welcome.market.tariff == portal.tariff
+    assert len(welcome.readings) > 6
     assert portal.records.household(HOME) == before  # so a family that gives up here has lost nothing
     assert computer.call(pairing.MARKET).status_code == 403
     assert [computer.call(pairing.START).json for _ in range(2)] == [{"has_mandate": True}] * 2
@@ -78,7 +79,8 @@ def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_nei
     tiny = msgspec.structs.replace(battery, efficiency=1e-300)
     refused = computer.call(pairing.LEAVE, HomeEquipment(battery=tiny))
     assert refused.json["error"] == "home.toml, battery.efficiency: is 1e-300; write a number from 0.1 to 1"
-    assert (refused.status_code, can_act(portal, computer.key)) == (400, True)
+    assert refused.status_code == 400
+    assert can_act(portal, computer.key) is True
     assert computer.call(pairing.LEAVE, HomeEquipment(battery=battery)).status_code == 200
     assert (can_act(portal, computer.key), can_act(portal, hosted)) == (False, True)
     assert portal.records.household(HOME) == msgspec.structs.replace(before, battery=battery)
@@ -101,10 +103,12 @@ def test_a_new_computer_or_the_portal_ends_the_key_of_a_lost_one(app, portal, fa
     lost, new = Computer(app), Computer(app)
     assert lost.join(family)
     assert new.join(family)
-    assert (can_act(portal, lost.key), lost.call(pairing.BILLS).json["is_final"]) == (False, True)
+    assert can_act(portal, lost.key) is False
+    assert lost.call(pairing.BILLS).json["is_final"] is True
     assert family.post("/home/agent-back").status_code == 403
     assert family.post("/home/agent-back", data=KNOWN).status_code == 303
-    assert (can_act(portal, new.key), new.call(pairing.BILLS).status_code) == (False, 403)
+    assert can_act(portal, new.key) is False
+    assert new.call(pairing.BILLS).status_code == 403
     assert [each["is_hosted"] for each in keys(family)["agents"]] == [True]
 
 
@@ -133,7 +137,8 @@ def test_an_agent_gets_its_own_bills_and_prices_by_fresh_signatures_alone(app, p
     computer.join(family)
     [day] = msgspec.json.decode(computer.call(pairing.BILLS).data, type=NewBills).days
     [bill] = portal.views.bills(portal.town.party(HOME), 0, 2**40)
-    assert (sum(day.total_nano), sum(day.rebate_nano) > 0) == (bill.amount_nano, True)
+    assert sum(day.total_nano) == bill.amount_nano
+    assert sum(day.rebate_nano) > 0
     assert computer.call(pairing.BILLS, KnownBills(marks={day.day: day.mark})).json == {"days": []}
     assert computer.call(pairing.BILLS, sent=b'{"marks": {}}').status_code == 403
     assert computer.call(pairing.BILLS, late_s=3_600).json["now_s"] == pytest.approx(time.time(), abs=600)
@@ -212,7 +217,8 @@ def test_a_home_whose_keys_have_ended_with_its_move_neither_gets_a_code_nor_uses
     code = code_of(family)
     portal.records.change_household(HOME, until=portal.today() - timedelta(days=2))
     refused = family.post("/home/agent-code", data=KNOWN)
-    assert (refused.status_code, "pairing-code" in refused.text) == (422, False)
+    assert refused.status_code == 422
+    assert "pairing-code" not in refused.text
     assert Computer(app).pair(code).status_code == 403
 
 

@@ -80,7 +80,8 @@ def test_a_copied_cookie_cannot_sign_the_owner_out_and_stay(device, owner, brows
     assert browser.post("/account/passkeys/remove", data=form | {"password": "wrong"}).status_code == 403
     assert len(owner.get("/account.json").json["passkeys"]) == 1
     assert browser.post("/account/passkeys/remove", data=form).status_code == 303  # as in 0.2.0
-    assert (owner.get("/account.json").json["passkeys"], browser.get_cookie("device")) == ([], None)
+    assert owner.get("/account.json").json["passkeys"] == []
+    assert browser.get_cookie("device") is None
 
 
 def test_an_answer_signs_in_once_and_what_is_no_answer_is_refused(device, owner, browser, app):

@@ -46,7 +46,8 @@ def test_an_unknown_period_is_refused_with_the_known_ones(visitor_of, path):
     browser, known = visitor_of(path), "week, month." if "community" in path else "day, week, month."
     for address in (path, f"{path}.json"):
         refused = browser.get(f"{address}?period=year")
-        assert (refused.status_code, f"must be one of these: {known}" in refused.text) == (400, True)
+        assert refused.status_code == 400
+        assert f"must be one of these: {known}" in refused.text
 
 
 def test_a_days_prices_are_the_tariffs_mean_and_the_auctions_mean_by_energy(portal, sign_in, monkeypatch):
@@ -103,10 +104,8 @@ def test_the_hours_of_the_money_chart_add_up_to_the_days_bill(sign_in):
     browser = sign_in("home0002")
     day, week = (browser.get(f"/money.json?period={period}").json for period in ("day", "week"))
     [billed] = day["latest"]["days"]
-    assert (len(day["hours"]), sum(each["amount_nano"] for each in day["hours"])) == (
-        24,
-        billed["total_nano"],
-    )
+    assert len(day["hours"]) == 24
+    assert sum(each["amount_nano"] for each in day["hours"]) == billed["total_nano"]
     assert week["days"] == [billed]
 
 

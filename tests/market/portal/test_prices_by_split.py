@@ -116,7 +116,9 @@ def test_a_discount_a_percentage_and_a_shared_fee_are_billed_and_corrected_as_by
     issued = read_issued(town.invoices)
     assert max(abs(each.reconciliation.rounding_nano) for each in issued) <= 15 * 10**6
     text = read_pdf(pdf_of(town.invoices, next(e for e in issued if e.home == homes[2])).read_bytes())
-    assert ("Discount 12.5 %" in text, "Share of common costs" in text, "28.57" in text) == (True, True, True)
+    assert "Discount 12.5 %" in text
+    assert "Share of common costs" in text
+    assert "28.57" in text
 
     assert faults(
         staff.post("/office/prices", data=prefilled(staff.get("/office/prices")) | {"first": "2025-01-31"})
@@ -193,7 +195,8 @@ def test_wrong_cells_and_an_outdated_preview_change_nothing(town, staff):
         ({"new_tariff": " "}, "new_tariff"),
     ):
         refused = staff.post("/office/prices", data=form | cells)
-        assert (refused.status_code, faults(refused)) == (422, [fault])
+        assert refused.status_code == 422
+        assert faults(refused) == [fault]
     weekend = {"new2_of": "energy_cents", "new2_price": "8", "new2_days": "weekend"}
     assert "two prices for one time" in staff.post("/office/prices", data=form | night | weekend).text
     assert (
@@ -223,7 +226,8 @@ def test_a_corrected_price_above_the_limit_waits_for_a_second_person(town, staff
     billed = invoiced_cents(town)
     require_approval(town, above=0)
     request = confirm(staff, preview_correction(staff, "Energy", "30", "2025-01-01")).location
-    assert (request.startswith("/office/approvals/"), invoice(town, preview_run).invoices) == (True, [])
+    assert request.startswith("/office/approvals/")
+    assert invoice(town, preview_run).invoices == []
     colleague = signed_in(app, portal, Role.STAFF, name="dora")
     shown = colleague.get(f"{request}.json").json["preview"]["lines"]
     assert colleague.post(request, data={"decision": "approved"}).status_code == 303

@@ -141,7 +141,8 @@ def test_a_purchase_has_its_price_in_json_and_csv_unless_the_market_does_not_kno
     browser = sign_in("cleo")
     bill = browser.get(f"/money/day/{FIRST}.json").json
     [line] = [each for each in bill["lines"] if each["way"] == "private"]
-    assert (line["private_nano_per_wh"], bill["private"]["paid_nano"]) == (150_000, 60_000_000)
+    assert line["private_nano_per_wh"] == 150_000
+    assert bill["private"]["paid_nano"] == 60_000_000
     assert "made this bill €0.02 better for you" in text_of(browser, f"/money/day/{FIRST}")  # 15 ct, not 20
     unknown = text_of(browser, f"/money/day/{SECOND}")
     assert "0.40 kWh bought in private, paid already at a price that your utility does not know" in unknown

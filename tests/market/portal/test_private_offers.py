@@ -115,7 +115,8 @@ def test_a_purchase_beyond_the_expected_demand_is_sent_only_after_a_warning(sign
 
     exporting = send(purchase(site, "0.5", hour=12))
     assert "draw 0 kWh from the grid in that time, and would not use 0.5 kWh" in exporting.text
-    assert (exporting.status_code, site.desk.trades()) == (422, [])
+    assert exporting.status_code == 422
+    assert site.desk.trades() == []
     uneven = send(purchase(site, "0.04", hour=11, minutes=120)).text
     assert "draw 0.05 kWh from the grid in that time, and would not use 0.02 kWh" in uneven
     assert "spread evenly over that time" in uneven
@@ -162,7 +163,8 @@ def test_a_price_that_is_worse_than_sharing_is_sent_only_after_a_warning(sign_in
     for side, price_ct, loss in (("sell", "11.5", "0.5"), ("buy", "16", "2")):
         form = hidden_fields(browser.get(NEW)) | sale(site, "0.1") | {"side": side, "price_ct": price_ct}
         warned, warning = browser.post(NEW, data=form), f"This trade is {loss} ct/kWh worse for you."
-        assert (warned.status_code, warning in warned.text) == (422, True)
+        assert warned.status_code == 422
+        assert warning in warned.text
         assert warning in browser.post(NEW, data=form | {"anyway": "1"}, follow_redirects=True).text
     for sharing in ({}, dict.fromkeys(site.starts(), structs.replace(SHARING, sell_nano_per_wh=150_000))):
         app.extensions[SITE] = lambda sharing=sharing: replace(site, sharing=lambda _: sharing)
@@ -172,7 +174,8 @@ def test_a_price_that_is_worse_than_sharing_is_sent_only_after_a_warning(sign_in
 def test_no_offer_is_published_while_the_ledger_lists_none(sign_in, site):
     browser = sign_in("home0001")
     refused = browser.post("/market/private/publish", data=sale(site, "0.1"))
-    assert (refused.status_code, "have not taken up rules 4" in refused.text) == (422, True)
+    assert refused.status_code == 422
+    assert "have not taken up rules 4" in refused.text
     assert site.desk.public_offers() == []
 
 

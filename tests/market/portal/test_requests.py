@@ -112,7 +112,8 @@ def test_a_home_that_buys_and_sells_in_one_slot_is_warned_and_its_bill_explains_
     ]
     assert re.findall(r'href="(.*?)"', note) == ["/market/requests", "/market/orders"]
     shown, _, folded = ann.get("/market/requests").text.partition('<details class="card" id="past-requests">')
-    assert (shown.count("own-request"), folded.partition("</details>")[0].count("own-request")) == (0, 2)
+    assert shown.count("own-request") == 0
+    assert folded.partition("</details>")[0].count("own-request") == 2
     assert '<details id="past-offers">' in folded
 
     # Ann's bill is 0.6 * 6 ct with her tariff alone, and her trades bring 5.425 ct more. That prints as 5 ct.
@@ -141,7 +142,8 @@ def test_an_agent_offers_only_if_allowed_and_only_expected_surplus_above_the_pri
     ask(ann, "1", "20", slot=NOON_S + 3_600)
     street.go_on_until(12)
     no_better_than_sharing, below_mandate, at_mandate, rest, sold_out, no_surplus = offers_by_request(ann)[1:]
-    assert (at_mandate, rest) == ([(500, 8.5, 500)], [(1_500, 11, 1_500)])
+    assert at_mandate == [(500, 8.5, 500)]
+    assert rest == [(1_500, 11, 1_500)]
     assert no_better_than_sharing == below_mandate == sold_out == no_surplus == []
     bob.post("/market/requests/agent")
     assert "agent_answers" not in bob.get("/home.json").json["household"]
@@ -286,7 +288,9 @@ def test_a_trade_by_request_is_made_in_a_browser_and_followed_to_the_bill(street
         street.bill(DAY, ann=3, bob=-2)
         ann.goto(f"/money/day/{DAY}")
         line = ann.locator("#lines li", has_text="from neighbours, agreed before").inner_text()
-        assert ("2.00 kWh" in line, "€0.21" in line) == (True, True)  # at 6.62 ct and the fee of 4 ct
+        # at 6.62 ct and the fee of 4 ct
+        assert "2.00 kWh" in line
+        assert "€0.21" in line
         ann.get_by_role("link", name="Check this bill").click()
         ann.get_by_text("The amount is right.").wait_for()
 

@@ -82,7 +82,8 @@ def test_all_mistakes_are_marked_at_once_and_nothing_is_stored(set_up, folder):
     wrong = {"iban": "AT48", "energy_cents": "twelve", "vat_treatment": "", "password": "the kasse word"}
     refused = send(set_up, headers={"Accept-Language": "de"}, name="<b>Weg</b>", **wrong)
     assert set(re.findall(r'id="of-(\w+)"[^>]* aria-invalid', refused.text)) == wrong.keys()
-    assert (refused.status_code, list(folder.iterdir())) == (422, [])
+    assert refused.status_code == 422
+    assert list(folder.iterdir()) == []
     assert "&lt;b&gt;Weg" in refused.text
     assert "the kasse word" not in refused.text
     assert "Ihr Passwort" in refused.text
@@ -92,7 +93,8 @@ def test_other_content_is_never_overwritten(set_up, folder):
     (folder / "tariff.yaml").write_text("mine")
     assert "holds other files, such as tariff.yaml" in send(set_up).text
     result = command("start", folder)
-    assert (result.exit_code, "name a new or empty folder" in result.output) == (2, True)
+    assert result.exit_code == 2
+    assert "name a new or empty folder" in result.output
     assert [(each.name, each.read_text()) for each in folder.iterdir()] == [("tariff.yaml", "mine")]
 
 

@@ -56,12 +56,14 @@ def test_a_large_file_is_read_after_the_answer_and_one_at_a_time(portal, sign_in
     with _sorting(portal.town):  # as while the service imports another file
         assert upload(staff, "/office/readings", "../<b>march.csv", text).location == "/office/split"
         page = staff.get("/office/split")
-        assert ("_b_march.csv is being read" in page.text, page.headers["Refresh"]) == (True, "3")
+        assert "_b_march.csv is being read" in page.text
+        assert page.headers["Refresh"] == "3"
         assert upload(staff, "/office/readings", "again.csv", text).status_code == 409
         assert sign_in("", Role.AUDITOR).get("/office/split.json").json["upload"] is None
     eventually(lambda: state(staff) != "reading", "the import")
     page = staff.get("/office/split")
-    assert ("_b_march.csv is imported" in page.text, "Refresh" in page.headers) == (True, False)
+    assert "_b_march.csv is imported" in page.text
+    assert "Refresh" not in page.headers
     assert stored_milli_wh(portal) == [sum(each.shared) for each in POINTS]
     assert "_b_march.csv" in staff.get("/office/changes.json").text
 
@@ -81,7 +83,8 @@ def test_a_file_that_the_service_takes_after_a_stop_has_its_author_in_the_log(po
         patched.setattr(inbox, "take_file", stop)
         with pytest.raises(SystemExit):
             upload(staff, "/office/readings", "march.csv", report_csv(POINTS))
-    assert (state(staff), stored_milli_wh(portal)) == ("interrupted", [])
+    assert state(staff) == "interrupted"
+    assert stored_milli_wh(portal) == []
     take_inbox(portal.town, portal.records)
     assert stored_milli_wh(portal) == [sum(each.shared) for each in POINTS]
     [entry] = [it for it in staff.get("/office/changes.json").json["changes"] if it["subject"] == "readings"]
@@ -154,5 +157,6 @@ def test_the_benchmark_bills_a_quarter_from_its_upload(tmp_path):
 def test_a_file_with_too_many_metering_points_is_refused(portal, sign_in, monkeypatch):
     monkeypatch.setattr(split_import, "MOST_POINTS", len(POINTS) - 1)
     answer = upload(sign_in("", Role.STAFF), "/office/readings", "wide.csv", report_csv(POINTS))
-    assert (answer.status_code, portal.records.value_months()) == (422, [])
+    assert answer.status_code == 422
+    assert portal.records.value_months() == []
     assert f"has more than {len(POINTS) - 1} metering points" in answer.text

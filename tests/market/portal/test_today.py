@@ -71,7 +71,8 @@ def test_a_home_without_bills_has_no_estimate_and_no_neighbours_in_its_flow(sign
     told, midnight = Reading(net_wh=[400], load_wh=[400]), own_portal.slots_of(own_portal.today()).start
     own_portal.records.put_readings(midnight, {"new": told}, source=Source.LIVE)
     page = sign_in("new").get("/today").text
-    assert (">Grid<" in page, ">Neighbours<" in page) == (True, False)
+    assert ">Grid<" in page
+    assert ">Neighbours<" not in page
 
 
 def test_a_home_that_nobody_has_heard_of_yet_has_a_page(sign_in, portal):

@@ -118,8 +118,10 @@ def test_a_visitor_skips_to_the_duty_that_the_button_names_and_no_further(app, b
     assert [each.post(skip).status_code for each in (guest, browser)] == [403, 403]
     family.post("/demo/skip?to_s=1")
     assert state.skips_to is None
-    assert (family.post(skip).location, state.skips_to.duty) == ("/money", Duty.SESSION)
+    assert family.post(skip).location == "/money"
+    assert state.skips_to.duty == Duty.SESSION
     banner = family.get("/demo/banner")
-    assert ("Skipping to 12:00" in banner.text, button(banner, "Skip")) == (True, None)
+    assert "Skipping to 12:00" in banner.text
+    assert button(banner, "Skip") is None
     state.skips_to, state.ends_s = None, state.skips_to.at_s
     assert button(family.get("/money"), "Skip") is None, "the demo would end"

@@ -27,7 +27,8 @@ def action_of(page):
 
 
 def sign_in_again(browser, refused, name="home@home0002"):
-    assert (refused.status_code, "Your sign-in has ended" in refused.text) == (401, True)
+    assert refused.status_code == 401
+    assert "Your sign-in has ended" in refused.text
     return browser.post(action_of(refused), data={"name": name, "password": PASSWORD}, follow_redirects=True)
 
 
@@ -64,4 +65,5 @@ def test_an_old_form_is_not_offered(ended, monkeypatch):
 
 def test_a_form_that_no_cookie_holds_is_refused(ended):
     refused = ended.post("/home/devices/battery", data={"capacity_kwh": "7" * 5_000})
-    assert (refused.status_code, "Sign in first" in refused.text) == (401, True)
+    assert refused.status_code == 401
+    assert "Sign in first" in refused.text

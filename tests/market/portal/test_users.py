@@ -94,7 +94,8 @@ def test_no_command_acts_while_the_log_takes_no_entry(office, monkeypatch, line)
     before, standby = state(), InternalError("", {}, OSError("a read-only transaction"))
     monkeypatch.setattr(Records, "require_writable", Mock(side_effect=standby))
     result = office.run(*line.split())
-    assert (result.exit_code, state()) == (1, before)
+    assert result.exit_code == 1
+    assert state() == before
     assert "a database fails: a read-only transaction" in result.output
 
 
@@ -176,7 +177,8 @@ def test_a_clerk_is_removed_after_a_preview_with_the_letters_they_printed_and_tw
     assert boss.get("/office/invitations.json").json["ways"]["letter"] == ["ann"]
     for user, sentence in (("third", "Too few staff"), ("<b>leaver", "no such account"), ("\0", "no such")):
         refused = boss.post("/office/users/remove", data=form | {"user": user})
-        assert (refused.status_code, sentence in refused.text) == (409, True)
+        assert refused.status_code == 409
+        assert sentence in refused.text
     assert office.names() == {"boss", "third"}
     assert ended(office) == [("portal", "", "<b>leaver (staff)")]
     assert "Access ended" in boss.get("/office/changes").text
@@ -204,11 +206,14 @@ def test_staff_find_and_withdraw_a_link_whose_id_opens_nothing(office):
     )
     found = clerk.get("/office/users.json?q=Auditor").json
     [link_id] = (each["link_id"] for each in found["links"])
-    assert (found["users"], office.is_open(link_id)) == ([], False)
+    assert found["users"] == []
+    assert office.is_open(link_id) is False
     statuses = [
         clerk.post("/office/users/withdraw", data={"link": e}).status_code for e in ("", link_id, link_id)
     ]
-    assert (statuses, office.is_open(wrong), office.is_open(other)) == ([409, 303, 409], False, True)
+    assert statuses == [409, 303, 409]
+    assert office.is_open(wrong) is False
+    assert office.is_open(other) is True
 
 
 def test_commands_list_remove_and_withdraw(office):
@@ -258,7 +263,9 @@ def test_the_ledger_is_asked_for_all_keys_at_once_and_not_again_while_it_is_away
     asked.clear()
     ended.add("0")
     clock.s += FRESH_S
-    assert (holds("1"), holds("0"), asked) == (True, False, [ASKED_AT_ONCE, 1])
+    assert holds("1") is True
+    assert holds("0") is False
+    assert asked == [ASKED_AT_ONCE, 1]
     clock.s, clock.is_away = 2 * FRESH_S, True
     assert [holds("0"), holds("1"), holds("1", in_read_model=False)] == [False, True, False]
     assert [holds("new"), holds("newer", in_read_model=False), len(asked)] == [True, False, 3]

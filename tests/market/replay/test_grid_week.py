@@ -249,7 +249,8 @@ def open_week(folder, *, network_speed=None):
 def live_week(replayed, *, calls_ahead_h):
     grid = script(calls_ahead_h=calls_ahead_h)
     result = asyncio.run(replay(replayed, speed=0, on_duty=lambda *_: None, grid=grid))
-    assert (grid.refused, result.billed) == ([], 7)
+    assert grid.refused == []
+    assert result.billed == 7
 
 
 def check_money(town):
@@ -285,7 +286,8 @@ def check_money(town):
         assert row[AT_HOME] >= 500
         assert all(delivered[home] == row[home] * len(hours) for home in (HOSTED, AT_HOME, SKIPS))
     assert paid[0][HOSTED][0] > 0
-    assert (promises[0][SKIPS].is_skipped, paid[0][SKIPS]) == (True, (0, 0))
+    assert promises[0][SKIPS].is_skipped is True
+    assert paid[0][SKIPS] == (0, 0)
     earns_and_pays = [tuple(map(bool, money[BY_HAND])) for money in paid]
     assert earns_and_pays == [(True, True), (True, False), (False, True)]
     assert 0 < reckoned[0][2] < sum(reckoned[0][1].values())  # Thursday's pay is scaled down

@@ -17,4 +17,5 @@ async def test_a_replay_that_was_killed_while_its_clock_jumped_goes_on_at_its_fi
     engine.stop()
     done = []
     result = await replay(replayed, speed=0, on_duty=lambda event, _: done.append(event.at_s))
-    assert (done[0], result.billed) == (replayed.start_s + 3_600, 1)
+    assert done[0] == replayed.start_s + 3_600
+    assert result.billed == 1

@@ -77,7 +77,8 @@ def test_shares_are_shown_only_of_a_true_bound(capsys, change, has_shares):
     )
     _show(replace(found, **change), "today", as_json=False)
     shown = capsys.readouterr().out
-    assert ("%" in shown, "no share of the possible saving" in shown) == (has_shares, not has_shares)
+    assert ("%" in shown) == has_shares
+    assert ("no share of the possible saving" in shown) == (not has_shares)
 
 
 @pytest.mark.parametrize(("paid", "outcome"), [(7.5, "has saved 0.25 EUR"), (8.5, "has lost 0.75 EUR")])

@@ -126,11 +126,13 @@ def test_a_backup_only_warns_of_an_invoices_pdf_and_names_the_command_that_gener
     original = file.read_bytes()
     with harmed(file, how):
         done = attempt("market backup", town.path, "--to", tmp_path, "--keep", "1")
-        assert (done.exit_code, older.exists()) == (0, False)
+        assert done.exit_code == 0
+        assert not older.exists()
         [warning] = [line for line in done.stderr.splitlines() if line.startswith("warning")]
         assert str(file) in damaged_files(town)
         verified = attempt("market verify-backup", *tmp_path.glob("*.tar.gz"))
-        assert (verified.exit_code, warning in verified.stderr) == (0, True)
+        assert verified.exit_code == 0
+        assert warning in verified.stderr
         monkeypatch.chdir(town.path)
         assert attempt(re.search("`wattloom (.*)`", warning)[1]).exit_code == 0
         assert file.read_bytes() == original
@@ -153,7 +155,8 @@ def test_a_backup_only_warns_of_an_invoices_pdf_and_names_the_command_that_gener
 def test_no_default_takes_the_place_of_a_lost_file(town, pattern, read):
     [file], begins = town.path.glob(pattern), first_closed_day(town)
     with harmed(file, "deleted"):
-        assert (first_closed_day(town), town.spot_prices.waiting_days()) == (begins, [SPOT_DAY])
+        assert first_closed_day(town) == begins
+        assert town.spot_prices.waiting_days() == [SPOT_DAY]
         with pytest.raises((TariffError, BillingError), match="is lost; put it back"):
             read(town)
 
@@ -179,7 +182,8 @@ def test_an_invoice_counts_without_its_pdf(town):
 def test_a_key_in_a_hardware_token_is_whole_also_away_from_the_token(town):
     with harmed(file := town.keys / "ca" / "ca.key", "cut"):
         file.write_text("pkcs11:token=town;object=ca?module-path=/absent.so&pin-source=file:/absent\n")
-        assert (problems_of(town.path), damaged_files(town)) == ([], "")
+        assert problems_of(town.path) == []
+        assert damaged_files(town) == ""
 
 
 def test_a_comment_may_end_a_file_of_certificates_and_half_a_certificate_may_not(town, tmp_path):
@@ -194,4 +198,5 @@ def test_a_damaged_read_model_is_left_out_of_a_backup(town, tmp_path):
     copy = Town(shutil.copytree(town.path, tmp_path / "town"))
     (copy.path / "views.db").write_text("damaged" * 1_000)
     taken = back_up(copy, tmp_path)
-    assert (taken.problems, verify(taken.file).homes) == ([], taken.facts.homes)
+    assert taken.problems == []
+    assert verify(taken.file).homes == taken.facts.homes

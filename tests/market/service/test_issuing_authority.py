@@ -284,7 +284,8 @@ async def test_under_rules_3_a_new_market_keeps_the_root_key_and_is_warned(tmp_p
         reach = f"--gateway {town.settings.ledger.gateways[0]} --gateway-ca {town.path}/tls-ca.pem"
         init = f"market init {tmp_path}/new {reach}"
         refused = attempt(init, "--authority", tmp_path / "issuing")
-        assert (refused.exit_code, "needs rules 4" in refused.stderr) == (2, True)
+        assert refused.exit_code == 2
+        assert "needs rules 4" in refused.stderr
         assert "remove-root-key" in attempt(init, "--authority", tmp_path / "root").stderr
         assert (tmp_path / "root/ca.key").read_bytes() in private_keys(Town(tmp_path / "new"))
 
@@ -297,5 +298,6 @@ def test_the_root_key_is_not_removed_without_a_copy_or_from_a_market_with_its_ow
         (tmp_path / "copy", "its own ledger"),
     ):
         refused = attempt("market remove-root-key", town.path, "--authority", folder)
-        assert (refused.exit_code, told in refused.stderr) == (2, True)
+        assert refused.exit_code == 2
+        assert told in refused.stderr
     assert not town.has_issuing_authority()

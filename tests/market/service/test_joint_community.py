@@ -137,7 +137,8 @@ def test_mistakes_in_a_charter_are_refused_with_their_remedy_and_nothing_is_sign
         (("--most-kw", "0"), "between 1 and 100000 kW"),
     ):
         refused = propose(valley.north, *options, "--write")
-        assert (refused.exit_code, remedy in refused.stderr) == (2, True), refused.output
+        assert refused.exit_code == 2, refused.output
+        assert remedy in refused.stderr, refused.output
     assert listed(valley.north) == []
     propose(valley.north, "--write")
     assert "copy its 12 characters" in command("sign-charter", valley.east, "0", "--write").stderr
@@ -161,7 +162,8 @@ def test_the_console_signs_exactly_the_previewed_terms_and_only_for_staff(valley
         assert "saving comes out of your margin" in preview.text
         shown = hidden_fields(preview)["previewed"]
         changed = browser.post("/console/charters/new", data=form | {"previewed": shown, "most_kw": "51"})
-        assert (changed.status_code, listed(valley.north)) == (200, [])
+        assert changed.status_code == 200
+        assert listed(valley.north) == []
         assert browser.post("/console/charters/new", data=form | {"name": "<b>"}).status_code == 422
         assert browser.post("/console/charters/new", data=form | {"previewed": shown}).status_code == 303
     with signed_in(valley.east, Role.AUDITOR) as browser:
@@ -204,7 +206,9 @@ def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover
     assert sum(line["amount_nano"] for line in bill["lines"]) == bill["total_nano"]
     proof = prove()
     result = check_proof(proof, valley.run(east.utility.describe()).genesis_hash)
-    assert (proof.format, result.wrong, result.rebate_nano) == (4, [], bill["rebate_nano"])
+    assert proof.format == 4
+    assert result.wrong == []
+    assert result.rebate_nano == bill["rebate_nano"]
     assert [each.wrong for each in audited(east)] == [[]] * len(METERS["east"])
     *others, last = statements_of(east)
     more = Int64Array(wh + 1_000 * (hour == 13) for hour, wh in enumerate(last.metered_wh))
@@ -226,7 +230,8 @@ def test_an_auditor_checks_a_markets_own_records_and_finds_a_rest_that_they_do_n
     more = Int64Array(wh + 1_000 * (hour == 13) for hour, wh in enumerate(last.metered_wh))
     east.records.put_statements([replace(last, metered_wh=more)])
     wrong = audited("--period", str(FIRST))
-    assert (wrong.exit_code, "is wrong by 1000 Wh" in wrong.stdout) == (1, True)
+    assert wrong.exit_code == 1
+    assert "is wrong by 1000 Wh" in wrong.stdout
     assert "such as --period" in audited().stderr
     assert "has no daily bills in 2024-05" in audited("--period", "2024-05").stderr
 

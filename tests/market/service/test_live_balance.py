@@ -166,7 +166,9 @@ def test_the_balance_goes_on_by_reports_while_the_meter_hangs(tmp_path, monkeypa
         records.put_reports(dict.fromkeys(NAMES, (0, BalanceReport(draw_w=3_000, less_w=10_000))))
         for at_s in (0, 15):
             signal = balance.signal([], at_s)
-            assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.3, False, True)
+            assert signal.share == -0.3
+            assert signal.is_metered is False
+            assert tasks.is_failing(METERING) is True
         balance.close()
         answers.set()
         for each in threading.enumerate():
@@ -187,10 +189,14 @@ def test_a_frozen_meter_counts_as_failed_until_its_reading_changes(tmp_path):
         for at_s in range(0, 900, 60):
             records.put_reports(dict.fromkeys(NAMES, (at_s, BalanceReport(draw_w=1_000, less_w=5_000))))
             signal = balance.signal([], at_s)
-        assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.2, False, True)
+        assert signal.share == -0.2
+        assert signal.is_metered is False
+        assert tasks.is_failing(METERING) is True
         shown_w = 10
         signal = balance.signal([], 900)
-        assert (signal.share, signal.is_metered, tasks.is_failing(METERING)) == (-0.2, True, False)
+        assert signal.share == -0.2
+        assert signal.is_metered is True
+        assert tasks.is_failing(METERING) is False
 
 
 def test_a_reading_that_the_homes_cannot_cause_moves_no_battery(tmp_path):
@@ -234,7 +240,8 @@ def test_a_meter_fails_once_the_homes_readings_show_that_its_sign_is_wrong(
         records.put_readings(start_s(FIRST), day, source=Source.METER)
         for at_s in range(EVENING_S + 14 * 3_600, EVENING_S + 16 * 3_600, 900):
             records.put_reports(dict.fromkeys(NAMES, (at_s, BalanceReport(draw_w=1_000, less_w=5_000))))
-            assert (balance.signal([], at_s).is_metered, tasks.is_failing(METERING)) == (not fails, fails)
+            assert balance.signal([], at_s).is_metered == (not fails)
+            assert tasks.is_failing(METERING) == fails
         assert started().signal([], at_s).is_metered is not fails, "a restart corrects no sign"
         (town.path / "transformer.wrong-sign").unlink(missing_ok=not fails)
         assert started().signal([], at_s).is_metered

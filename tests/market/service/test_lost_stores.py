@@ -75,7 +75,8 @@ async def test_lost_records_are_not_taken_for_a_market_without_homes(tmp_path, i
         file.touch()
 
     refused = attempt("market homes", town.path)
-    assert (refused.exit_code, "is missing or empty" in refused.stderr) == (2, True)
+    assert refused.exit_code == 2
+    assert "is missing or empty" in refused.stderr
     assert "is missing or empty" in failing(town)["market.records"]
     assert "records.db" in "".join(back_up(town, tmp_path).problems)
     assert file.exists() == is_emptied

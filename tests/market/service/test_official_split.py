@@ -46,7 +46,8 @@ async def import_and_bill(tmp_path, first):
     rows = "".join(f"{each.id},{each.direction},{first},{each.name}\n" for each in points)
     (members := tmp_path / "members.csv").write_text(f"Zählpunkt,Energierichtung,Beginn,Name\n{rows}")
     imported = market("import-homes", folder, members, "--write")
-    assert (imported.exit_code, points[0].id in imported.stdout) == (0, True)
+    assert imported.exit_code == 0
+    assert points[0].id in imported.stdout
     assert "bills by the official split" in market("add-home", folder, "ann").output
     (folder / "readings/report.csv").write_text(report_csv(points))
     town, told = Town(folder), asyncio.Queue()
@@ -80,4 +81,5 @@ def test_a_tariff_of_zeros_is_not_taken_without_a_word(tmp_path):
     )
     assert "--official-split" in market("init", tmp_path / "town", "--tariff", tariff).output
     [check] = [each for each in town_checks(Town(tmp_path / "town")) if each.key == "market.tariff"]
-    assert (check.state.value, "nothing is shared" in check.sentence) == ("warning", True)
+    assert check.state.value == "warning"
+    assert "nothing is shared" in check.sentence

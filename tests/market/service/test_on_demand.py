@@ -50,7 +50,8 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
         hand_in(market, JANUARY)
         hand_in(market, APRIL)  # its month is not over
         await answer_request(market)
-        assert (await cents_of(market, JANUARY), await market.period(APRIL)) == (6 * 20 + 6 * 30, None)
+        assert await cents_of(market, JANUARY) == 6 * 20 + 6 * 30
+        assert await market.period(APRIL) is None
         hand_in(market, JANUARY, kwh="1")
         await answer_request(market)
         assert await cents_of(market, JANUARY) == 6 * 20 + 18 * 30
@@ -66,8 +67,10 @@ async def test_each_quarter_is_shared_at_its_prices_after_a_pause_that_is_no_fau
         hand_in(market, JANUARY, kwh="2")
         assert waiting_days(town, records, today) == [JANUARY, APRIL]
         await answer_request(market)
-        assert (await cents_of(market, APRIL), waiting_days(town, records, today)) == (6 * 25 + 6 * 40, [])
-        assert (await cents_of(market, JANUARY), read_rounds(town.path).notes) == (6 * 20 + 42 * 30, [])
+        assert await cents_of(market, APRIL) == 6 * 25 + 6 * 40
+        assert waiting_days(town, records, today) == []
+        assert await cents_of(market, JANUARY) == 6 * 20 + 42 * 30
+        assert read_rounds(town.path).notes == []
         assert [town.tariff(before=each).vat_percent > 0 for each in (APRIL, today)] == [False, True]
     faults = {each.name for each in town_checks(town) if each.state != "ok"}
     assert faults - {"disk"} == {"views"}  # this test keeps no read model
@@ -180,5 +183,6 @@ async def test_temporary_zeros_are_shown_and_hold_the_invoice_back_in_a_new_mark
         send(market, "AT1", 0.5, 11)
         await answer_request(market)
         run = await preview_run(office_of(market))
-        assert (run.held, provisional_days(town, market.records, today)) == ([], [])
+        assert run.held == []
+        assert provisional_days(town, market.records, today) == []
         assert [each.asked_cents for each in run.invoices] == [48 * 30, 24 * 30]

@@ -79,7 +79,8 @@ async def test_homes_of_two_utilities_trade_through_restarts_and_are_billed_once
         assert [each.exit_code != 0 for each in tried] == [False, False, True], "it is booked once"
         with north.records.change_log() as log:
             [entry] = [each for each in log.entries(home="bea") if each.subject == "deposit"]
-        assert (entry.by.way, [each.after for each in entry.fields]) == ("command", ["3.00", "march"])
+        assert entry.by.way == "command"
+        assert [each.after for each in entry.fields] == ["3.00", "march"]
         await town.stop()
         await town.until(lambda: bea.trade(noon, stage="held") and ann.trade(noon, stage="held"))
         bea.answer(noon, "end", status=422)

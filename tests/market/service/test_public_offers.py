@@ -79,7 +79,8 @@ async def publish_and_withdraw(town, monkeypatch):
     await town.stop()
     await town.until(lambda: ann.offers(stage="published"))
     [public] = await listed(east)
-    assert (ann.desk()["money"]["offers_nano"], "Move it to my account" in ann.text()) == (EURO, False)
+    assert ann.desk()["money"]["offers_nano"] == EURO
+    assert "Move it to my account" not in ann.text()
     ann.post("/take-out")
     await town.until(lambda: not ann.desk()["money"]["is_taking_out"])
     assert await money_in(east, public) == EURO, "a withdrawal to her account would name her"
@@ -91,8 +92,10 @@ async def publish_and_withdraw(town, monkeypatch):
     desk = desk_of(east.town, "ann")
     await town.until(lambda: desk.public_offers()[0].is_closed and carl.trade(later, stage="declined"))
     assert "no longer available" in carl.post(form, 422, energy_kwh="1", price_ct="10").text
-    assert (await money_in(east, public), await town.balance_nano("ann")) == (0, 0)
-    assert (desk.purses().total_nano, ann.desk()["money"]["offers_nano"]) == (EURO, 0)
+    assert await money_in(east, public) == 0
+    assert await town.balance_nano("ann") == 0
+    assert desk.purses().total_nano == EURO
+    assert ann.desk()["money"]["offers_nano"] == 0
     steps = {"order", "fill", "publish_offer", "withdraw_offer", "commit", "hold", "withdraw"}
     assert steps <= {word for when, *words in seen if when == "after" for word in words}
     monkeypatch.undo()
@@ -142,7 +145,8 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             await town.live_until(hour(13) + 60)
             await town.until(lambda: is_complete(north) and is_complete(east))
             await town.until(lambda: all(each.is_closed for each in (*desk.public_offers(), *desk.trades())))
-            assert (await money_in(east, public), desk.purses().total_nano) == (0, EURO + 440 * 100_000)
+            assert await money_in(east, public) == 0
+            assert desk.purses().total_nano == EURO + 440 * 100_000
 
             # Her folder is lost while a third offer runs; the wallet's secret follows from her agent's key.
             ann.post("/publish", start=hour(20), minutes=60, energy_kwh="1", price_ct="30")
@@ -152,7 +156,8 @@ async def test_a_trade_from_a_public_offer_reaches_the_bill_and_no_money_is_stra
             shutil.rmtree(desk.path)
             ann.code()
             await town.until(lambda: desk.purses().searched_ns)
-            assert (await money_in(east, lost), await town.balance_nano("ann")) == (0, 0)
+            assert await money_in(east, lost) == 0
+            assert await town.balance_nano("ann") == 0
             assert desk.purses().total_nano == EURO + 440 * 100_000
 
             rows = [f"{FIRST}T{at:02d}:00+01:00,AT1,0,{1 if at == 12 else 0}" for at in range(24)]

@@ -162,7 +162,8 @@ def test_the_command_names_a_home_with_a_damaged_key_and_fails(tmp_path):
     (town.keys / "ann" / "client.pem").unlink()
     done = attempt("market renew-keys --json --take-back ann", town.path)
     assert "ann/client.pem: cannot be read" in done.stderr
-    assert (done.exit_code, json.loads(done.stdout)["damaged_key"]) == (1, ["ann"])
+    assert done.exit_code == 1
+    assert json.loads(done.stdout)["damaged_key"] == ["ann"]
     assert "from a backup" in done.stderr
     assert "taken_back" not in run("market changes --json", town.path)
 

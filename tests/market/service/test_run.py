@@ -70,7 +70,8 @@ async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_
         shown, as_json = (
             attempt(line, market.town.path) for line in ("market status", "market status --json")
         )
-        assert (shown.exit_code, as_json.exit_code) == (1, 1)
+        assert shown.exit_code == 1
+        assert as_json.exit_code == 1
         assert (
             "FAILING market.duties: slot, 2 times from 2024-06-01 02:00 on: KeyError: 'flaw'" in shown.stdout
         )
@@ -106,7 +107,8 @@ async def test_a_program_gets_strings_from_duties_and_may_wrap_or_replace_them(t
             only=lambda each: each.at_s >= event.at_s,
         )
         slot, bills = map(market.records.last_of, (Duty.SLOT, Duty.BILL))
-    assert (slot.outcome, bills.outcome) == ("done", "incomplete")
+    assert slot.outcome == "done"
+    assert bills.outcome == "incomplete"
     assert heard == ["my own slot", *returned] == [slot.note, bills.note]
     assert returned[0].startswith("no bills: no home's readings are complete")
 

@@ -104,9 +104,11 @@ def test_a_stop_leaves_the_other_meter_files_to_the_next_start(tmp_path, monkeyp
 
     with closing(town.records()) as records:
         stopped_in_thread(morning)
-        assert (len(list(town.inbox.glob("*.csv"))), len(records.due_days())) == (2, 1)
+        assert len(list(town.inbox.glob("*.csv"))) == 2
+        assert len(records.due_days()) == 1
         assert inbox.take_inbox(town, records) == []
-        assert (len(list(town.inbox.glob("*.csv"))), len(records.due_days())) == (0, 3)
+        assert len(list(town.inbox.glob("*.csv"))) == 0
+        assert len(records.due_days()) == 3
 
 
 @pytest.fixture(scope="module")

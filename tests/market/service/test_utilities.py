@@ -162,7 +162,8 @@ def test_a_bid_is_bounded_by_the_tariff_of_the_homes_own_utility(valley):
 def test_each_utilitys_read_model_has_the_trades_of_its_homes(valley):
     for market, traded_wh, cost in ((valley.east, 6_000, BUYER_PAYS), (valley.north, -6_000, SELLER_PAYS)):
         [line] = json.loads(command("bills", market, "--month", "2024-06", "--json").stdout)
-        assert (line["traded_wh"], cents(line["trades_nano"] + line["rest_nano"])) == (traded_wh, cost)
+        assert line["traded_wh"] == traded_wh
+        assert cents(line["trades_nano"] + line["rest_nano"]) == cost
         with closing(open_views(market.town)) as database:
             books = Views(database).books(start_s(FIRST), start_s(FIRST) + 12 * 3_600)
         assert [(each.market_id, each.volume_wh) for each in books] == [("north", 2_000)] * 2
@@ -222,7 +223,8 @@ def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_f
         with patch.object(valley.east.town, "settings", replace(valley.east.settings, trading=early)):
             assert "set gate_closure_minutes = 60" in browser.get("/market/orders.json").json["misfit"]
             refused = browser.post("/market/orders", data=form)
-            assert (refused.status_code, "settings do not fit" in refused.text) == (422, True)
+            assert refused.status_code == 422
+            assert "settings do not fit" in refused.text
     records.change_household("ann", until=FIRST)
 
 
@@ -277,10 +279,8 @@ def test_the_months_statement_adds_up_on_both_sides_and_is_booked_once_by_the_ut
         page = browser.get("/console/utilities?month=2024-06")
         assert "east owes you 0.05 EUR" in page.text
         [(said_by_demo, path)] = valley.run(_debts(north))
-        assert ("east owes north 0.05 EUR for 2024-06" in said_by_demo, path) == (
-            True,
-            page.request.full_path,
-        )
+        assert "east owes north 0.05 EUR for 2024-06" in said_by_demo
+        assert path == page.request.full_path
         form = hidden_fields(page) | {"amount": "0,05"}
         assert "is booked" in browser.post("/console/utilities", data=form, follow_redirects=True).text
         assert browser.post("/console/utilities", data=form).status_code == 422

@@ -43,7 +43,8 @@ async def test_bills_and_status_say_when_the_read_model_is_missing_or_behind(tmp
         behind, found = bills("--json"), await checks()
         assert [each["days"] for each in json.loads(behind.stdout)] == [1, 1]
         assert "amounts may be incomplete" in behind.stderr
-        assert (found["market.views"].state, "market.bills" in found) == ("warning", False)
+        assert found["market.views"].state == "warning"
+        assert "market.bills" not in found
         assert f"lacks bills up to {FIRST + DAY}" in found["market.views"].sentence
         assert "the read model is behind" in bills("--month", "2024-07").stderr
 
@@ -51,14 +52,17 @@ async def test_bills_and_status_say_when_the_read_model_is_missing_or_behind(tmp
             file.unlink()
         for options in ((), ("--home", "ann")):
             missing = bills(*options)
-            assert (missing.exit_code, "the read model is missing" in missing.stderr) == (1, True)
+            assert missing.exit_code == 1
+            assert "the read model is missing" in missing.stderr
         assert (await checks())["market.views"].sentence == "the read model is missing or empty"
 
         await follow(market)
         whole = bills("--json")
-        assert ([each["days"] for each in json.loads(whole.stdout)], whole.stderr) == ([2, 2], "")
+        assert [each["days"] for each in json.loads(whole.stdout)] == [2, 2]
+        assert whole.stderr == ""
         assert (await checks())["market.views"].state == "ok"
 
     (town.path / "records.db").write_text("damaged" * 1_000)
     unsure = bills()
-    assert (unsure.exit_code, "unknown whether the read model is up to date" in unsure.stderr) == (0, True)
+    assert unsure.exit_code == 0
+    assert "unknown whether the read model is up to date" in unsure.stderr

@@ -180,7 +180,8 @@ def test_names_that_look_alike_may_follow_each_other_or_be_on_other_energy(write
         + line("cents_per_kwh: 3", "GRID", "grid", "neighbours")
     )
     found = read_tariff(write(HEAD + lines))
-    assert (set(week(found).flat), doubts(found)) == ({30}, [])
+    assert set(week(found).flat) == {30}
+    assert doubts(found) == []
 
 
 @pytest.mark.parametrize(
@@ -201,7 +202,8 @@ def test_names_that_look_alike_may_follow_each_other_or_be_on_other_energy(write
 )
 def test_check_warns_of_what_is_valid_but_seldom_meant(write, text, warning):
     checked = call("check", write(text))
-    assert (checked.exit_code, "is fine" in checked.stdout) == (0, False)
+    assert checked.exit_code == 0
+    assert "is fine" not in checked.stdout
     assert warning in checked.stderr
     (told,) = json.loads(call("check", write(text), "--json").stdout)["warnings"]
     assert warning in told

@@ -85,7 +85,8 @@ def test_a_server_is_not_asked_again_before_its_pause_has_ended(server, tmp_path
             source(tmp_path, server.url, servers).of_day(JUNE)
         server.requests_left = 1
     now_s = pause_s
-    assert (source(tmp_path, server.url, servers).of_day(JUNE)[0], len(server.asked)) == (1_000, 2)
+    assert source(tmp_path, server.url, servers).of_day(JUNE)[0] == 1_000
+    assert len(server.asked) == 2
 
 
 @pytest.mark.parametrize(

@@ -96,7 +96,8 @@ def test_a_bad_answer_gives_no_prices_and_never_shows_the_token(server, remote, 
     with pytest.raises(NoPrice, match="no spot prices for 2026-06-01") as error:
         remote.of_day(JUNE)
     assert told in str(error.value)
-    assert (TOKEN[:4] in str(error.value), len(server.asked)) == (False, 1)
+    assert TOKEN[:4] not in str(error.value)
+    assert len(server.asked) == 1
     server.answer = 200, XML, {}
     assert remote.of_day(JUNE).tolist() == PRICES
 
@@ -172,7 +173,9 @@ def test_other_files_beside_the_prices_are_no_fault(tmp_path):
     for name, text in {"day.xml": XML, "notes.json": '{"by": "Ann"}', "next.part": "start,eur"}.items():
         (tmp_path / name).write_text(text)
     series, problems, passed_over = source(tmp_path, ".").read_files()
-    assert (list(series.values()), problems, len(passed_over)) == (PRICES, [], 2)
+    assert list(series.values()) == PRICES
+    assert problems == []
+    assert len(passed_over) == 2
 
 
 def test_a_pipe_among_the_prices_is_not_waited_for(tmp_path):
@@ -245,7 +248,8 @@ def test_a_second_source_gives_the_days_that_the_first_lacks_and_never_gets_its_
             token_file="token",
         )
         try:
-            assert (both().of_day(JUNE).tolist(), second.asked) == (PRICES, [])
+            assert both().of_day(JUNE).tolist() == PRICES
+            assert second.asked == []
             server.answer = (200, acknowledgement("No matching data found"), {})
             asked = both()
             assert asked.of_day(JUNE).tolist() == PRICES

@@ -89,7 +89,8 @@ def test_a_home_is_paid_to_draw_and_pays_to_feed_in(write):
 )
 def test_check_refuses_what_a_market_would(write, old, new, told):
     checked = call("check", write(old, new))
-    assert (checked.exit_code != 0, checked.stdout) == (True, "")
+    assert checked.exit_code != 0
+    assert checked.stdout == ""
     assert told in " ".join(checked.stderr.split())
 
 
@@ -131,7 +132,8 @@ def test_check_tries_a_tariff_on_a_town(write, tmp_path, old, new, told):
     town, file = make_town(tmp_path / "town", homes=()), write("Europe/Vienna", "'+01:00'")
     file.write_text(file.read_text().replace(old, new).replace("prices.csv", "'https://example.org'"))
     checked = call("check", file, "--town", town.path)
-    assert (checked.exit_code == 0, told in " ".join(checked.output.split())) == (not old, True)
+    assert (checked.exit_code == 0) == (not old)
+    assert told in " ".join(checked.output.split())
 
 
 @pytest.mark.parametrize(
@@ -177,7 +179,8 @@ def test_the_example_of_the_tariff_page_opens_every_day(tmp_path):
         street.set_tariff(*prices, day_start_s=period.slot_start_s, day_s=3_600 * period.slots)
         street.submit(UTILITY, "metering:open_period", period)
         lowest = min(lowest, *period.surplus_nano_per_wh)
-    assert (street.event_names().count("tariff_set"), lowest) == (1 + 365, -10_000)
+    assert street.event_names().count("tariff_set") == 1 + 365
+    assert lowest == -10_000
 
 
 def test_a_fixed_price_between_neighbours_gives_way_to_the_spot_price(write):

@@ -72,5 +72,6 @@ async def test_a_replay_clock_that_is_already_waiting_skips_only_as_far_as_asked
     await waiting
     later = asyncio.create_task(clock.wait_until(200_000))
     await asyncio.sleep(0)
-    assert (clock.seconds(), later.done()) == (100_000, False)
+    assert clock.seconds() == 100_000
+    assert later.done() is False
     later.cancel()

@@ -117,7 +117,9 @@ def test_an_invoice_with_days_off_the_ledger_is_not_proven_and_not_called_wrong(
 
 def test_a_correction_is_named_and_the_earlier_proof_stays_valid_for_its_block(month):
     early, late = (check_proof(each, month.hash) for each in (month.early, month.proof))
-    assert (early.bills[0].version, late.bills[0].version, early.wrong) == (1, 2, [])
+    assert early.bills[0].version == 1
+    assert late.bills[0].version == 2
+    assert early.wrong == []
     assert early.height < late.height
     assert early.total_nano > late.total_nano
 
@@ -225,11 +227,13 @@ def test_the_command_needs_the_file_and_the_hash_alone(month, tmp_path, monkeypa
         (f"statement.json {trusted}", 2, "wattloom bill prove"),
     ):
         done = attempt(f"bill check {line}")
-        assert (done.exit_code, words in done.output) == (code, True), done.output
+        assert done.exit_code == code, done.output
+        assert words in done.output, done.output
 
 
 def test_the_utility_is_shown_the_hash_and_told_of_a_period_without_bills(month, tmp_path):
     town = month.genesis.parents[1]
     assert json.loads(run("market status --json", town))["genesis_hash"] == month.hash.hex()
     done = attempt("market proof --home ann --period 2024-05", town, "--to", tmp_path / "proof.json")
-    assert (done.exit_code, "ann has no bill in 2024-05" in done.output) == (2, True)
+    assert done.exit_code == 2
+    assert "ann has no bill in 2024-05" in done.output

@@ -52,7 +52,9 @@ async def test_those_that_are_left_find_their_optimum_and_the_journal_blames_no_
     left = [each for each in plans if plans[each].standing is Standing.PLANNED]
     assert {plans[each].standing for each in spoiled + beside} == {Standing.CIRCLE_OUT}
     assert all(plans[each].plans_wh.any() for each in spoiled + beside)  # they follow the price
-    assert (view.progress.converged, view.progress.participants, len(left)) == (True, 8, 6)
+    assert view.progress.converged is True
+    assert view.progress.participants == 8
+    assert len(left) == 6
     plans_kwh = np.concatenate([plans[each].plans_wh for each in left]) / 1_000
     best = solve_central([home for each in left for home in groups[each].homes])
     assert np.linalg.norm(plans_kwh.sum(axis=0)) < 0.1 < 1 < np.abs(plans_kwh).max()
@@ -107,7 +109,8 @@ async def test_an_agent_that_comes_back_after_its_circle_has_fallen_out_sends_no
     await faulty_agents.hold(street, session_id, groups, noisy_from={}, silent_from={})
     first.cancel()
     plan = await Participant(dying, who.party_id, memory).run(session_id, group)
-    assert (plan.standing, plan.plans_wh.any()) == (Standing.TOO_LATE, True)
+    assert plan.standing == Standing.TOO_LATE
+    assert plan.plans_wh.any()
 
 
 async def test_without_circles_a_key_of_zeros_is_refused_and_the_others_plan():

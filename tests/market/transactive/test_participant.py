@@ -75,7 +75,8 @@ async def test_an_agent_that_never_hears_of_its_transactions_arrival_gets_the_sa
         except CommitUnknown:
             doubts += 1
     await asyncio.gather(*others)
-    assert (plan.standing, doubts) == (Standing.PLANNED, 1 + wanted.iterations)
+    assert plan.standing == Standing.PLANNED
+    assert doubts == 1 + wanted.iterations
     assert plan.plans_wh.tolist() == wanted.plans_wh.tolist()
 
 
@@ -103,7 +104,9 @@ async def test_if_a_home_stays_away_no_sum_without_it_exists_and_homes_plan_by_t
     for _ in range(4):
         await day.pass_deadline(present=4)
     for plan in await asyncio.gather(*runs):
-        assert (plan.standing, plan.prices_per_kwh, plan.plans_wh.any()) == (Standing.BROKEN_OFF, None, False)
+        assert plan.standing == Standing.BROKEN_OFF
+        assert plan.prices_per_kwh is None
+        assert not plan.plans_wh.any()
     for number in (2, 3, 4, 5):
         total = np.sum([each.numbers.values for each in sent if each.round == number], axis=0, dtype=np.int64)
         assert np.abs(total).min() > 10**11  # far above any sum of decisions: Bob's masks still cover it
@@ -142,7 +145,8 @@ async def test_a_home_that_comes_too_late_follows_the_price():
     runs = list(map(day.start, ("ann", "bob", "cleo", "host")))
     await day.pass_deadline(present=4)
     late, *_ = await asyncio.gather(day.start("dan"), *runs)
-    assert (late.standing, late.plans_wh.any()) == (Standing.ABSENT, True)
+    assert late.standing == Standing.ABSENT
+    assert late.plans_wh.any()
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -140,7 +140,9 @@ def test_a_bug_in_a_contract_is_an_outcome_and_the_chain_goes_on(bench):
     assert statuses(executed) == [Status.INTERNAL, Status.OK]
     assert executed.outcomes[0].data == b'{"code":"INTERNAL","details":{}}'
     assert [happened.event.name for happened in executed.events] == ["written"]
-    assert (note(bench, "a"), note(bench, "b"), bench.timers()) == ("before", "fine", 0)
+    assert note(bench, "a") == "before"
+    assert note(bench, "b") == "fine"
+    assert bench.timers() == 0
 
 
 def test_a_fault_of_the_machine_is_no_outcome(bench):
@@ -158,7 +160,8 @@ def test_a_query_reads_the_committed_height_and_its_time(bench):
     )
     assert note(bench, "a") == "old"
     data, height = bench.application.evaluate(bench.sign("ann", "trials:when").raw)
-    assert (height, decode(data, Note)) == (1, Note(name="1", text=str(bench.time_s)))
+    assert height == 1
+    assert decode(data, Note) == Note(name="1", text=str(bench.time_s))
 
 
 def test_a_query_of_a_new_member_leaves_no_trace(bench):
@@ -176,7 +179,8 @@ class TestTimers:
         assert bench.timers() == 1
         executed = bench.block(bench.sign("ann", "trials:write", Note(name="other")), after_s=1)
         assert [happened.tx_id == b"" for happened in executed.events] == [True, False]
-        assert (note(bench, "bell"), bench.timers()) == (f"rang at {at_s + 1}", 0)
+        assert note(bench, "bell") == f"rang at {at_s + 1}"
+        assert bench.timers() == 0
 
     def test_run_once_each_in_the_order_of_their_times(self, bench):
         now_s = bench.time_s
@@ -191,7 +195,8 @@ class TestTimers:
         for each in (name, "good"):
             bench.block(bench.sign("ann", "trials:set_alarm", Alarm(name=each, at_s=bench.time_s)))
         bench.block(after_s=10)
-        assert (bench.timers(), note(bench, "good")) == (0, f"rang at {bench.time_s}")
+        assert bench.timers() == 0
+        assert note(bench, "good") == f"rang at {bench.time_s}"
 
     def test_survive_a_restart(self, bench):
         bench.block(bench.sign("ann", "trials:set_alarm", Alarm(name="bell", at_s=bench.time_s + 5)))

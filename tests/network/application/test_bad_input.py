@@ -189,7 +189,8 @@ def test_in_a_block_it_is_refused_with_the_same_code_and_changes_no_contract_s_s
     (outcome,) = bench.block(raw).outcomes
     assert (outcome.status, outcome.code) == (Status.REFUSED, code)
     assert json.loads(outcome.data)["code"] == code
-    assert (outcome.events, bench.contract_state()) == ([], before)
+    assert outcome.events == []
+    assert bench.contract_state() == before
     assert bench.application.info().height == height + 1
 
 
@@ -270,7 +271,8 @@ def test_a_call_that_does_not_fit_gets_no_place_in_a_block(bench, what):
     assert refusal.value.code == code
     assert bench.application.process([tx.raw], time_s=bench.time_s).code == code
     chosen, dropped = bench.application.prepare([tx.raw], time_s=bench.time_s)
-    assert (chosen, [each.code for each in dropped.values()]) == ([], [code])
+    assert chosen == []
+    assert [each.code for each in dropped.values()] == [code]
 
 
 @pytest.mark.parametrize("what", IN_THE_CALL)
@@ -281,7 +283,9 @@ def test_a_call_that_does_not_fit_is_refused_and_changes_no_contract_s_state(ben
     (outcome,) = bench.block(tx).outcomes
     assert (outcome.status, outcome.code) == (Status.REFUSED, code)
     assert json.loads(outcome.data)["code"] == code
-    assert (outcome.events, bench.contract_state(), bench.timers()) == ([], before, timers)
+    assert outcome.events == []
+    assert bench.contract_state() == before
+    assert bench.timers() == timers
 
 
 def test_a_value_that_a_decoder_would_follow_too_deep_is_refused_in_a_block_too(bench):

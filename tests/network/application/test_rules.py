@@ -77,7 +77,8 @@ def test_a_plug_in_that_was_named_services_keeps_its_ledger_and_enters_no_new_on
     install(site, "town-services", services1=contract("services"))
     bench = make(installed(), plugins={"services": 1})
     said = bench.block(bench.sign("ann", "services:say", Word(word="hello"))).outcomes[0]
-    assert (said.data, installed().newest_plugins) == (b'{"word":"hello"}', {})
+    assert said.data == b'{"word":"hello"}'
+    assert installed().newest_plugins == {}
 
 
 def test_a_package_changes_nothing_on_a_ledger_that_has_not_taken_it_in(site, make):

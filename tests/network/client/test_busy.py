@@ -69,7 +69,8 @@ def give_up_at_first_failure(monkeypatch):
 )
 def test_only_transactions_that_follow_closely_go_over_a_stream(connect, gateway, options, calls):
     write(connect(gateway.address, **options), 4)
-    assert (calls_ended(gateway, "Submit"), len(streams(gateway))) == (calls, calls == 1)
+    assert calls_ended(gateway, "Submit") == calls
+    assert len(streams(gateway)) == (calls == 1)
 
 
 def test_a_client_whose_transactions_each_take_long_is_not_busy(connect, gateway, engine, threads):

@@ -32,7 +32,8 @@ def test_a_transaction_is_found_by_our_own_id_and_by_the_fields_of_its_events(be
     tx = transfer(bench)
     answer = block_response(bench.block(tx), rules_before=1, with_events=True)
     identity, moved, *_ = answer.tx_results[0].events
-    assert (identity.type, attributes(identity)) == ("wattloom.transaction", {"id": (tx.tx_id.hex(), True)})
+    assert identity.type == "wattloom.transaction"
+    assert attributes(identity) == {"id": (tx.tx_id.hex(), True)}
     assert moved.type.startswith("accounts.")
     found = attributes(moved)
     assert ("5", True) in found.values()

@@ -38,7 +38,8 @@ def test_its_peers_are_more_validators_than_may_fail_and_an_archive(make):
 def test_names_and_ports_are_the_next_free_ones(make):
     network = make()
     first, second = (add_observer(network, "b").node.settings() for _ in range(2))
-    assert (first.node, second.node) == ("b-observer-1", "b-observer-2")
+    assert first.node == "b-observer-1"
+    assert second.node == "b-observer-2"
     every = [port for node in network.nodes() for port in msgspec.structs.astuple(node.settings().ports)]
     assert len(set(every)) == len(every)
 

@@ -110,7 +110,8 @@ def test_what_was_paid_stays_paid(application, community):
             Overlay(WorldState(store, application[0].rules.stores).reader(view)), "accounts", read_only=True
         )
         ann, bob = (state.get(f"account/{community.party(name)}", Account) for name in ("ann", "bob"))
-        assert (ann.free_nano, bob.free_nano) == (WEALTH_NANO - PAID_NANO, WEALTH_NANO + PAID_NANO)
+        assert ann.free_nano == WEALTH_NANO - PAID_NANO
+        assert bob.free_nano == WEALTH_NANO + PAID_NANO
         assert state.get("supply", Supply).total_nano == 2 * WEALTH_NANO
 
 

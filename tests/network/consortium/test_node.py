@@ -76,7 +76,8 @@ def test_why_a_node_ended_is_written_where_the_disk_has_room_no_more(make):
     stopped = Stopped(reason="\0" * 5_000, height=2**63, at_s=2**40)
     processes.say_why_stopped(node, stopped)
     written = node.stopped_path.stat()
-    assert (written.st_ino, written.st_size <= room) == (kept.st_ino, True)
+    assert written.st_ino == kept.st_ino
+    assert written.st_size <= room
     assert why_stopped(node).reason == stopped.reason[: processes.REASON_CHARS]
 
 

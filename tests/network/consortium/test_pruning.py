@@ -14,7 +14,8 @@ from tests.releases.shell import ask, attempt
 
 def test_a_node_without_blocks_has_nothing_to_compact(made):
     refused = attempt(f"network compact {made.path} a-1")
-    assert (refused.exit_code, "holds no blocks" in refused.output) == (2, True)
+    assert refused.exit_code == 2
+    assert "holds no blocks" in refused.output
 
 
 @pytest.mark.long

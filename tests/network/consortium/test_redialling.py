@@ -51,7 +51,8 @@ def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(
         finally:
             hurried.terminate()
             processes.stop([other])
-    assert (hurried.returncode, processes.why_stopped(forgetful)) == (0, None)
+    assert hurried.returncode == 0
+    assert processes.why_stopped(forgetful) is None
 
 
 def test_a_check_of_the_peers_that_fails_does_not_stop_the_node(made, monkeypatch):

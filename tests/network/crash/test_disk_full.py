@@ -9,7 +9,9 @@ pytestmark = pytest.mark.long
 
 def stops_and_goes_on(trial, crash):
     reason, then, height = crash.said("stopped")
-    assert (crash.exit_code, reason, then) == (0, "StorageFull", "EngineStopped")
+    assert crash.exit_code == 0
+    assert reason == "StorageFull"
+    assert then == "EngineStopped"
     assert len(crash.acks) < len(crash.load)
     assert trial.examine().height == int(height), (
         "the store holds more, or less, than the ledger had committed"

@@ -93,8 +93,10 @@ def test_events_carry_their_transaction_and_their_place_among_all_of_the_block(s
     written, counted = next(stream), next(stream)
     stream.cancel()
     assert written.tx_id == counted.tx_id == committed.tx_id
-    assert (written.sequence, counted.sequence) == (0, 1)
-    assert (written.is_last, counted.is_last) == (False, True)
+    assert written.sequence == 0
+    assert counted.sequence == 1
+    assert written.is_last is False
+    assert counted.is_last is True
     assert counted.payload == b'{"length":3}'
     assert written.block_time_s == committed.block_time_s
     for name, sequence in (("written", 0), ("counted", 1)):

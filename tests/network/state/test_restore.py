@@ -193,7 +193,8 @@ def test_an_interrupted_restore_opens_as_an_empty_store_and_can_begin_again(
     assert world.committed().get("accounts", "a/001") is None
     failpoints.listen(None)
     again = WorldState(store, CONTRACTS)
-    assert (again.height, tables(store)) == (0, empty)
+    assert again.height == 0
+    assert tables(store) == empty
     restore(again, rows, source.world.root)
     assert again.root == source.world.root
 

@@ -173,7 +173,8 @@ def test_a_full_disk_refuses_the_batch_and_the_store_goes_on_once_there_is_room(
     )
     sentence, before, after = ran.stdout.splitlines()
     assert "free space on its disk or raise the quota" in sentence
-    assert (before, after) == ("rows 1", "rows 3000")
+    assert before == "rows 1"
+    assert after == "rows 3000"
 
 
 def test_a_full_map_refuses_the_batch_whole(tmp_path):

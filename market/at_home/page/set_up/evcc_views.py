@@ -35,10 +35,12 @@ def address_form() -> ResponseReturnValue:
 @bp.post("/set-up/evcc")
 def link() -> ResponseReturnValue:
     """Find the battery in evcc and ask for its sizes. When the family submits them, finish the set-up."""
-    home, given = the_home(), answers()
+    home = the_home()
+    given = answers()
     if home.stage is not Stage.PICK_DEVICES:
         return onward()
-    draft, url = home.require_draft(), given.get("url", "")
+    draft = home.require_draft()
+    url = given.get("url", "")
     try:
         settings = EvccSettings(url=(url if "://" in url else f"http://{url}").rstrip("/"))
         *_, found = Evcc(settings, home.folder.path).state()

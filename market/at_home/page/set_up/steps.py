@@ -49,7 +49,9 @@ class SetUpPage(msgspec.Struct, frozen=True, kw_only=True):
 def page(problem: str = "", detail: str = "", *, template: str = "set_up.html", **words: object) -> Response:
     """Render the current step, or another template of the set-up with additional variables."""
     home = the_home()
-    source, draft, found = home.source, home.draft, the_check()
+    source = home.source
+    draft = home.draft
+    found = the_check()
     linked = source.store.household(source.home) if source and found else None
     is_alone = draft.is_alone if draft else home.is_alone
     figures = SetUpPage(

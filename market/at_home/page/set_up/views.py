@@ -86,7 +86,8 @@ def pick() -> ResponseReturnValue:
     home = the_home()
     if home.stage is not Stage.PICK_DEVICES:
         return onward()
-    survey, given = _survey(), answers()
+    survey = _survey()
+    given = answers()
     questions = _questions(survey, given)
     if "save" not in given or any(
         is_open(each) or given.get(each.name) != (each.default or "") for each in questions
@@ -176,7 +177,8 @@ def _may_join() -> bool:
 
 
 def _questions(survey: discovery.Survey, given: Mapping[str, str]) -> list[setup.SetupQuestion]:
-    known, of_devices = _draft().model, {name: each for name, each in given.items() if name != RESERVE}
+    known = _draft().model
+    of_devices = {name: each for name, each in given.items() if name != RESERVE}
     questions = setup.all_questions(survey, of_devices, known, the_home().folder.path)
     return with_reserve(questions, given.get(RESERVE), known.battery)
 

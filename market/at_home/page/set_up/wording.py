@@ -99,7 +99,8 @@ def question_text(question: SetupQuestion) -> str:
         "cooling.high_c": gettext("Highest room temperature when cooling, in °C"),
         "cooling.comfort": gettext("What matters more when cooling?"),
     }
-    name, field = question.name, question.name.partition(".")[2]
+    name = question.name
+    field = question.name.partition(".")[2]
     if name.startswith(OTHER_BATTERY) and field == "power":
         return gettext("Power of a further battery, which is only read")
     if name in texts or field in texts:
@@ -118,10 +119,8 @@ def question_text(question: SetupQuestion) -> str:
 
 def tariff_labels(*, is_spot: bool) -> dict[str, str]:
     """Return the label of each field of the tariff's form."""
-    surcharge, price = (
-        gettext("Added to the spot price, in cents per kWh"),
-        gettext("Price, in cents per kWh"),
-    )
+    surcharge = gettext("Added to the spot price, in cents per kWh")
+    price = gettext("Price, in cents per kWh")
     return {
         "cents_per_kwh": surcharge if is_spot else price,
         "periods": gettext("Hours with another price"),

@@ -82,13 +82,16 @@ def test_a_small_discount_tempts_no_home_into_a_loss(own):
 def test_cheap_nights_pay_for_homes_that_lack_sun_and_cost_the_others_nothing():
     gains = gains_eur(with_period("00:00-05:00", 15), STREET)
     most_eur = DAYS * 9 * (0.95 * 0.31 - 0.16 / 0.95)
-    assert (gains[0] > 0.7 * most_eur, gains[2] > 2, gains.min() > -0.2) == (True, True, True)
+    assert gains[0] > 0.7 * most_eur
+    assert gains[2] > 2
+    assert gains.min() > -0.2
 
 
 def test_under_an_export_limit_the_battery_keeps_room_for_the_sun_that_would_be_curtailed():
     street = [generated(1, 10, 14, dullest=0.9), generated(2, 10, 14), generated(3, 3, 14)]
     sunny, changeable, small = gains_eur(FIXED, street, replace(HOME, export_limit_kw=5))
-    assert (sunny > DAYS * 3 * 0.08, changeable > 0) == (True, True)
+    assert sunny > DAYS * 3 * 0.08
+    assert changeable > 0
     assert small == pytest.approx(0, abs=0.03)
 
 

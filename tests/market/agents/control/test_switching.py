@@ -52,7 +52,8 @@ def test_a_plan_neither_sells_from_a_modes_only_battery_nor_keeps_the_sun_out_of
         return np.diff([0, *planned.stored_wh])
 
     free, modes = changes_wh(replace(MODES, modes_only=False)), changes_wh(MODES)
-    assert (free[0], free.min() < -2_000) == (0, True)
+    assert free[0] == 0
+    assert free.min() < -2_000
     assert modes[0] >= 1_699
     assert modes.min() == pytest.approx(-300, abs=1)
 

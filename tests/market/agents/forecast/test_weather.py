@@ -49,5 +49,6 @@ def test_an_agent_buys_at_the_low_price_when_its_forecast_has_no_sun_and_names_a
 
     (usual_wh, _), (dark_wh, faults), (wrong_wh, [fault]) = map(planned, (None, 0.0, 2.0))
     assert dark_wh > usual_wh + 8_000
-    assert (faults, wrong_wh) == ([], usual_wh)
+    assert faults == []
+    assert wrong_wh == usual_wh
     assert "W or kW" in fault

@@ -98,7 +98,8 @@ def test_a_host_that_starts_again_before_or_after_it_plans_stores_the_same(ledge
     for start_s, plan in zip(range(at(20), at(23), SLOT_S), plans, strict=True):
         plan_slot(started(ledger, killed, start_s), start_s)
         assert live(started(ledger, killed, start_s), start_s, start_s + SLOT_S) == [plan]
-    assert (readings(killed), killed.plans()) == (readings(whole), whole.plans())
+    assert readings(killed) == readings(whole)
+    assert killed.plans() == whole.plans()
 
 
 def test_kept_plans_fill_the_car_in_time_and_keep_the_rooms_warm(ledger):

@@ -67,7 +67,8 @@ def client(home):
 
 def test_a_family_enters_a_tariff_by_time_of_day_links_evcc_and_changes_the_tariff(client, home):
     assert client.post("/set-up/tariff", data=FIXED | NIGHT | {"kind": "time-of-day"}).status_code == 303
-    assert (home.stage, home.folder.settings_file.exists()) == ("pick-devices", False)
+    assert home.stage == "pick-devices"
+    assert not home.folder.settings_file.exists()
     with running_evcc() as site:
         form = {"url": site.url.removeprefix("http://")}
         page = client.post("/set-up/evcc", data=form).text
@@ -87,7 +88,9 @@ def test_a_family_enters_a_tariff_by_time_of_day_links_evcc_and_changes_the_tari
 
     client.post("/set-up/tariff", data=FIXED)
     changed = home.folder.settings()
-    assert (changed.tariff.periods, changed.devices, home.stage) == ((), settings.devices, "done")
+    assert changed.tariff.periods == ()
+    assert changed.devices == settings.devices
+    assert home.stage == "done"
     assert addon_home.AgentThread.call_count == 2
 
 
@@ -114,8 +117,11 @@ def test_an_evcc_that_is_away_or_steers_no_battery_is_named_and_nothing_is_store
 )
 def test_a_refused_tariff_names_the_field_and_keeps_what_was_typed(client, home, form, label):
     page = client.post("/set-up/tariff", data=form)
-    assert (page.status_code, f"Check the field “{label}”" in page.text, home.stage) == (422, True, "pair")
-    assert ('value="32,5"' in page.text, "<b>Vienna" in page.text) == (True, False)
+    assert page.status_code == 422
+    assert f"Check the field “{label}”" in page.text
+    assert home.stage == "pair"
+    assert 'value="32,5"' in page.text
+    assert "<b>Vienna" not in page.text
 
 
 def test_the_token_is_kept_apart_and_never_shown(client, home):
@@ -133,7 +139,8 @@ def test_the_token_is_kept_apart_and_never_shown(client, home):
 @pytest.mark.parametrize("path", ["/set-up/tariff", "/set-up/evcc"])
 def test_only_an_administrator_may_send_the_forms(client, home, path):
     home.is_administrator = lambda _user: False
-    assert (client.post(path, data=FIXED).status_code, home.stage) == (403, "pair")
+    assert client.post(path, data=FIXED).status_code == 403
+    assert home.stage == "pair"
 
 
 def test_the_reserve_is_a_percentage():
@@ -150,7 +157,8 @@ def test_a_home_assistant_that_starts_is_not_blamed_on_a_url(client, home):
     client.post("/set-up/tariff", data=FIXED)
     del home.is_administrator  # which asks by a WebSocket
     for page in (client.get("/set-up").text, client.post("/set-up/cancel").text):
-        assert ("Home Assistant is starting. Try again" in page, "URL" in page) == (True, False)
+        assert "Home Assistant is starting. Try again" in page
+        assert "URL" not in page
 
 
 def test_no_message_about_devices_names_a_command_or_the_settings_file():

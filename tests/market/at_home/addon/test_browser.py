@@ -168,7 +168,9 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         press(family, "Save, and start my agent")
         assert family.locator("[role=alert]").all_inner_texts() == []
         alone = folder.settings()
-        assert (len(ours()), alone.car.need_kwh, alone.battery.reserve_share) == (6, 8.5, 0.2)
+        assert len(ours()) == 6
+        assert alone.car.need_kwh == 8.5
+        assert alone.battery.reserve_share == 0.2
 
         # The check; nothing is steered before it
         family.get_by_text("Not passed yet: Battery, Electric car.").wait_for()
@@ -196,7 +198,8 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         assert 0 < day.load_wh[slot] < (600 + 9_660) / 4 / 2
         follow(family, "Go to Today")
         said = family.inner_text("main")
-        assert ("Devices at" in said, "Your estimated saving" in said) == (True, True)
+        assert "Devices at" in said
+        assert "Your estimated saving" in said
         assert not re.search("neighbour|rebate|bill|invoice|wattloom home", said), said
         prices = family.evaluate("fetch('today.json').then(got => got.json())")["curve"]["price_nano_per_wh"]
         assert set(prices) == {180_000 + 1_190 * each for each in (CHEAP_PER_MWH, DEAR_PER_MWH)}
@@ -205,7 +208,8 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         press(family, "Hold the battery")
         assert "The battery keeps its energy until" in family.inner_text("#buttons")
         press(family, "Back to the plan")
-        assert (records.household(HOME).own_agent, (folder.path / "market.json").exists()) == ("", False)
+        assert records.household(HOME).own_agent == ""
+        assert not (folder.path / "market.json").exists()
         assert len(source.asked) == len(set(source.asked)) > 0
 
         # Pairing keeps the devices, their check and the readings.
@@ -214,17 +218,20 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         look_at_both()
         pair(family, town.url, "7K2M-Q9XD-41TR")
         assert "does not take this code" in family.inner_text("[role=alert]")
-        assert (folder.settings(), status_of(folder).problems) == (alone, [])
+        assert folder.settings() == alone
+        assert status_of(folder).problems == []
         pair(family, town.url, pairing_code(town.url, accounts, HOME))
         family.get_by_text("Your agent runs.").wait_for()
         assert records.household(HOME).own_agent == folder.key.public_key.spki.hex()
         assert folder.settings() == replace(alone, portal=town.url)
         midnight_s, place = folder.facts().calendar.place(start_s)
         kept = store.readings(midnight_s, midnight_s + 1, source=Source.LIVE)[midnight_s]["home"]
-        assert (kept.load_wh[place], place in kept.missing) == (day.load_wh[slot], False)
+        assert kept.load_wh[place] == day.load_wh[slot]
+        assert place not in kept.missing
         follow(family, "Go to Today")
         said = family.inner_text("main")
-        assert ("With your neighbours" in said, "Not passed yet" in said) == (True, False)
+        assert "With your neighbours" in said
+        assert "Not passed yet" not in said
         look_at_both()
 
         addon.until(lambda: settings() != first, "a set point")
@@ -249,7 +256,8 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         addon.until(lambda: settings() != first, "a set point after the restart")
         family.goto(family.url)
         press(family, "Pick devices anew")
-        assert (settings(), family.inner_text("h1")) == (first, "Step 2 of 3: your devices")
+        assert settings() == first
+        assert family.inner_text("h1") == "Step 2 of 3: your devices"
         for name in ("grid_positive", "car.phases", "battery.reserve_percent"):
             assert family.input_value(f"[name='{name}']") == ANSWERS[name]
         press(family, "Cancel the set-up")
@@ -257,20 +265,21 @@ def test_a_family_steers_without_a_market_then_pairs_and_a_kill_leaves_every_fir
         family.get_by_text("Move back to your utility").click()
         press(family, "Move back now")
         assert "Step 1 of 3" in family.inner_text("h1")
-        assert (settings(), records.household(HOME).car.need_kwh) == (first, 8.5)
+        assert settings() == first
+        assert records.household(HOME).car.need_kwh == 8.5
         eventually(lambda: ours() == [], "the removal of the automations")
         pair(family, town.url, pairing_code(town.url, accounts, HOME))
-        assert (family.inner_text("h1"), records.household(HOME).own_agent) == (
-            "Step 2 of 3: your devices",
-            "",
-        )
+        assert family.inner_text("h1") == "Step 2 of 3: your devices"
+        assert records.household(HOME).own_agent == ""
         press(family, "Go on without devices")
         family.get_by_text("Your agent runs.").wait_for()
-        assert (folder.settings().devices, records.household(HOME).car) == (None, None)
+        assert folder.settings().devices is None
+        assert records.household(HOME).car is None
         addon.stop()
         assert supervisor.api.state("sensor.wattloom_state").state == "stopped"
         assert "Traceback" not in addon.said
-        assert ("wattloom home" in addon.said, "I agree: start the check" in addon.said) == (False, True)
+        assert "wattloom home" not in addon.said
+        assert "I agree: start the check" in addon.said
         assert ADDON_TOKEN not in addon.said
 
 

@@ -93,8 +93,12 @@ def test_only_forms_of_home_assistants_own_origin_are_read(client, sent, sentenc
 def test_a_pairing_that_fails_names_the_remedy_and_keeps_what_was_typed(client, home, url, form, sentence):
     home.is_administrator = lambda _user: True
     page = client.post("/set-up/pair", headers=INGRESS, data={"portal": url, "code": "7K2M"} | form)
-    assert (page.status_code, sentence in page.text, 'value="7K2M"' in page.text) == (422, True, True)
-    assert ("<b>/home" in page.text, home.stage, home.folder.settings_file.exists()) == (False, "pair", False)
+    assert page.status_code == 422
+    assert sentence in page.text
+    assert 'value="7K2M"' in page.text
+    assert "<b>/home" not in page.text
+    assert home.stage == "pair"
+    assert not home.folder.settings_file.exists()
 
 
 def test_a_family_whose_browser_keeps_its_key_is_sent_to_the_portal_outside_the_frame(client, home, url):
@@ -130,7 +134,8 @@ def test_a_page_is_finished_when_the_agent_ends_while_it_is_drawn(client, home):
 def test_a_damaged_folder_is_named_on_the_page_that_pairs_anew(home, url):
     home.folder.put_settings(HomeSettings(portal=url))
     restarted = AddonHome(home.folder, home.url, "hunter3")
-    assert (restarted.stage, "market.json: is missing or damaged" in restarted.problem) == ("pair", True)
+    assert restarted.stage == "pair"
+    assert "market.json: is missing or damaged" in restarted.problem
 
 
 def test_the_trusted_address_is_that_of_the_supervisors_url_unless_one_is_given():
@@ -144,7 +149,9 @@ def test_the_command_refuses_to_run_without_a_supervisor(tmp_path, url, monkeypa
     monkeypatch.delenv("SUPERVISOR_TOKEN", raising=False)
     addresses = ("--home-assistant", url, "--page", f"{LOOPBACK}:0", "--supervisor", OWN_ADDRESS)
     done = wattloom_home("add-on", tmp_path / "home", *addresses)
-    assert (done.exit_code, "wattloom home init" in done.output, list(tmp_path.iterdir())) == (2, True, [])
+    assert done.exit_code == 2
+    assert "wattloom home init" in done.output
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_the_add_ons_files_agree_with_the_command_and_the_release():
@@ -166,7 +173,8 @@ def test_the_store_finds_a_square_icon_and_a_page_whose_buttons_exist():
     assert struct.unpack(">4x4s8xII", (ROOT / "icon.png").read_bytes()[:24]) == (b"\r\n\x1a\n", 128, 128)
     of_home_assistant = {"Watchdog", "Show in sidebar", "Start", "Wattloom", "Log"}
     buttons = set(re.findall(r"\*\*(.+?)\*\*", (ROOT / "DOCS.md").read_text())) - of_home_assistant
-    assert (len(buttons) > 5, buttons - catalogue("de").keys()) == (True, set())
+    assert len(buttons) > 5
+    assert buttons - catalogue("de").keys() == set()
 
 
 def test_the_store_and_the_sidebar_hide_the_add_on_from_nobody():

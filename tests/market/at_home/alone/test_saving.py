@@ -111,7 +111,8 @@ def test_the_page_says_what_was_saved_and_nothing_of_a_market(saved_nano, is_ste
     savings = OwnSavings(days=[day], total_nano=saved_nano)
     family.source = dataclasses.replace(family.source, own_savings=lambda: savings, portal_url="")
     page = family.browser().get("/today").text
-    assert (f'<span class="big">{amount}</span>' in page, sentence in page) == (True, True)
+    assert f'<span class="big">{amount}</span>' in page
+    assert sentence in page
     assert [
         word for word in ("your neighbours", ">Neighbours<", "rebate", "invoice", "bill") if word in page
     ] == []

@@ -41,14 +41,16 @@ def test_each_named_source_asks_for_the_chosen_zone():
     for source, zones in SOURCES.items():
         for zone in zones:
             own = tariff_of(SPOT | {"spot_source": source, "bidding_zone": zone})
-            assert (bidding_zone_in(own.spot_place), own.needs_token) == (zone, source == "entsoe")
+            assert bidding_zone_in(own.spot_place) == zone
+            assert own.needs_token == (source == "entsoe")
 
 
 @pytest.mark.parametrize("answers", [FIXED, FIXED | {"periods": [NIGHT, WEEKEND]}, SPOT])
 def test_settings_with_a_tariff_read_back_and_need_no_portal(tmp_path, answers):
     file, settings = tmp_path / "home.toml", HomeSettings(tariff=tariff_of(answers))
     file.write_text(settings_text(settings))
-    assert (read_settings(file), settings.is_alone) == (settings, True)
+    assert read_settings(file) == settings
+    assert settings.is_alone is True
 
 
 def test_settings_without_portal_and_tariff_name_both(tmp_path):

@@ -69,7 +69,8 @@ def test_the_chart_reaches_into_the_night_and_shows_only_charging_that_the_sun_d
     assert (ahead["start_s"], ahead["slots"], ahead["known_prices"]) == (at(12), 24, 24)
     assert ahead["price_nano_per_wh"][11:13] == [280_000, 200_000]
     assert ahead["battery_from_grid_w"] == [0] * 14 + [4_000] * 2 + [0] * 8  # 3,800 Wh are stored at 95 %
-    assert ("Battery charges from the grid" in page, "Car charges from the grid" in page) == (True, False)
+    assert "Battery charges from the grid" in page
+    assert "Car charges from the grid" not in page
     assert "02:00\N{EN DASH}03:00</th><td>20 ct</td><td>58%</td><td>4.0 kWh" in page.replace("\xa0", " ")
 
 
@@ -81,7 +82,8 @@ def test_cheap_hours_are_those_still_to_come_among_the_published_prices(publishe
     family = planning_family(published_until)
     family.at_s = at(17, 30)
     page = family.browser().get("/today").text
-    assert (period in page, "costs the same" in page) == (True, False)
+    assert period in page
+    assert "costs the same" not in page
     assert ("price not published yet" in page) == (published_until == DAY)
 
 

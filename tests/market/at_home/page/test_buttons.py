@@ -68,7 +68,9 @@ def test_a_button_that_may_break_a_trade_needs_a_confirmation(traded_slots, told
     family, form = Family().lived(), {"button": "hold", "until": "16:00"}
     family.traded_slots = traded_slots
     answer = family.browser().post(PATH, data=form)
-    assert (answer.status_code, told in answer.text, family.status.override) == (409, True, None)
+    assert answer.status_code == 409
+    assert told in answer.text
+    assert family.status.override is None
     assert family.browser().post(PATH, data=form | {"confirmed": "yes"}).status_code == 303
     assert family.status.override.until_s == at(16)
 
@@ -80,7 +82,8 @@ def test_a_button_that_reaches_into_a_promise_needs_a_confirmation(until, code):
     pledge = AgentPromise(event=event, power_w=1_000, most_w=1_000)
     family.store.put_plans({"ours": replace(family.store.plans()["ours"], pledges=[pledge])})
     answer = family.browser().post(PATH, data={"button": "charge", "until": until})
-    assert (answer.status_code, "promised the grid operator 1.0" in answer.text) == (code, code == 409)
+    assert answer.status_code == code
+    assert ("promised the grid operator 1.0" in answer.text) == (code == 409)
 
 
 def test_the_rest_of_a_planned_period_is_still_listed_after_a_short_pause():
@@ -120,7 +123,8 @@ def with_private_sale(family, folder, delivery):
 def test_a_button_that_reaches_into_a_private_sale_needs_a_confirmation(tmp_path, until, code):
     family = with_private_sale(Family().lived(), tmp_path, range(at(15), at(16)))
     answer = family.browser().post(PATH, data={"button": "charge", "until": until})
-    assert (answer.status_code, "traded energy from 15:00 on" in answer.text) == (code, code == 409)
+    assert answer.status_code == code
+    assert ("traded energy from 15:00 on" in answer.text) == (code == 409)
 
 
 @pytest.mark.parametrize(("until", "code"), [("23:00", 303), ("02:00", 409)])
@@ -129,7 +133,8 @@ def test_a_button_needs_a_confirmation_on_days_with_a_charge_on_the_monthly_peak
     peak = Peak(name="Capacity", per_kw_month=Decimal(4), valid_from=DAY + timedelta(days=1))
     family.tariff = replace(TARIFF, peak=(peak,))
     answer = family.browser().post(PATH, data={"button": "charge", "until": until})
-    assert (answer.status_code, "highest power of the month" in answer.text) == (code, code == 409)
+    assert answer.status_code == code
+    assert ("highest power of the month" in answer.text) == (code == 409)
 
 
 def test_the_card_says_why_the_battery_may_not_charge_although_its_button_is_pressed():

@@ -51,7 +51,8 @@ def test_the_flow_shows_car_and_heat_pump_apart_and_adds_up(browser):
 def test_an_unknown_period_is_refused_with_the_known_ones(browser):
     for path in ("/today", "/today.json"):
         refused = browser.get(f"{path}?period=year")
-        assert (refused.status_code, "one of these: day, week, month." in refused.text) == (400, True)
+        assert refused.status_code == 400
+        assert "one of these: day, week, month." in refused.text
 
 
 def test_the_table_has_car_and_heat_pump_as_measured_and_then_as_planned(browser):
@@ -219,7 +220,8 @@ def test_ready_by_means_the_next_such_time_and_can_be_withdrawn(family, browser)
 def test_a_wrong_wish_is_named_and_changes_nothing(family, browser, form, told):
     family.change(car_wish=(wish := CarWish(until_s=at(20), need_wh=5_000)))
     answer = browser.post("/today/car", data=form)
-    assert (answer.status_code, family.household.car_wish) == (422, wish)
+    assert answer.status_code == 422
+    assert family.household.car_wish == wish
     assert told in answer.text
     assert f'value="{form["energy_kwh"]}"' in answer.text
 

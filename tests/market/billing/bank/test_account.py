@@ -62,15 +62,14 @@ def account(office, home):
 
 async def test_a_credit_note_waits_for_the_debit_of_its_invoice_and_then_goes_out_whole(office, add):
     await add(("ann", -1_300, -1_000, 1))
-    assert (ordered(office), office.item(1).state, account(office, "ann").balance_cents) == (
-        {},
-        "collecting",
-        1_300,
-    )
+    assert ordered(office) == {}
+    assert office.item(1).state == "collecting"
+    assert account(office, "ann").balance_cents == 1_300
     await office.book(collected())
     await add()
     await add()
-    assert (ordered(office), office.balance("ann")) == ({"invoice-6": -1_300}, 0)
+    assert ordered(office) == {"invoice-6": -1_300}
+    assert office.balance("ann") == 0
     assert (account(office, "ann").balance_cents, account(office, "ann").unbacked_cents) == (0, 0)
 
 
@@ -79,7 +78,9 @@ async def test_a_return_after_the_payout_of_a_credit_note_is_asked_whole_and_sho
     await add(("ann", -1_300, -1_000, 1))
     await office.book(returned())
     found = account(office, "ann")
-    assert (found.open_cents, found.unbacked_cents, office.balance("ann")) == (2_600, 1_300, -2_000)
+    assert found.open_cents == 2_600
+    assert found.unbacked_cents == 1_300
+    assert office.balance("ann") == -2_000
     assert [(each.kind, each.cents, each.fee_cents) for each in found.entries] == [
         ("invoice", 2_600, 0),
         ("credit-note", -1_300, 0),
@@ -92,7 +93,8 @@ async def test_a_return_after_the_payout_of_a_credit_note_is_asked_whole_and_sho
 async def test_only_what_was_really_paid_beyond_the_corrected_amount_goes_back(office, add):
     await office.book(transfer(2_600, "Invoice 4", **TOM))
     await add(("tom", -3_900, -3_000, 4))
-    assert (ordered(office), office.standing(4)) == ({"invoice-6": -1_300}, ("paid", 0, 0))
+    assert ordered(office) == {"invoice-6": -1_300}
+    assert office.standing(4) == ("paid", 0, 0)
 
 
 async def test_a_customer_who_pays_the_old_amount_all_the_same_gets_the_credit_note_once(office, add):
@@ -101,7 +103,8 @@ async def test_a_customer_who_pays_the_old_amount_all_the_same_gets_the_credit_n
     await office.book(transfer(5_200, "Invoice 4", **TOM))
     await office.desk().order([6], is_debit=False, anyway=False, write=True)
     await add()
-    assert (ordered(office), office.balance("tom")) == ({"invoice-6-2": -3_900}, 0)
+    assert ordered(office) == {"invoice-6-2": -3_900}
+    assert office.balance("tom") == 0
 
 
 async def test_an_invoice_that_is_cancelled_and_issued_again_while_it_is_collected_is_not_asked_twice(
@@ -110,7 +113,9 @@ async def test_an_invoice_that_is_cancelled_and_issued_again_while_it_is_collect
     await add(("ann", -2_600, -2_000, 1), ("ann", 2_600, 2_000, 6))
     await office.book(collected())
     await add()
-    assert (ordered(office), account(office, "ann").balance_cents, office.balance("ann")) == ({}, 0, 0)
+    assert ordered(office) == {}
+    assert account(office, "ann").balance_cents == 0
+    assert office.balance("ann") == 0
 
 
 @pytest.mark.parametrize(
@@ -120,7 +125,8 @@ async def test_earnings_pay_another_invoice_only_with_the_setting(office, add, i
     follow_setting(office.folder, set_off=is_on)
     office.bill("tom", -4_000)  # a deposit, so that the ledger covers the payout
     await add(("tom", -1_300, -1_000, None))
-    assert (ordered(office), office.item(4).open_cents) == (orders, open_cents)
+    assert ordered(office) == orders
+    assert office.item(4).open_cents == open_cents
 
 
 async def test_an_overpayment_lowers_the_next_debit_and_bill_received_counts_no_more_than_that(office, add):
@@ -128,10 +134,12 @@ async def test_an_overpayment_lowers_the_next_debit_and_bill_received_counts_no_
     await office.book(collected(), transfer(600, "Invoice 1", iban=ACCOUNTS["ann"], name="Ann Müller"))
     await add(("ann", 1_300, 1_000, None))
     [notice] = [one for each in list_files(office.folder, today=date(2026, 3, 4)) for one in each.notices]
-    assert (ordered(office), notice.cents) == ({"invoice-6": 700}, 700)
+    assert ordered(office) == {"invoice-6": 700}
+    assert notice.cents == 700
     await office.bill_received("6-6")
     await catch_up(office.folder, office.client, TODAY)
-    assert (office.standing(6), account(office, "ann").balance_cents) == (("paid", 0, 0), 0)
+    assert office.standing(6) == ("paid", 0, 0)
+    assert account(office, "ann").balance_cents == 0
     follow_setting(office.folder, set_off=False)
     assert (office.item(1).state, office.item(6).state) == ("paid", "paid")
 
@@ -158,7 +166,9 @@ async def test_two_homes_of_a_customer_share_an_account_and_the_ledger_follows(o
     assert ordered(office) == {"invoice-6": 900}
     await office.book(entry(900, detail(ref="invoice-6"), day="2026-03-19"))
     assert account(office, "ann") == account(office, "sun")
-    assert (account(office, "ann").balance_cents, office.balance("ann"), office.balance("sun")) == (0, 0, 0)
+    assert account(office, "ann").balance_cents == 0
+    assert office.balance("ann") == 0
+    assert office.balance("sun") == 0
     found = regroup("sun", separate=True)
     assert [(each.homes, each.balance_cents) for each in found] == [(["ann"], 1_700), (["sun"], -1_700)]
 
@@ -167,7 +177,8 @@ async def test_the_next_tenant_of_a_home_does_not_pay_the_last_ones_debt(office,
     follow_setting(office.folder, set_off=True)
     office.bill("tom", -4_000)
     await add(("tom", -1_300, -1_000, None), customer=replace(CUSTOMERS["tom"], name="Nia", since=TODAY))
-    assert (ordered(office), office.item(4).open_cents) == ({"invoice-6": -1_300}, 5_200)
+    assert ordered(office) == {"invoice-6": -1_300}
+    assert office.item(4).open_cents == 5_200
     assert [each.number for each in account(office, "tom").items] == [6]
 
 
@@ -176,7 +187,9 @@ async def test_a_payout_that_rests_on_mark_paid_waits_for_the_clerk_and_pays_no_
     await office.desk().settle([4], "cash", book=True)
     await add(("tom", -3_900, -3_000, 4), ("tom", 100, 0, None))
     [held] = preview(office.folder, today=TODAY, customers=customers_of(office.town, office.records)).waiting
-    assert (ordered(office), held.faults[0].field, office.item(7).open_cents) == ({}, "mark-paid", 100)
+    assert ordered(office) == {}
+    assert held.faults[0].field == "mark-paid"
+    assert office.item(7).open_cents == 100
     bank_files.release(office.town, [6])
     await add()
     assert ordered(office) == {"invoice-6": -3_900}
@@ -234,7 +247,8 @@ async def test_a_stored_credit_note_that_has_paid_out_its_vat_leaves_the_rest_to
     found = account(office, "ann")
     assert (found.balance_cents, found.open_cents, found.unbacked_cents) == (1_600, 1_600, 300)
     await office.book(transfer(1_600, "Invoice 1", iban=ACCOUNTS["ann"], day="2026-03-23"))
-    assert (office.standing(1), account(office, "ann").unbacked_cents) == (("paid", 0, 0), 0)
+    assert office.standing(1) == ("paid", 0, 0)
+    assert account(office, "ann").unbacked_cents == 0
 
 
 async def test_after_a_restore_a_credit_note_that_was_set_off_needs_the_clerks_word(office, add):
@@ -254,16 +268,19 @@ async def test_a_refund_in_a_bank_file_counts_although_the_debit_comes_back_befo
     await office.book(collected(), transfer(2_600, "Invoice 1", iban=ACCOUNTS["ann"]))
     await office.desk().order([1], is_debit=False, anyway=False, write=True)
     await office.book(returned())
-    assert (office.standing(1), account(office, "ann").balance_cents) == (("returned", 2_600, -2_000), 2_600)
+    assert office.standing(1) == ("returned", 2_600, -2_000)
+    assert account(office, "ann").balance_cents == 2_600
     with pytest.raises(BillingError, match=r"is in refund-1\.xml"):
         await office.desk().order([1], is_debit=True, anyway=True, write=True)
     await add(("ann", -1_300, -1_000, 1))
-    assert (ordered(office), office.item(1).open_cents) == ({"invoice-1-2": -2_600}, 1_300)
+    assert ordered(office) == {"invoice-1-2": -2_600}
+    assert office.item(1).open_cents == 1_300
 
 
 async def test_a_payout_that_is_settled_by_hand_counts_once(office):
     await office.desk().settle([3], "seen in online banking", book=True)
-    assert (office.item(3).state, account(office, "sun").balance_cents) == ("paid", 0)
+    assert office.item(3).state == "paid"
+    assert account(office, "sun").balance_cents == 0
 
 
 async def test_a_debt_that_was_written_off_before_its_bank_file_is_collected_once_that_is_undone(
@@ -284,7 +301,8 @@ async def test_a_debit_whose_set_off_has_ended_waits_for_its_file_and_gets_no_re
     await add(("ann", 1_300, 1_000, None))
     await office.book(returned())
     found = preview_reminders(office.town, office.records, date(2026, 4, 9), anyway=True)
-    assert (office.item(6).open_cents, [each.home for each in found.reminders]) == (1_300, ["tom"])
+    assert office.item(6).open_cents == 1_300
+    assert [each.home for each in found.reminders] == ["tom"]
 
 
 async def give_away(office, home, cents):

@@ -30,7 +30,9 @@ async def test_a_preview_tells_what_booking_does_and_changes_nothing(office):
     preview = await office.desk().statement(files, book=False)
     assert (sorted(office.folder.rglob("*")), office.market.ledger.height) == before
     booked = await office.desk().statement(files, book=True)
-    assert (preview.lines, preview.items, len(booked.lines)) == (booked.lines, booked.items, 4)
+    assert preview.lines == booked.lines
+    assert preview.items == booked.items
+    assert len(booked.lines) == 4
 
 
 async def test_a_file_of_equal_amounts_is_not_compared_with_itself(office, monkeypatch):
@@ -94,7 +96,9 @@ async def test_a_notification_gives_the_details_of_a_lump(office, is_lump_first)
 async def test_a_payment_that_the_two_kinds_word_differently_is_not_counted_again(office):
     await office.book(transfer(1_300, "Invoice 4 thank you", **TOM), kind=54)
     [line] = (await office.book(transfer(1_300, "Invoice 4", **TOM))).lines
-    assert (line.doubt, line.suggested, office.item(4).paid_cents) == ("maybe-twice", (4,), 1_300)
+    assert line.doubt == "maybe-twice"
+    assert line.suggested == (4,)
+    assert office.item(4).paid_cents == 1_300
 
 
 async def test_a_payment_notified_on_saturday_is_doubted_in_mondays_statement_unless_that_has_both(office):
@@ -110,7 +114,9 @@ async def test_a_return_takes_back_what_was_counted_from_the_homes_credit(office
     await office.book(collected())
     office.bill("ann", 500)
     [line] = (await office.book(returned())).lines
-    assert (line.shares, line.fee_cents, office.item(1).reason) == ({1: -2_600}, 300, "AM04")
+    assert line.shares == {1: -2_600}
+    assert line.fee_cents == 300
+    assert office.item(1).reason == "AM04"
     assert office.standing(1) == ("returned", 2_600, -2_500)
     await office.book(transfer(2_600, "", ref="invoice-1", day="2026-03-23"))
     assert office.standing(1) == ("paid", 0, -500)
@@ -139,7 +145,8 @@ async def test_an_overpayment_is_owed_and_stays_off_the_ledger(office):
 async def test_one_transfer_pays_an_invoice_less_its_credit_note(office, sample):
     issue(office.folder, sample, 6, "tom", -200, 0)
     [line] = (await office.book(transfer(5_000, "Invoices 4 and 6"))).lines
-    assert (line.shares, office.standing(4)) == ({4: 5_200, 6: -200}, ("paid", 0, 0))
+    assert line.shares == {4: 5_200, 6: -200}
+    assert office.standing(4) == ("paid", 0, 0)
 
 
 async def test_a_payment_that_comes_before_the_bank_files_is_counted_after_them(office, sample):

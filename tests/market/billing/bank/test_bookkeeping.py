@@ -98,7 +98,10 @@ async def test_invoices_bank_ledger_and_open_amounts_agree_month_by_month(months
     assert (rows[0]["kind"], rows[0]["corrects"], rows[0]["month"]) == ("correction", "1", "2026-02")
     assert total(rows[:1], "gross") == corrected.invoice.total_cents - ann > 0
     [row] = rows_of(april, "bank")
-    assert (row["kind"], row["home"], row["fee"], total([row], "paid")) == ("return", "ann", "3.00", -ann)
+    assert row["kind"] == "return"
+    assert row["home"] == "ann"
+    assert row["fee"] == "3.00"
+    assert total([row], "paid") == -ann
     assert sums_of(april, "open")["open today"] == ann + total(rows, "due")
 
 
@@ -108,7 +111,9 @@ async def test_cash_and_a_return_without_its_debit_keep_the_sums_in_agreement(mo
     await months.desk.settle([2], "cash", book=True)
     export = await months.export(MARCH)
     found = sums_of(export, "open")
-    assert (export.problems, found["settled by hand"], found["paid without a statement"]) == ([], -bob, -ann)
+    assert export.problems == []
+    assert found["settled by hand"] == -bob
+    assert found["paid without a statement"] == -ann
     assert sums_of(export, "bank")["moved"] == -ann
     await months.book(name="S-3", opening=5, day="2026-03-31")
     [gap] = (await months.export(MARCH)).problems
@@ -184,7 +189,8 @@ async def test_a_deposit_is_a_liability_of_its_home_and_pays_no_invoice(months):
     assert [row["amount"] for row in rows_of(export, "deposits")] == ["20.00", "-4.00"]
     assert list(sums_of(export, "deposits").values()) == [1_000, 2_000, -400, 2_600]
     assert (sums_of(export, "bank")["deposits"], sums_of(export, "bank")["not assigned"]) == (2_000, 700)
-    assert (sums_of(export, "open"), export.problems) == (sums_of(before, "open"), [])
+    assert sums_of(export, "open") == sums_of(before, "open")
+    assert export.problems == []
 
 
 async def test_a_later_tenant_of_a_home_does_not_see_the_deposits_of_the_one_before(months):

@@ -74,7 +74,9 @@ def test_pending_entries_and_other_accounts_are_left_out_and_named():
     own = document(PAID, transfer(5, "later", status="PDNG"))
     found = read(zipped({"1.xml": own, "2.xml": document(PAID, iban=OTHER)}))
     [statement] = found.statements
-    assert (len(statement.movements), statement.pending, found.other_accounts) == (1, 1, {f"{OTHER} (EUR)"})
+    assert len(statement.movements) == 1
+    assert statement.pending == 1
+    assert found.other_accounts == {f"{OTHER} (EUR)"}
 
 
 def test_a_payers_text_loses_its_control_characters():

@@ -46,7 +46,8 @@ def test_target_is_closed_on_weekends_and_six_holidays():
     days = [date(2025, 1, 1) + timedelta(days=more) for more in range(365)]
     closed = [day for day in days if not rules.is_banking_day(day)]
     holidays = [f"{day:%m-%d}" for day in closed if day.weekday() < 5]
-    assert (holidays, len(closed)) == (["01-01", "04-18", "04-21", "05-01", "12-25", "12-26"], 104 + 6)
+    assert holidays == ["01-01", "04-18", "04-21", "05-01", "12-25", "12-26"]
+    assert len(closed) == 104 + 6
 
 
 @pytest.mark.parametrize(
@@ -130,4 +131,5 @@ def test_an_address_is_structured_unless_it_has_several_lines_before_the_town(li
 def test_two_homes_share_a_reference_only_under_one_mandate():
     assert shared_mandates({"ann": ANN, "shed": replace(ANN, iban="at61 1904 3002 3457 3201")}) == {}
     twice = shared_mandates({"ann": ANN, "bob": replace(BOB, **mandate("2026-01-05", "m-ANN"))})
-    assert ("of bob" in twice["ann"].what, "of ann" in twice["bob"].what) == (True, True)
+    assert "of bob" in twice["ann"].what
+    assert "of ann" in twice["bob"].what

@@ -31,7 +31,9 @@ def open_amounts(office):
 async def test_our_id_on_a_transfer_does_not_reopen_a_payout(office, movement):
     await office.book(PAID_OUT)
     [line] = (await office.book(movement)).lines
-    assert (line.doubt, line.suggested, office.standing(3)) == ("other-payer", (3,), ("paid", 0, 0))
+    assert line.doubt == "other-payer"
+    assert line.suggested == (3,)
+    assert office.standing(3) == ("paid", 0, 0)
 
 
 async def test_one_cent_that_the_clerk_assigns_to_a_payout_is_one_cent(office):
@@ -68,7 +70,9 @@ async def test_a_return_code_or_the_orders_account_proves_a_return(
 async def test_an_unproven_return_gets_a_suggestion_and_counts_once_the_clerk_agrees(office, details):
     await office.book(collected())
     [line] = (await office.book(entry(-2_900, details, **LATER))).lines
-    assert (bool(line.doubt), line.suggested, office.item(1).state) == (True, (1,), "paid")
+    assert bool(line.doubt) is True
+    assert line.suggested == (1,)
+    assert office.item(1).state == "paid"
     await office.desk().assign(line.movement_id, [1], book=True)
     assert (office.standing(1), office.item(1).fee_cents) == (("returned", 2_600, -2_000), 300)
 
@@ -111,7 +115,8 @@ async def test_a_payment_that_may_be_a_repeat_waits_for_the_clerk(office):
     paid = transfer(1_300, "Invoice 4", **TOM)
     await office.book(paid, kind=54, name="N-1")
     [line] = (await office.book(paid, kind=54, name="N-2")).lines
-    assert (line.doubt, office.item(4).paid_cents) == ("maybe-twice", 1_300)
+    assert line.doubt == "maybe-twice"
+    assert office.item(4).paid_cents == 1_300
     await office.desk().assign(line.movement_id, [4], book=True)
     await office.book(paid, paid)
     assert office.item(4).paid_cents == 2_600
@@ -120,10 +125,8 @@ async def test_a_payment_that_may_be_a_repeat_waits_for_the_clerk(office):
 async def test_a_second_download_counts_only_the_payment_that_the_first_lacked(office):
     await office.book(transfer(1_300, "Invoice 4", **TOM))
     outcome = await office.book(*(transfer(1_300, "Invoice 4", bank_ref=ref, **TOM) for ref in "AB"))
-    assert ([each.doubt for each in outcome.lines], office.item(4).paid_cents) == (
-        ["maybe-twice", None],
-        2_600,
-    )
+    assert [each.doubt for each in outcome.lines] == ["maybe-twice", None]
+    assert office.item(4).paid_cents == 2_600
 
 
 @pytest.mark.parametrize(("kind", "paid_cents"), [(54, 2_600), (53, 1_300)])

@@ -70,11 +70,9 @@ async def test_faulty_payments_wait_with_their_money_and_go_once_when_mended(cle
     clerk.change(ann=mandate("2026-03-19"), sun={"iban": TURKISH})
     assert clerk.waiting() == {1: ["mandate.signed_on"], 3: ["iban"]}  # before anything is written
     assert await clerk.write() == ["debits-1-5.xml"]
-    assert (clerk.ordered(), waiting_numbers(clerk.folder), clerk.balance("sun")) == (
-        {2: 1_300, 5: 240},
-        {1, 3},
-        2_000,
-    )
+    assert clerk.ordered() == {2: 1_300, 5: 240}
+    assert waiting_numbers(clerk.folder) == {1, 3}
+    assert clerk.balance("sun") == 2_000
     assert await clerk.bill_received() == ["community.bob", "community.tom"]
     assert await clerk.write() == []
     clerk.change()
@@ -126,7 +124,8 @@ async def test_a_reference_that_is_used_twice_stays_with_the_account_that_has_us
 async def test_the_next_tenant_is_not_debited_for_the_last_one(clerk):
     clerk.change(ann={"name": "Next Tenant", "since": TODAY, "iban": CUSTOMERS["tom"].iban})
     await clerk.write()
-    assert (1 in clerk.ordered(), clerk.waiting()) == (False, {1: ["mandate"]})
+    assert 1 not in clerk.ordered()
+    assert clerk.waiting() == {1: ["mandate"]}
 
 
 async def test_a_customer_who_is_no_longer_kept_is_paid_but_not_debited(clerk):
@@ -231,7 +230,8 @@ async def test_a_file_that_was_never_handed_in_gets_new_dates_under_the_same_ide
     after = read_orders(clerk.folder)
     assert [str(each.day) for each in after] == ["2026-04-07", "2026-04-07", "2026-03-20", "2026-04-07"]
     kept = [[(each.end_to_end_id, each.cents, each.message_id) for each in it] for it in (before, after)]
-    assert (kept[0], clerk.balance("sun")) == (kept[1], 0)
+    assert kept[0] == kept[1]
+    assert clerk.balance("sun") == 0
 
 
 async def test_the_log_names_who_has_written_released_renewed_and_booked(clerk, monkeypatch):

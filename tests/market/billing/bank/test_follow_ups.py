@@ -25,10 +25,8 @@ async def order(office, number, *, is_debit=True, anyway=False, today=TODAY):
 
 async def test_arrears_have_their_age_and_leave_out_debits_that_are_on_their_way(office):
     found, _ = await office.desk().arrears()
-    assert ([(each.item.number, each.days) for each in found.overdue], found.expected_cents) == (
-        [(4, 7)],
-        4_140,
-    )
+    assert [(each.item.number, each.days) for each in found.overdue] == [(4, 7)]
+    assert found.expected_cents == 4_140
     await office.book(collected(), returned())
     for days, by_age in ((30, [7_800, 0, 0, 0]), (31, [0, 7_800, 0, 0]), (91, [0, 0, 0, 7_800])):
         assert (await office.desk(date(2026, 3, 18) + timedelta(days)).arrears())[0].by_age_cents == by_age

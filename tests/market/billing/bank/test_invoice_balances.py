@@ -102,7 +102,8 @@ async def test_an_invoice_announces_the_debit_that_its_bank_file_has(
         (office.folder / "accounts.json").write_text('{"joined":{},"set_off_until":0}')
     await office.book(collected(), transfer(2_397, "Invoice 1", name="Ann Müller", iban=ACCOUNTS["ann"]))
     [new] = await runs.write(("ann", 8_305))
-    assert (new.pay_cents, runs.ordered()) == (debit_cents, {6: debit_cents})
+    assert new.pay_cents == debit_cents
+    assert runs.ordered() == {6: debit_cents}
     assert (new.balance.credit_cents, new.balance.closing_cents) == (credit_cents, 5_908)
     assert [one for each in list_files(office.folder, today=TODAY) for one in each.notices] == []
     assert payment_text(new, ENGLISH).startswith(f"We will collect {debit_cents / 100:.2f} EUR by direct")
@@ -131,7 +132,8 @@ async def test_the_documents_of_one_run_share_their_balance_and_the_next_run_beg
         (2_600, -2_600, 5_000, -2_000, 3_000),
         (2_600, -2_600, -2_000, 5_000, 3_000),
     ]
-    assert ([each.pay_cents for each in new], runs.ordered()) == ([3_000, 700, 0], {6: 3_000, 7: 700})
+    assert [each.pay_cents for each in new] == [3_000, 700, 0]
+    assert runs.ordered() == {6: 3_000, 7: 700}
     # The return is dated before those documents, but the customer has not seen it on them.
     await office.book(returned(), name="S-2")
     [later] = await runs.write(("ann", 100))
@@ -142,15 +144,19 @@ async def test_the_documents_of_one_run_share_their_balance_and_the_next_run_beg
 async def test_a_debit_under_a_refused_mandate_is_stated_as_held(office, runs):
     await office.book(collected(), returned(reason="MD01"))
     ann, bob = await runs.write(("ann", 1_000), ("bob", 700))
-    assert (ann.balance.is_held, bob.balance.is_held, runs.ordered()) == (True, False, {7: 700})
+    assert ann.balance.is_held is True
+    assert bob.balance.is_held is False
+    assert runs.ordered() == {7: 700}
     assert (ann.pay_cents, ann.balance.earlier_open_cents) == (1_000, 2_600)
 
 
 async def test_a_write_off_is_not_stated_as_a_payment(office, runs):
     await office.desk().write_off([4], "insolvent", book=True)
     [first], [second] = await runs.write(("tom", 900)), await runs.write(("tom", 100))
-    assert (lines(first), first.balance.written_off_cents) == ((5_200, 0, 900, 0, 900), -5_200)
-    assert (lines(second), second.balance.written_off_cents) == ((900, 0, 100, 0, 1_000), 0)
+    assert lines(first) == (5_200, 0, 900, 0, 900)
+    assert first.balance.written_off_cents == -5_200
+    assert lines(second) == (900, 0, 100, 0, 1_000)
+    assert second.balance.written_off_cents == 0
 
 
 async def test_a_joined_account_states_the_payments_of_both_homes(office, runs):
@@ -158,7 +164,8 @@ async def test_a_joined_account_states_the_payments_of_both_homes(office, runs):
     await runs.write(("tom", 900))
     join(office.town, office.records, ["ann", "tom"], separate=False, anyway=True, save=True)
     [new] = await runs.write(("ann", 100))
-    assert (lines(new), new.balance.joined_homes) == ((6_100, 0, 100, 0, 6_200), ("ann", "tom"))
+    assert lines(new) == (6_100, 0, 100, 0, 6_200)
+    assert new.balance.joined_homes == ("ann", "tom")
 
 
 async def test_a_preview_counts_the_payout_that_the_run_will_order_first(office, runs):

@@ -72,17 +72,16 @@ async def test_an_e_mail_states_the_amount_after_set_off_unless_its_invoice_has_
     issue(office.folder, sample, 4, "tom", 5_200, 4_000, balance=balance)
     send(office)
     old, new = (each.get_body().get_content() for each in inbox)
-    assert ("EUR" in old, "Please pay 40.00 EUR by" in new) == (False, True)
+    assert "EUR" not in old
+    assert "Please pay 40.00 EUR by" in new
 
 
 async def test_each_invoice_leaves_once_with_its_pdf_and_the_rest_is_listed_for_the_post(
     office, inbox, sample
 ):
     assert [each.state for each in send(office)] == ["sent", "by-post", "by-post", "sent", "by-post"]
-    assert (send(office, after_s=DAY_S), [each["To"] for each in inbox]) == (
-        [],
-        ["ann@example.org", "tom@example.org"],
-    )
+    assert send(office, after_s=DAY_S) == []
+    assert [each["To"] for each in inbox] == ["ann@example.org", "tom@example.org"]
     [pdf] = inbox[1].iter_attachments()
     assert (pdf.get_filename(), pdf.get_content_type()) == ("invoice-4.pdf", "application/pdf")
     assert pdf.get_content() == (office.folder / sample.month / "tom-4.pdf").read_bytes()
@@ -198,7 +197,8 @@ async def test_a_damaged_record_of_one_email_holds_up_no_other(office, inbox):
     send(office, "invoice-1")
     (office.folder / "mail" / "invoice-1.json").write_text("{")
     send(office)
-    assert (states(office), len(inbox)) == (["unsure", "sent"], 2)
+    assert states(office) == ["unsure", "sent"]
+    assert len(inbox) == 2
 
 
 async def test_a_server_that_keeps_hanging_up_does_not_cost_the_whole_batch(office, inbox, sample):
@@ -219,7 +219,8 @@ async def test_a_damaged_document_is_named_and_holds_up_no_other(office, inbox):
     assert "invoice-1: " in judge_mailings(mailings_of(office.town), now_s=NOW_S).sentence
     file.write_bytes(whole)
     send(office)
-    assert (states(office), len(inbox)) == (["sent"] * 2, 2)
+    assert states(office) == ["sent"] * 2
+    assert len(inbox) == 2
 
 
 async def test_two_senders_do_not_send_at_once(office, inbox):
@@ -257,7 +258,9 @@ async def test_a_sender_that_is_killed_during_the_handover_sends_nothing_twice(o
         sender.communicate()
     del inbox.append
     send(office)
-    assert (sender.returncode, states(office), len(inbox)) == (-signal.SIGKILL, ["unsure", "sent"], 2)
+    assert sender.returncode == -signal.SIGKILL
+    assert states(office) == ["unsure", "sent"]
+    assert len(inbox) == 2
 
 
 async def test_after_a_restore_what_waited_may_have_left(office, inbox):
@@ -265,7 +268,9 @@ async def test_after_a_restore_what_waited_may_have_left(office, inbox):
     with pytest.raises(BillingError, match="held since the restore"):
         send(office)
     lost_invoices.resume(office.town, 5)
-    assert (send(office), states(office), inbox) == ([], ["unsure"] * 2, [])
+    assert send(office) == []
+    assert states(office) == ["unsure"] * 2
+    assert inbox == []
 
 
 @pytest.mark.parametrize(
@@ -307,7 +312,8 @@ async def test_the_service_warns_of_a_refusing_server_and_sends_once_it_is_mende
         set_mail(office, user=user)
         while (await reports.get()).state != "ok":
             pass
-    assert (states(office), len(inbox)) == (["sent"] * 2, 2)
+    assert states(office) == ["sent"] * 2
+    assert len(inbox) == 2
 
 
 @pytest.mark.parametrize(
@@ -339,7 +345,9 @@ async def test_a_check_names_documents_that_the_server_has_not_taken(
     setattr(inbox, stage, answer)
     async with mailing_service(office, "market.unsent_mail") as reports:
         check = await reports.get()
-    assert (check.state, check.sentence, states(office)) == ("warning", sentence, then)
+    assert check.state == "warning"
+    assert check.sentence == sentence
+    assert states(office) == then
     setattr(inbox, stage, "250 OK")
     async with mailing_service(office, "market.unsent_mail", after_s=8 * DAY_S) as reports:
         assert (await reports.get()).state == "ok"

@@ -38,7 +38,10 @@ class Failing:
 async def test_invoices_that_bill_received_has_settled_or_that_were_paid_out_are_no_arrears(office):
     await office.bill_received()
     found, problem = await office.desk(TODAY.replace(year=2027)).arrears()
-    assert (found.overdue, found.refunds, found.expected_cents, problem) == ([], [], 0, "")
+    assert found.overdue == []
+    assert found.refunds == []
+    assert found.expected_cents == 0
+    assert problem == ""
 
 
 @pytest.mark.parametrize("is_by_hand_first", [True, False])
@@ -142,7 +145,8 @@ async def test_nothing_is_booked_while_a_restore_holds_the_invoices(office):
 
 async def test_a_payout_that_left_the_ledger_before_a_crash_is_not_taken_for_spent(office):
     payouts = read_invoices(office.folder, [3])
-    assert (await take_out(office.client, payouts), office.balance("sun")) == (payouts, 0)
+    assert await take_out(office.client, payouts) == payouts
+    assert office.balance("sun") == 0
 
 
 async def test_invoices_that_a_restore_leaves_without_bank_files_are_counted_as_the_guide_says(office):

@@ -58,7 +58,8 @@ async def test_a_debit_that_waits_for_its_bank_file_is_not_the_customers_delay(o
     customers = office_customers(office, bob=replace(CUSTOMERS["bob"], mandate=None))
     await write_bank_files(office.folder, office.client, today=date(2026, 3, 5), customers=customers)
     await office.book(day="2026-03-31")
-    assert (office.item(6).state, due(office)) == ("open", {"tom": 5_200})
+    assert office.item(6).state == "open"
+    assert due(office) == {"tom": 5_200}
 
 
 def office_customers(office, **changed):
@@ -94,7 +95,8 @@ async def test_the_next_reminder_waits_until_a_week_after_the_deadline(office):
     await office.book(name="S-2", day="2026-04-21")
     for day in (APRIL_1, date(2026, 4, 22)):
         run = await write_reminders(office.desk(day), anyway=True)
-        assert (run.reminders, [each.hindrance for each in run.held]) == ([], ["reminded"])
+        assert run.reminders == []
+        assert [each.hindrance for each in run.held] == ["reminded"]
     [second] = (await write_reminders(office.desk(date(2026, 4, 23)))).reminders
     assert (second.number, second.level, second.cents) == (2, 2, 5_200)
     assert "Payment reminder no. 2" in printed(office, 2)

@@ -45,9 +45,12 @@ def toms(cents=1_000, text="Invoice 4", **more):
 
 async def test_booked_entries_count_and_pending_ones_wait(office):
     outcome = await office.book(toms(5_200), toms(700, status="PDNG"), kind=52)
-    assert (office.item(4).open_cents, outcome.pending) == (0, 1)
+    assert office.item(4).open_cents == 0
+    assert outcome.pending == 1
     again = await office.book(toms(5_200, "SVWZ+Invoice 4", bank_ref="other"))
-    assert (again.known, again.lines, office.standing(4)) == (1, [], ("paid", 0, 0))
+    assert again.known == 1
+    assert again.lines == []
+    assert office.standing(4) == ("paid", 0, 0)
     steps = sorted((office.folder / "bank").glob("booked-*.json"))
     assert [json.loads(each.read_bytes())["format"] for each in steps] == [2, 2]
     assert (await office.book(toms(5_200), kind=52)).known == 1
@@ -65,7 +68,8 @@ async def test_three_kinds_of_document_count_once_in_any_order(office, reference
 
     for order in permutations(map(view, (52, 53, 54), references)):
         books = booked(office, order)
-        assert (paid_cents(books), doubts(books)) == ([0, 1_300, 0, 2_000, 240], [])
+        assert paid_cents(books) == [0, 1_300, 0, 2_000, 240]
+        assert doubts(books) == []
         assert moved_cents(books) == 4_140 + 2 * 1_000 - 2_900
 
 
@@ -79,11 +83,9 @@ async def test_a_batch_that_only_one_kind_of_document_itemises_counts_once(offic
     ]
     for order in permutations(views):
         books = booked(office, order)
-        assert (paid_cents(books), moved_cents(books), doubts(books)) == (
-            [2_600, 1_300, 0, 0, 240],
-            4_140,
-            [],
-        )
+        assert paid_cents(books) == [2_600, 1_300, 0, 0, 240]
+        assert moved_cents(books) == 4_140
+        assert doubts(books) == []
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -116,7 +118,9 @@ async def test_reports_in_other_words_and_with_other_references_add_up_to_the_ba
     by_hand = [sum(cents for paid, cents, _ in payments if paid == number) for number in range(1, 6)]
     for order in ([report, statement], [statement, report, later_report], [report, statement, later_report]):
         books = booked(office, order)
-        assert (paid_cents(books), moved_cents(books), doubts(books)) == (by_hand, sum(by_hand), [])
+        assert paid_cents(books) == by_hand
+        assert moved_cents(books) == sum(by_hand)
+        assert doubts(books) == []
 
 
 @pytest.mark.parametrize(
@@ -134,13 +138,15 @@ async def test_reports_in_other_words_and_with_other_references_add_up_to_the_ba
 )
 async def test_what_may_be_a_repeat_waits_for_the_clerk(office, documents):
     books = booked(office, documents)
-    assert (paid_cents(books)[3], doubts(books)) == (1_000, [Doubt.MAYBE_TWICE])
+    assert paid_cents(books)[3] == 1_000
+    assert doubts(books) == [Doubt.MAYBE_TWICE]
 
 
 async def test_a_statement_shows_that_two_reports_had_two_equal_payments(office):
     reports = [document(toms(bank_ref=each), kind=52) for each in "AB"]
     books = booked(office, [*reports, document(toms(bank_ref="C"), toms(bank_ref="D"))])
-    assert (paid_cents(books)[3], doubts(books)) == (2_000, [])
+    assert paid_cents(books)[3] == 2_000
+    assert doubts(books) == []
 
 
 async def test_reports_show_gaps_but_one_within_a_statement_makes_none(office):

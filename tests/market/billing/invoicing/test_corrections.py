@@ -93,7 +93,9 @@ def test_corrections_of_either_month_leave_a_carried_difference_paid():
     books.kwh[MARCH] += 10
     books.kwh[APRIL] -= 10
     march, april = books.run(APRIL)[0]
-    assert (march.before_cents, march.payment.due_cents, april.payment.due_cents) == (3_060, 300, -300)
+    assert march.before_cents == 3_060
+    assert march.payment.due_cents == 300
+    assert april.payment.due_cents == -300
     assert [before.metered_wh for before, _ in march.changed_days()] == [102_000]
 
 
@@ -109,7 +111,9 @@ def test_a_home_that_has_had_its_last_invoice_gets_its_cents_by_a_correction():
     books = invoiced_march()
     books.until, books.kwh[MARCH] = date(2026, 3, 1), 99
     [correction], waiting = books.run(MARCH)
-    assert (correction.corrects, correction.payment.due_cents, waiting) == (1, -30, [])
+    assert correction.corrects == 1
+    assert correction.payment.due_cents == -30
+    assert waiting == []
 
 
 def test_a_move_that_takes_the_whole_month_gives_all_back():

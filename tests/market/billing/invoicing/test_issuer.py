@@ -152,7 +152,8 @@ def test_in_the_end_each_home_has_paid_its_invoices_and_has_its_deposit(months, 
             balance_nano += paid.ledger_nano
         else:
             late_nano = paid.ledger_nano
-    assert (balance_nano, paid_cents) == (deposit_nano, total_cents)
+    assert balance_nano == deposit_nano
+    assert paid_cents == total_cents
 
 
 def test_a_home_without_a_bank_spends_its_earnings_on_later_invoices():

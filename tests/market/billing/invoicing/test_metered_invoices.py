@@ -44,7 +44,8 @@ def test_meters_that_show_zero_have_no_energy_and_no_vat(tariff):
     seller, buyer = months(tariff, {NOON: (0, -10_000)}, {NOON: (0, 10_000)}, price=130_000)
     assert lines(seller) == [(NOT_FLOWED, 0, 65)]  # 24 cents less the fee of 4.5 and the 13 that it earned
     assert lines(buyer) == [(NOT_FLOWED, 0, 60)]  # 13 cents less the feed-in price of 7
-    assert (seller.invoice.total_cents, buyer.invoice.total_cents) == (65, 60)
+    assert seller.invoice.total_cents == 65
+    assert buyer.invoice.total_cents == 60
 
 
 def test_a_sale_that_a_neighbour_delivers_earns_nothing(tariff):

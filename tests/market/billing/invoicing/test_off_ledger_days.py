@@ -101,8 +101,10 @@ async def test_what_a_trade_costs_on_a_day_that_the_home_has_lost_stays_on_its_i
     owed_nano = -(await hamlet.accounts())[HOMES[0]].balance_nano
     [new] = (await anns_month(hamlet, until=date(2026, 1, 31))).new
     invoice = new.issued.invoice
-    assert (invoice.charges, [line.name for line in invoice.income]) == ((), [OUTSIDE])
-    assert (invoice.total_cents, new.issued.payment.ledger_nano) == (to_cents(owed_nano), owed_nano)
+    assert invoice.charges == ()
+    assert [line.name for line in invoice.income] == [OUTSIDE]
+    assert invoice.total_cents == to_cents(owed_nano)
+    assert new.issued.payment.ledger_nano == owed_nano
     assert owed_nano > 0
 
 

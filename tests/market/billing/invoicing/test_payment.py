@@ -47,4 +47,6 @@ def test_over_all_invoices_the_bank_moves_their_sum_and_the_account_has_its_depo
         balance_nano += last.ledger_nano
         invoiced_cents, moved_cents = invoiced_cents + total_cents, moved_cents + last.due_cents
         assert moved_cents - invoiced_cents == last.credit_cents >= 0
-    assert (balance_nano, moved_cents, last.set_off_cents) == (deposit_nano, invoiced_cents, 0)
+    assert balance_nano == deposit_nano
+    assert moved_cents == invoiced_cents
+    assert last.set_off_cents == 0

@@ -127,6 +127,7 @@ async def test_a_swiss_group_that_supplies_in_full_has_the_treatment_that_fits_i
 
     assert "another rate than the tariff's" in (await month("ch-exempt", "8.1")).wrong["ann"][0]
     exempt, taxed = [(await month(*e)).new[0].issued for e in (("ch-exempt", "0"), ("ch-vat-8.1", "8.1"))]
-    assert (exempt.invoice.vat_cents, "Not liable for VAT" in printed(exempt)) == (0, True)
+    assert exempt.invoice.vat_cents == 0
+    assert "Not liable for VAT" in printed(exempt)
     assert taxed.invoice.vat_cents == cents(taxed.invoice.net_cents * Decimal("0.00081")) > 0
     assert "VAT 8.1 %" in printed(taxed)

@@ -57,11 +57,13 @@ def test_the_debit_the_epc_code_and_the_qr_bill_have_the_amount_after_set_off(in
     assert text.count("83.05 EUR") == 1  # the total
     transfer = invoice(8_305, TRANSFERS, **credit)
     [code] = codes_on(pdf := draw_invoice(transfer, ""))
-    assert (code.text.split("\n")[7], "Please transfer 59.08 EUR" in read_pdf(pdf)) == ("EUR59.08", True)
+    assert code.text.split("\n")[7] == "EUR59.08"
+    assert "Please transfer 59.08 EUR" in read_pdf(pdf)
     swiss = replace(transfer.utility, address=("Seestrasse 1", "8002 Zürich"), iban="CH5800791123000889012")
     francs = replace(transfer, utility=swiss, invoice=dataclasses.replace(transfer.invoice, currency="CHF"))
     qr_bill = pages_of(draw_invoice(francs, ""))[-1]
-    assert ("59.08" in qr_bill, "83.05" in qr_bill) == (True, False)
+    assert "59.08" in qr_bill
+    assert "83.05" not in qr_bill
 
 
 def test_a_refund_that_pays_older_debts_leads_with_what_the_customer_owes(invoice):
@@ -72,11 +74,14 @@ def test_a_refund_that_pays_older_debts_leads_with_what_the_customer_owes(invoic
     assert not lacking(
         text, "Mit Ihren offenen Beträgen verrechnet 15,04", "Saldo 124,96 EUR", "Bitte zahlen"
     )
-    assert ("Sie bekommen" in text, "nichts zu zahlen" in text, codes_on(pdf)) == (False, False, [])
+    assert "Sie bekommen" not in text
+    assert "nichts zu zahlen" not in text
+    assert codes_on(pdf) == []
     assert "Please pay" not in printed(invoice(-1_504, **owing))  # a debit may yet collect it
 
 
 def test_a_payout_is_promised_without_a_caveat_and_a_held_debit_says_so(invoice):
     text = printed(replace(invoice(-547), corrects=9))
-    assert ("We transfer 5.47 EUR" in text, "set off" in text) == (True, False)
+    assert "We transfer 5.47 EUR" in text
+    assert "set off" not in text
     assert "may be delayed" in printed(invoice(547, is_held=True))

@@ -47,7 +47,8 @@ def test_a_terminal_asks_again_for_a_mistaken_answer_and_keeps_the_others(tmp_pa
     answers = ["Vienna", "", "", "0.3", "22:00-06:00 21; 05:00-08:00 40", "8,2", ""]
     corrected = ["8.2", "30", "Europe/Vienna", "22:00-06:00 21", ""]
     done = wattloom_home("init", tmp_path, "--alone", "--ask", typed="\n".join(answers + corrected) + "\n")
-    assert (done.exit_code, "--set" in done.output) == (0, False), done.output
+    assert done.exit_code == 0, done.output
+    assert "--set" not in done.output, done.output
     assert "two prices for one time, such as on Mondays at 05:00" in done.output
     tariff = HomeFolder(tmp_path).settings().tariff
     assert (tariff.time_zone, tariff.cents_per_kwh, tariff.feed_in_cents_per_kwh) == (
@@ -57,7 +58,8 @@ def test_a_terminal_asks_again_for_a_mistaken_answer_and_keeps_the_others(tmp_pa
     )
     assert tariff.periods == (PricePeriod(hours="22:00-06:00", cents_per_kwh=21),)
     of_option = wattloom_home("init", tmp_path, "--ask", *options(cents_per_kwh=0.3), typed="\n" * 9)
-    assert (of_option.exit_code, "--set tariff.cents_per_kwh: is 0.3" in of_option.output) == (2, True)
+    assert of_option.exit_code == 2
+    assert "--set tariff.cents_per_kwh: is 0.3" in of_option.output
 
 
 def test_stored_periods_are_asked_again_and_no_whole_price_becomes_a_surcharge(tmp_path):
@@ -114,7 +116,9 @@ def test_a_terminal_asks_for_the_reserve_of_a_battery(tmp_path):
 )
 def test_a_mistake_is_named_and_writes_no_settings(tmp_path, words, sentence):
     done = wattloom_home("init", tmp_path, *words)
-    assert (done.exit_code, sentence in done.output, (tmp_path / "home.toml").exists()) == (2, True, False)
+    assert done.exit_code == 2
+    assert sentence in done.output
+    assert not (tmp_path / "home.toml").exists()
 
 
 def test_the_agent_alone_contacts_only_its_devices_and_its_price_source(tmp_path):
@@ -143,10 +147,8 @@ def test_the_agent_alone_contacts_only_its_devices_and_its_price_source(tmp_path
             asyncio.run(run_until_a_step(HomeFolder(tmp_path)))
     assert contacted == {(LOOPBACK, int(site.url.rpartition(":")[2])), source.server_address}
     step = json.loads((tmp_path / "status.json").read_text())
-    assert (step["telemetry"]["stored_wh"], "until the agent has seen a whole day" in step["doing"]) == (
-        5_000,
-        True,
-    )
+    assert step["telemetry"]["stored_wh"] == 5_000
+    assert "until the agent has seen a whole day" in step["doing"]
 
 
 @pytest.mark.long
@@ -169,13 +171,16 @@ def test_a_home_pairs_later_with_its_devices_and_readings_and_runs_alone_again_a
     pair = ("init", path, "--portal", url, "--code", pairing_code(url, portal.accounts, HOME))
     with patch("market.at_home.link.PATIENCE_S", 0.1):
         assert wattloom_home(*pair, "--gateway", f"{LOOPBACK}:{free_ports(1)[0]}").exit_code == 1
-    assert (folder.settings(), own_day()) == (alone, [100] * 96)
+    assert folder.settings() == alone
+    assert own_day() == [100] * 96
     with patch("market.at_home.link.PATIENCE_S", 60):
         assert "this computer is the agent of town.home0001" in wattloom_home(*pair).output
-    assert (folder.settings(), own_day()) == (replace(alone, portal=url), [400] * 24)
+    assert folder.settings() == replace(alone, portal=url)
+    assert own_day() == [400] * 24
 
     assert "run `wattloom home leave" in wattloom_home("init", path, "--alone").output
     assert wattloom_home("leave", path).exit_code == 0
     assert wattloom_home("init", path, "--alone").exit_code == 0
-    assert (folder.settings(), own_day()) == (alone, [100] * 96)
+    assert folder.settings() == alone
+    assert own_day() == [100] * 96
     assert not json.loads(wattloom_home("status", path, "--json").stdout)["has_left"]

@@ -33,7 +33,8 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
     assert "is not paired yet" in wattloom_home("status", folder).output
     with patch("market.at_home.link.PATIENCE_S", 0.1):
         failed = wattloom_home(*init, code, "--gateway", f"{LOOPBACK}:{free_ports(1)[0]}")
-    assert (failed.exit_code, "Your utility still runs your agent" in failed.output) == (1, True)
+    assert failed.exit_code == 1
+    assert "Your utility still runs your agent" in failed.output
     assert portal.records.household(HOME) == before
 
     home = HomeFolder(folder)
@@ -41,19 +42,22 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
     with patch("market.at_home.link.PATIENCE_S", 60):
         done = wattloom_home("init", folder, "--ask", typed=f"{code}\n\n")
     assert "this computer is the agent of town.home0001" in done.output
-    assert (home.settings().battery, portal.records.household(HOME).battery) == (before.battery, None)
+    assert home.settings().battery == before.battery
+    assert portal.records.household(HOME).battery is None
     told = portal.records.readings(0, 2**40, source=Source.LIVE, home=HOME)
     assert home.store(home.settings(), home.facts()).readings(0, 2**40, source=Source.LIVE) == told
     assert {each.stat().st_mode & 0o077 for each in (folder, home.key_file, folder / "home.db")} == {0}
     assert wattloom_home("init", folder).exit_code == 0
     shown = wattloom_home("status", folder, "--json")
-    assert (shown.exit_code, json.loads(shown.stdout)["is_running"]) == (1, False)
+    assert shown.exit_code == 1
+    assert json.loads(shown.stdout)["is_running"] is False
 
     with patch("market.at_home.utility.time") as clock:
         clock.time.return_value = time.time() - 3 * 3_600
         assert "clock is 3 hours behind" in wattloom_home("leave", folder).output
     left = wattloom_home("leave", folder)
-    assert (left.exit_code, "have not moved" in left.output) == (0, False)
+    assert left.exit_code == 0
+    assert "have not moved" not in left.output
     assert portal.records.household(HOME) == before
     for command in ("status", "run"):
         assert "has moved back" in wattloom_home(command, folder).output
@@ -74,7 +78,8 @@ def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_re
     assert settings.devices.evcc.url == evcc.url
     assert settings.battery == HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
     left = wattloom_home("leave", folder)
-    assert (left.exit_code, "have not moved" in left.output) == (0, True)
+    assert left.exit_code == 0
+    assert "have not moved" in left.output
     assert portal.records.household(HOME).battery == HomeBattery(capacity_kwh=10, power_kw=4)
 
 
@@ -106,7 +111,9 @@ def test_init_offers_the_live_balance_with_its_worth_and_gives_no_consent(portal
 )
 def test_a_wrong_option_is_named_and_leaves_no_folder(tmp_path, words, sentence):
     failed = wattloom_home("init", tmp_path / "home", *words)
-    assert (failed.exit_code, sentence in failed.output, (tmp_path / "home").exists()) == (2, True, False)
+    assert failed.exit_code == 2
+    assert sentence in failed.output
+    assert not (tmp_path / "home").exists()
 
 
 def test_a_portal_that_is_away_and_a_foreign_folder_are_named(tmp_path):

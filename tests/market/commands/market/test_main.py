@@ -28,7 +28,8 @@ def test_a_published_tariff_becomes_the_towns_own_file_and_status_says_when_it_e
 
 def test_a_new_market_warns_that_its_published_tariff_has_ended(tmp_path):
     code, said = run("init", tmp_path, "--tariff", "at-upper-austria-2025")
-    assert (code, "the tariff ended on 2025-12-31" in said) == (0, True)
+    assert code == 0
+    assert "the tariff ended on 2025-12-31" in said
 
 
 def test_no_market_is_made_with_the_tariff_of_another_time_zone(tmp_path):

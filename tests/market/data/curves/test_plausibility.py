@@ -73,12 +73,14 @@ def test_a_home_with_impossible_values_is_left_out_and_stops_no_other(tmp_path, 
 def test_a_home_with_a_wrong_time_or_cell_stops_no_other(tmp_path, was, becomes, count):
     (file := tmp_path / "homes.csv").write_text(table([0.5, 1.5]).replace(was, becomes, count))
     measured = read_homes(file, day=DAY, leave_out_faults=True)
-    assert ([each.home_id for each in measured.homes], list(measured.faults)) == (["ann"], ["school"])
+    assert [each.home_id for each in measured.homes] == ["ann"]
+    assert list(measured.faults) == ["school"]
 
 
 def test_a_barns_roof_has_a_rating_in_kilowatts_and_a_house_none_in_watts(tmp_path):
     found = read(tmp_path, table([120.5, 0], column="pv_kwh", rating=200))
-    assert (found.homes[1].pv_kw, warnings(found)) == (200, "")
+    assert found.homes[1].pv_kw == 200
+    assert warnings(found) == ""
     found = read(tmp_path, table([2.5, 0], column="pv_kwh", rating=4000))
     assert "4000 is no rating" in str(found.faults["school"])
 

@@ -46,7 +46,8 @@ def told(found):
 )  # fmt: skip
 def test_the_names_of_members_give_medium_direction_and_home(tmp_path, column, names, homes):
     found = archive(tmp_path, column, names)
-    assert (sums(found), told(found)) == (homes, "")
+    assert sums(found) == homes
+    assert told(found) == ""
 
 
 @pytest.mark.parametrize(
@@ -135,7 +136,8 @@ def test_a_free_title_against_its_column_is_asked(tmp_path, title, column):
 )
 def test_a_harmless_title_changes_nothing(tmp_path, title):
     found = read(tmp_path, table(f"{title}\nStart;Usage kWh", "0,25"))
-    assert (sums(found), told(found)) == ({"ann": (6, None)}, "")
+    assert sums(found) == {"ann": (6, None)}
+    assert told(found) == ""
 
 
 @pytest.mark.parametrize(
@@ -191,7 +193,8 @@ def test_a_school_in_whole_kilowatts_is_read_and_converted(tmp_path, kw, options
     file, to = write(tmp_path / "school.csv", table("Start;Bezug kW", kw)), tmp_path / "homes.csv"
     assert call("convert", file, "--to", to, *options).exit_code == 0
     found = read_meter_file(to)
-    assert (sums(found), bool(told(found))) == ({"school": (24 * kw, 0)}, not options)
+    assert sums(found) == {"school": (24 * kw, 0)}
+    assert bool(told(found)) == (not options)
 
 
 @pytest.mark.parametrize(("mark", "kwh"), [("comma", 7), ("point", 5.751)])

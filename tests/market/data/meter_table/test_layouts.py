@@ -27,7 +27,10 @@ def test_a_draft_marks_each_question_and_once_filled_in_reads_other_meters(tmp_p
     )
     facts = json.loads(call("check", other, "--layout", draft.parent, "--json").stdout)
     [home] = facts["homes"]
-    assert (home["home_id"][-1], home["load_kwh"], home["pv_kwh"], facts["layout"]) == ("2", 6, 6, "ann")
+    assert home["home_id"][-1] == "2"
+    assert home["load_kwh"] == 6
+    assert home["pv_kwh"] == 6
+    assert facts["layout"] == "ann"
 
 
 def test_options_go_into_the_draft_which_replaces_no_file(tmp_path):

@@ -56,7 +56,8 @@ def test_a_community_reads_back_to_the_interval(tmp_path, form, seeds):
         found = read(write_community(tmp_path, form, homes), form)
         assert found.findings.layout == form.layout
         assert is_same(found, homes), seed
-        assert (found.findings.warnings, coverage_warnings(found)) == ([], []), seed
+        assert found.findings.warnings == [], seed
+        assert coverage_warnings(found) == [], seed
 
 
 def rows_dropped(head, rows, chance):

@@ -109,7 +109,8 @@ def test_a_blank_is_zero_only_if_its_status_says_so(tmp_path, status, use, missi
     lines = table("Start;Afname kWh;Status", "0,25;Uitgelezen")
     lines[5] = f"{TIMES[4]};;{status}"
     found = read(tmp_path, lines)
-    assert (sums(found)["ann"][0], np.isnan(found.homes[0].load.values).sum()) == (use, missing)
+    assert sums(found)["ann"][0] == use
+    assert np.isnan(found.homes[0].load.values).sum() == missing
 
 
 def test_a_register_that_ends_leaves_the_others_whole_and_is_warned_of(tmp_path):
@@ -131,10 +132,8 @@ def test_stated_lengths_tell_a_change_of_interval_from_gaps(tmp_path):
     found = read(tmp_path, ["Datum;Zeit;Bezug kWh", *hours, *parts], VIENNA)
     assert found.homes[0].load.values.tolist() == [1.0] * 24
     every_other = read(tmp_path, ["Datum;Zeit;Bezug kWh", *parts[::2]], VIENNA)
-    assert (every_other.homes[0].load.step_s, "short gaps" in coverage_warnings(every_other)[0]) == (
-        900,
-        True,
-    )
+    assert every_other.homes[0].load.step_s == 900
+    assert "short gaps" in coverage_warnings(every_other)[0]
 
 
 def test_midnight_after_the_evening_of_its_date_closes_that_day(tmp_path):
@@ -182,14 +181,16 @@ def test_a_line_that_is_no_row_is_refused_with_its_number(tmp_path, place, text,
 
 def test_sums_and_remarks_below_a_table_do_not_count(tmp_path):
     found = read(tmp_path, [*table("Start;load_kwh", "0,25"), "Summe;6", "", "Printed by us"])
-    assert (sums(found), found.findings.warnings) == ({"ann": (6, None)}, [])
+    assert sums(found) == {"ann": (6, None)}
+    assert found.findings.warnings == []
 
 
 @pytest.mark.parametrize("row", ["2025-06-16Tnoon;bob;0,5", f"{TIMES[0]};bob;0;5"])
 def test_a_broken_row_holds_up_its_own_home_only(tmp_path, row):
     file = write(tmp_path / "homes.csv", [*table("Start;home;load_kwh", "ann;0,25", "bob;0,5"), row])
     found = read_meter_file(file, leave_out_faults=True)
-    assert (sums(found), found.faults["bob"].line) == ({"ann": (6, None)}, 50)
+    assert sums(found) == {"ann": (6, None)}
+    assert found.faults["bob"].line == 50
 
 
 def test_a_blank_register_is_warned_of(tmp_path):

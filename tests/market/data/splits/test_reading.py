@@ -80,7 +80,8 @@ def test_a_producer_of_2023_gives_its_energy_less_its_surplus_whatever_its_colum
         points[0].shared
     ] * 2
     consumer, producer = read_meter_file(file).homes  # TOTAL is none
-    assert (consumer.pv, producer.load) == (None, None)
+    assert consumer.pv is None
+    assert producer.load is None
     assert producer.pv.values * 1e6 == pytest.approx(points[1].series["G.01"])
 
 
@@ -131,7 +132,8 @@ def test_a_workbook_that_a_library_wrote_is_read_in_small_pieces_too(tmp_path, m
 def test_a_report_with_energy_in_the_skipped_hour_is_in_winter_time_throughout(saved):
     text = samples.report_csv(community(JUNE), 2023).replace("10.06.2026", "29.03.2026")
     found = read_split_file(saved(text))
-    assert (found.points[0].slots, found.points[0].shared().quality.all()) == (96, True)
+    assert found.points[0].slots == 96
+    assert found.points[0].shared().quality.all()
     assert "read as UTC+1" in found.warnings[0]
 
 
@@ -158,10 +160,8 @@ def test_a_faulty_report_is_refused_with_its_line(saved, was, becomes, problem):
 def test_a_market_leaves_out_only_the_faulty_point(saved):
     file = saved(samples.report_csv(community(JUNE)).replace("00:15;0,", "00:15;-0,", 1))
     found = read_meter_file(file, leave_out_faults=True)
-    assert ([each.home_id for each in found.homes], list(found.faults)) == (
-        [point_id(2), point_id(3)],
-        [point_id(1)],
-    )
+    assert [each.home_id for each in found.homes] == [point_id(2), point_id(3)]
+    assert list(found.faults) == [point_id(1)]
 
 
 def test_a_meter_file_without_shares_is_named_so(saved):
@@ -185,7 +185,8 @@ def test_the_sdat_message_that_was_created_last_counts(saved):
     )
     found = read_split_file(saved(cancellation, replacement, message([1] * 5, 7, conditions={4: 21})))
     milli_wh, quality = found.points[0].measured()
-    assert ((milli_wh // 10**6).tolist(), quality.tolist()) == ([1, 5, 5, 0, 1], [3, 3, 2, 0, 1])
+    assert (milli_wh // 10**6).tolist() == [1, 5, 5, 0, 1]
+    assert quality.tolist() == [3, 3, 2, 0, 1]
     assert found.created_s == datetime(2026, 6, 12, 9, tzinfo=UTC).timestamp()
 
 
@@ -198,7 +199,8 @@ def test_sdat_has_both_directions_and_a_communitys_share_and_may_be_gzipped(tmp_
     ]
     (file := tmp_path / "e66.xml.gz").write_bytes(gzip.compress(sdat(*series).encode()))
     drawn, fed = read_split_file(file).points
-    assert (drawn.shared().milli_wh[0], fed.shared().milli_wh[0]) == (200_000, 2_000_000)
+    assert drawn.shared().milli_wh[0] == 200_000
+    assert fed.shared().milli_wh[0] == 2_000_000
     assert set(fed.series) == {SeriesKind.MEASURED, SeriesKind.SHARED, SeriesKind.REST}
     [home] = read_meter_file(file).homes
     assert (home.home_id, home.load.values.tolist(), home.pv.values.tolist()) == (SWISS, [0.3] * 4, [3] * 4)

@@ -32,7 +32,8 @@ def test_each_block_has_the_reading_type_that_it_links_to_wherever_that_stands(t
     found = read(
         tmp_path, feed(FORWARD[2], reverse[2], FORWARD[1], reverse[1], reverse[0], FORWARD[0], usage_point())
     )
-    assert (totals(found), warnings(found)) == ({"ann": (12, 9)}, "")
+    assert totals(found) == {"ann": (12, 9)}
+    assert warnings(found) == ""
 
 
 @pytest.mark.parametrize(
@@ -105,7 +106,8 @@ def test_other_series_are_ignored_for_a_stated_reason(tmp_path, other, reason):
 )
 def test_energy_in_any_form_is_counted_once(tmp_path, entries, kwh):
     found = read(tmp_path, feed(*entries))
-    assert (totals(found), warnings(found)) == ({"ann": (kwh, 0)}, "")
+    assert totals(found) == {"ann": (kwh, 0)}
+    assert warnings(found) == ""
     assert not np.isnan(found.homes[0].load.values).any()
 
 
@@ -201,7 +203,8 @@ def test_a_faulty_usage_point_is_refused_with_its_cause_and_stops_no_other(tmp_p
     with pytest.raises(DataError, match=says):
         read(tmp_path, feed(*entries))
     found = read(tmp_path, feed(*entries, *series(1, USE, point="2")))
-    assert (totals(found), list(found.faults)) == ({"2": (12, 0)}, ["1"])
+    assert totals(found) == {"2": (12, 0)}
+    assert list(found.faults) == ["1"]
 
 
 @pytest.mark.parametrize(

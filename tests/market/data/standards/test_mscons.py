@@ -101,7 +101,8 @@ def test_each_metering_point_is_a_home_with_both_directions(read):
 def test_every_spelling_gives_the_same_values(read, monkeypatch, content, block_bytes):
     monkeypatch.setattr(table, "READ_BYTES", block_bytes)
     found = read(content)
-    assert (use(found), found.homes[0].pv.values.tolist()) == (NUMBERS, [0, 0, 0.5, 0])
+    assert use(found) == NUMBERS
+    assert found.homes[0].pv.values.tolist() == [0, 0, 0.5, 0]
     assert found.start_s == MIDNIGHT.timestamp()
 
 
@@ -176,7 +177,8 @@ def test_austrias_form_has_the_meter_in_a_later_component_and_a_communitys_share
     codes = {"1.9.0 P.01": 0.25, "1.9.0 G.01": 1, "2.9.0 G.02": 2, "2.9.0 G.03": 0.75}
     items = [item([kwh] * 4, f"1-1?:{code}", status="46", unit="KWH") for code, kwh in codes.items()]
     found = read(single(*items, name=f"::87:{name}", kind="MSCONS:D:99A:UN"))
-    assert (totals(found), str(found.zone)) == ({name: (4, 0)}, "Europe/Vienna")
+    assert totals(found) == {name: (4, 0)}
+    assert str(found.zone) == "Europe/Vienna"
     assert findings(found)["register 1-1:2.9.0 G.03"].startswith("ignored: a share")
 
 
@@ -184,14 +186,16 @@ def test_values_without_times_are_counted_from_the_start_of_their_period(read):
     head = [time(163, MIDNIGHT, BERLIN), "DTM+672:15:806"]
     bare = [*item([]), *(f"QTY+46:{each}" for each in NUMBERS)]
     found = read(single(head, bare))
-    assert (use(found), found.start_s) == (NUMBERS, MIDNIGHT.timestamp())
+    assert use(found) == NUMBERS
+    assert found.start_s == MIDNIGHT.timestamp()
     with pytest.raises(DataError, match="4 values of 15 minutes do not fill their period"):
         read(single([*head, time(164, MIDNIGHT + timedelta(days=1))], bare))
 
 
 def test_intervals_of_a_clock_that_was_set_count_in_their_order(read):
     found = read(single(item(NUMBERS)).replace("202605112230", "202605112231"))
-    assert (use(found), found.homes[0].load.qualities.tolist()) == (NUMBERS, [3, 2, 2, 3])
+    assert use(found) == NUMBERS
+    assert found.homes[0].load.qualities.tolist() == [3, 2, 2, 3]
     assert f"2 intervals of {METER} are uneven" in warnings(found)
 
 

@@ -197,7 +197,8 @@ def test_a_faulty_meter_is_refused_with_its_cause_and_stops_no_other(tmp_path, r
     with pytest.raises(DataError, match=says):
         read(tmp_path, nem12(*records))
     found = read(tmp_path, nem12(*records, stream("E1", nmi=OTHER), day(0.5)))
-    assert (totals(found), list(found.faults)) == ({OTHER: (24, 0)}, [NMI])
+    assert totals(found) == {OTHER: (24, 0)}
+    assert list(found.faults) == [NMI]
 
 
 @pytest.mark.parametrize(
@@ -227,7 +228,8 @@ def test_a_file_without_intervals_of_energy_is_refused_with_its_cause(tmp_path, 
 )
 def test_files_are_read_as_portals_and_spreadsheets_save_them(tmp_path, save):
     found = read(tmp_path, save(nem12(stream("E1"), day(0.125), day(1.125, 1))))
-    assert (totals(found), warnings(found)) == ({NMI: (60, 0)}, "")
+    assert totals(found) == {NMI: (60, 0)}
+    assert warnings(found) == ""
 
 
 def test_a_file_without_its_end_may_be_cut_off(tmp_path):

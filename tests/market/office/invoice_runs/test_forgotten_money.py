@@ -108,7 +108,8 @@ async def test_a_summary_has_the_amounts_after_set_off_and_its_preview_agrees(tm
         await desk.statement([("file", document(*paid, day=day))], book=True)
         await market.clock.wait_until(start_s(date(2024, 8, 5)))
         preview, written = await preview_run(office_of(market)), await write_run(office_of(market))
-    assert (preview.invoices, gross(1)) == (written.invoices, 334)
+    assert preview.invoices == written.invoices
+    assert gross(1) == 334
     assert [each.cents for each in read_orders(market.town.invoices)] == [334, 234]
     capsys.readouterr()
     _show_run(written, market.town)

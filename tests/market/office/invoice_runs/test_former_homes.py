@@ -53,7 +53,9 @@ async def test_money_that_no_invoice_evens_out_is_named_until_it_is_paid_in_or_b
         await open_on(market, 14)  # her earnings are free
         await ann.submit("accounts:transfer", Transfer(payee="town.bob", amount_nano=400_000_000))
         _, [anns, bobs] = await invoices_of(market, JULY_5)
-        assert (anns.invoice.total_cents, anns.payment.due_cents, bobs.payment.due_cents) == (-36, 0, 24)
+        assert anns.invoice.total_cents == -36
+        assert anns.payment.due_cents == 0
+        assert bobs.payment.due_cents == 24
         lacks = "ann: has left, and its account lacks 0.04 that no invoice asks for"
         assert await named() == ([lacks], [])  # Bob's invoice is open, and Ann has no earnings to get
 

@@ -138,7 +138,8 @@ async def test_a_refund_of_instalments_is_no_more_than_was_paid(tmp_path):
         await collect(market, 3, 4, is_return=True)
         market.records.change_household("ann", until=date(2024, 7, 1))
         last, cancellation = (await run_on(market, date(2024, 9, 6))).invoices
-        assert (last.due_cents, cancellation.due_cents) == (gross(29) + gross(1) - 40_000, -20_000)
+        assert last.due_cents == gross(29) + gross(1) - 40_000
+        assert cancellation.due_cents == -20_000
         assert "There is nothing to pay. We have set off 200.00 EUR" in pdf(market, cancellation.number)
         assert f"We transfer {(20_000 - gross(29) - gross(1)) / 100:.2f} EUR" in pdf(market, last.number)
         assert ordered(market)[3:] == [(last.number, gross(29) + gross(1) - 20_000)]

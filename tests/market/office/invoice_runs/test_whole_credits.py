@@ -94,7 +94,8 @@ def test_a_credit_on_a_paid_quarter_is_set_off_whole_against_the_next(tmp_path, 
         for each in export.invoices
         if each.number == correction.number
     ]
-    assert (rows, export.problems) == ([("2025-02", "correction", -29), ("2025-03", "correction", -891)], [])
+    assert rows == [("2025-02", "correction", -29), ("2025-03", "correction", -891)]
+    assert export.problems == []
     assert run(town, now_s=JULY_S).invoices == []
 
 
@@ -127,7 +128,8 @@ def test_a_correction_of_some_months_names_the_first_invoice_and_leaves_out_no_d
     import_values(town, values(FIRST, 3, 0))
     run(town, now_s=APRIL_S)
     first, of_march, of_both = annas(town)
-    assert (of_march.months, of_both.months) == ([date(2025, 3, 1)], first.months)
+    assert of_march.months == [date(2025, 3, 1)]
+    assert of_both.months == first.months
     assert (of_both.corrects, of_both.left_out) == (first.number, [])
     assert of_both.before_cents == first.asked_cents + of_march.asked_cents
 

@@ -57,7 +57,9 @@ def test_a_new_iban_is_reported_also_to_the_address_that_the_clerk_has_just_repl
     assert sorted(each["To"] for each in inbox) == ["ann@example.org", "carl@example.org"]
     assert inbox[0]["Subject"] == "Town Power: Ihre Bankverbindung wurde geändert"
     text = inbox[0].get_content()
-    assert ("endet auf 3201" in text, NEW in text, "call 555" in text) == (True, False, True)
+    assert "endet auf 3201" in text
+    assert NEW not in text
+    assert "call 555" in text
     assert carl.get(f"{PAGE}.json").json["notices"] == []
 
 

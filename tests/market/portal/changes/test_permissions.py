@@ -125,9 +125,11 @@ def test_the_last_administrator_can_neither_resign_nor_be_removed(portal, staff,
     clerk("bea", Permission.BILLING), clerk("pia", Permission.PRICES)
     for path, form in ((FORM, {"permission": "billing"}), ("/office/users/remove", {"confirmed": "1"})):
         answer = boss.post(path, data=form | {"user": "boss", "password": PASSWORD})
-        assert (answer.status_code, "the last administrator" in answer.text) == (409, True)
+        assert answer.status_code == 409
+        assert "the last administrator" in answer.text
     refused = CliRunner().invoke(commands, ["remove-user", str(portal.town.path), "boss"])
-    assert (refused.exit_code, "the last administrator" in refused.output) == (2, True)
+    assert refused.exit_code == 2
+    assert "the last administrator" in refused.output
     portal.accounts.set_permissions("bea", [Permission.ADMINISTRATION])
     portal.accounts.remove("boss", now_s=0)
     with pytest.raises(AccountError):

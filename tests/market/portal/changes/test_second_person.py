@@ -38,7 +38,8 @@ def test_a_new_iban_waits_for_somebody_else_once_there_are_two_staff_accounts(st
     assert "wait until a second person" in carl.get("/office/homes/ann").text
     anns, bobs = (each["number"] for each in carl.get(f"{PAGE}.json").json["unapproved"])
     refused = carl.post(f"{PAGE}/approve", data={"change": [anns, bobs]}, headers={"Accept-Language": "de"})
-    assert (refused.status_code, "ist Ihre eigene" in refused.text) == (422, True)
+    assert refused.status_code == 422
+    assert "ist Ihre eigene" in refused.text
     change(carl, "ann", iban=OLD)  # while Dora looks at the other one
     assert dora.post(f"{PAGE}/approve", data={"change": anns}).status_code == 303
     assert unapproved() == {"ann": [OLD], "bob": [OLD]}
@@ -103,7 +104,8 @@ async def test_no_bank_file_pays_to_a_new_iban_before_its_approval(tmp_path, mon
             await BankDesk(town, records, bank, july).order(
                 [waiting.number], is_debit=False, anyway=True, write=True
             )
-        assert (await bank_files.write_ready(town, records, bank, july), payouts()) == ([], [])
+        assert await bank_files.write_ready(town, records, bank, july) == []
+        assert payouts() == []
         second_person.approve(records, [2], dora)
         [name] = await bank_files.write_ready(town, records, bank, july)
         assert payouts() == [NEW]

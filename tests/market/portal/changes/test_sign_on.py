@@ -118,13 +118,15 @@ def test_a_wrong_secret_signs_nobody_in(portal, provider):
     use_provider(portal.town, provider.issuer, secret="another")
     browser = create_app(portal).test_client()
     provider.set_users(u1={"groups": ["it"]})
-    assert (sign_on(browser, "u1").status_code, portal.accounts.everybody()) == (401, [])
+    assert sign_on(browser, "u1").status_code == 401
+    assert portal.accounts.everybody() == []
 
 
 def test_while_the_provider_is_down_the_page_says_so_and_offers_the_local_sign_in(portal):
     use_provider(portal.town, f"http://{free_address()}")
     answer = create_app(portal).test_client().get(START)
-    assert (answer.status_code, 'type="password"' in answer.text) == (502, True)
+    assert answer.status_code == 502
+    assert 'type="password"' in answer.text
     (portal.town.keys / "sign-on.secret").unlink()
     with pytest.raises(WattloomError, match="client_secret_file"):
         create_app(portal)

@@ -80,7 +80,8 @@ def test_every_page_links_the_legal_notices_that_are_set(town, portal, browser):
     app = create_app(portal)
     for page in (app.test_client().get("/sign-in"), signed_in(app, portal, Role.STAFF).get("/homes")):
         assert '<a href="https://example.org/?a=1&amp;b">Imprint</a>' in page.text
-        assert ("Privacy notice" in page.text, "Accessibility" in page.text) == (True, False)
+        assert "Privacy notice" in page.text
+        assert "Accessibility" not in page.text
 
 
 @pytest.mark.parametrize(

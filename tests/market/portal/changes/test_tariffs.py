@@ -36,7 +36,8 @@ def test_a_tariff_is_logged_line_by_line_and_a_file_with_a_mistake_waits(staff, 
     assert by_hand == ("file", "tariff.yaml", "tariff", "", [("name", "Test", "By hand")])
     [(line, before, after)] = by_carl[-1]
     assert by_carl[:3] == ("portal", "carl", "tariff")
-    assert (line, before.replace("35", "36")) == ("charges Energy 16:00-21:00", after)
+    assert line == "charges Energy 16:00-21:00"
+    assert before.replace("35", "36") == after
     assert "DE00" in found["problem"]
 
 
@@ -78,7 +79,8 @@ def test_a_tariff_that_the_market_could_not_use_is_not_entered(staff, town, fiel
     before = (town.path / "tariff.yaml").read_text()
     text = yaml.safe_dump(yaml.safe_load(before) | fields, width=10**7).replace("\\t", "\t")
     answer = staff("carl").post("/office/tariff", data={"text": text})
-    assert (answer.status_code, words in answer.text) == (422, True)
+    assert answer.status_code == 422
+    assert words in answer.text
 
 
 @pytest.mark.long

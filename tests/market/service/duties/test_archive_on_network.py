@@ -102,7 +102,8 @@ async def test_a_network_drops_two_days_and_checks_three_and_all_five_are_proven
                 assert await archive_days(market) == []
                 phases = await until_checked(market)
                 refusal = await refusal_of(read_billed(market.utility, statements))
-                assert (refusal.code, "archive node" in refusal.sentence) == ("ARCHIVED", True)
+                assert refusal.code == "ARCHIVED"
+                assert "archive node" in refusal.sentence
                 assert await read_billed(WithArchive(market.utility, records), statements) == billed
                 height = (await market.utility.describe()).height
         async with endpoint_at(town, archive).client(town.member("auditor")) as auditor:
@@ -110,7 +111,8 @@ async def test_a_network_drops_two_days_and_checks_three_and_all_five_are_proven
             assert await read_billed(auditor, statements) == billed
             long_ago = {"market_id": "town", "slot_start_s": start_s(date(2024, 1, 1))}
             on_solo = await refusal_of(auditor.evaluate("auction:read_tariff", long_ago, dict))
-            assert (on_solo.code, "goes on from" in on_solo.sentence) == ("SLOT_DROPPED", True)
+            assert on_solo.code == "SLOT_DROPPED"
+            assert "goes on from" in on_solo.sentence
         restart_without_dropped_records(archive)
         async with endpoint_at(town, pruned, archive).client(town.member("utility")) as utility:
             assert await until_answered(lambda: read_billed(utility, statements)) == billed

@@ -157,7 +157,8 @@ async def test_late_prices_leave_each_neighbour_its_rebate(tmp_path):
         publish(town, [2], eur_per_mwh=-50)
         await serve(market, at(35, 9), {at(3, 12): at(35, 8)})
     ann, bob = read_issued(town.invoices)
-    assert (ann.rebate_nano, bob.rebate_nano) == (30 * 10**7, (24 * 4 - 30) * 10**7)
+    assert ann.rebate_nano == 30 * 10**7
+    assert bob.rebate_nano == (24 * 4 - 30) * 10**7
     assert ann.invoice.net_cents == 48 * -5 - 30
     assert bob.invoice.income_cents == -24 * (-5 - 4) - 66
     assert ann.reconciliation.rounding_nano == bob.reconciliation.rounding_nano == 0

@@ -216,7 +216,8 @@ async def test_a_late_move_takes_another_tenants_baseline_and_habit_from_a_home(
         homes = [market.records.household("ann"), market.records.change_household("bob", since=DAYS[1])]
         hosted = HostedServices(market.town, market.records, market.utility, market.agent)
         anns, bobs = await hosted.baselines(homes, await read_event(market.utility, EVENT))
-        assert (bool(anns), bobs) == (True, None)
+        assert bool(anns) is True
+        assert bobs is None
         await fix_baselines(market)
         made = market.records.baselines((await read_board(market.utility, "town")).baselines.digest)
         assert [bool(made[home].workday.habit_wh) for home in ("ann", "bob")] == [True, False]

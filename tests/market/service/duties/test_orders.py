@@ -44,7 +44,8 @@ async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market,
     assert await order(market, NOON_S, 100, 200, 300, 10, 0) == (DutyResult(), 600)
 
     result, demand_wh = await order(market, NOON_S + 3_600, 100, 900_000, 0, 0, 0)
-    assert (result.note, demand_wh) == ("1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY", 100)
+    assert result.note == "1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY"
+    assert demand_wh == 100
     assert result.status == DONE
 
     for module in (places, orders):
@@ -52,12 +53,14 @@ async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market,
     for _ in range(2):  # as after a stop
         result, demand_wh = await order(market, NOON_S + 7_200, 100, 200, 300, 400, 60)
         assert result.note == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
-        assert (demand_wh, result.status) == (900, INCOMPLETE)
+        assert demand_wh == 900
+        assert result.status == INCOMPLETE
 
     await market.clock.wait_until(NOON_S + 10_800)
     height = (await market.utility.describe()).height
     result, demand_wh = await order(market, NOON_S + 10_800, 100, 200, 300, 400, 60)
-    assert (result.note, demand_wh) == ("0 of 5 orders are in the book: 5 came too late", 0)
+    assert result.note == "0 of 5 orders are in the book: 5 came too late"
+    assert demand_wh == 0
     blocks = market.utility.blocks(height + 1, to_height=(await market.utility.describe()).height)
     assert sum([len(block.results) async for block in blocks]) == 1, "the others are not even sent"
 

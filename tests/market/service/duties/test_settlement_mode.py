@@ -85,7 +85,8 @@ def test_a_town_of_release_861bf0a_changes_over_with_the_next_day_that_opens_and
         assert any(views.trades("town.home0002", before).session.energy_wh)
         assert views.last_bill("town.home0002", before.start, before.stop)
         period, statements = views.period(after.start), records.statements(after.start, after.stop)
-        assert (len(period.plan_nano_per_wh), len(statements)) == (24, 3)
+        assert len(period.plan_nano_per_wh) == 24
+        assert len(statements) == 3
         for each in statements:
             slots = zip(each.metered_wh, prices_of(period), strict=True)
             tariff_nano = sum(wh * (price.shortfall if wh > 0 else price.surplus) for wh, price in slots)

@@ -51,7 +51,8 @@ async def test_nothing_is_made_up_and_nothing_is_a_fault_after_the_measurements_
     market.hosting.houses = SteadyHouses()
     before, _ = await live(market, [95])
     after, plans = await live(market, [96])
-    assert (after, plans["ann"].faults) == (before, [])
+    assert after == before
+    assert plans["ann"].faults == []
 
 
 class RealHouses:

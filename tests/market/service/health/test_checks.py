@@ -73,7 +73,8 @@ def test_status_fails_after_days_down_and_only_warns_during_a_restart(town):
     ):
         write_note(file_of(town, "service"), beat)
         shown = attempt("market status", town.path)
-        assert (shown.exit_code, expected in shown.stdout) == (exit_code, True)
+        assert shown.exit_code == exit_code
+        assert expected in shown.stdout
     assert checks_of(town)["market.service"].since_s == now_s - 10 * DAY_S
     with town.take_duties(print):
         assert "no sign of life" in checks_of(town)["market.service"].sentence
@@ -105,7 +106,8 @@ def test_checks_that_hang_fail_instead_of_repeating_the_last_list(town, monkeypa
     frozen = states()
     thawed.set()
     hanging.join()
-    assert (frozen, states()) == (well | {"market.checks": "failing"}, well)
+    assert frozen == well | {"market.checks": "failing"}
+    assert states() == well
 
 
 def test_a_fault_keeps_its_date_and_status_goes_on_without_databases(town, monkeypatch):

@@ -57,7 +57,8 @@ async def test_a_market_declares_its_release_goes_on_under_newer_rules_and_bills
 
             monkeypatch.setattr(release, "NEWEST_RULES", 1)
             newer = await own_check()
-            assert (newer.state, "goes on" in newer.sentence) == (State.WARNING, True)
+            assert newer.state == State.WARNING
+            assert "goes on" in newer.sentence
 
             statements = market.records.statements(start_s(day), start_s(day) + 1)
             for function in BILLED_BY:

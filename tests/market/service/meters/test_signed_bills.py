@@ -236,7 +236,8 @@ async def test_invoice_and_proof_name_the_signed_days_and_a_restored_market_take
         statements = own.market.records.statements(0, 2**40, home="ann")
         proof = await asyncio.to_thread(prove_bills, town, own.market.meters._endpoint, statements)
         proven = check_proof(proof, town.ledger().genesis().hash)
-        assert ([each.quality for each in proven.bills], proven.wrong) == (["signed", "measured"], [])
+        assert [each.quality for each in proven.bills] == ["signed", "measured"]
+        assert proven.wrong == []
         assert ("meter signed", str(FIRST)) in proof_report._lines(proven)
         _, issued = await invoices_of(own.market, date(2024, 7, 5))
         said = [" ".join(day_sentences(each, Wording(Language.ENGLISH, "EUR"))) for each in issued]

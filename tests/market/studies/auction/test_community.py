@@ -34,7 +34,8 @@ def test_a_flow_is_split_over_the_hours_that_it_touches(energy_wh, start_s, leng
 
 def test_a_larger_share_adds_generating_users_and_changes_nobodys_load():
     few, many = (draw_population(replace(SMALL, users=20, share=share), PROFILES) for share in (0.2, 0.6))
-    assert (few.generating.sum(), many.generating.sum()) == (4, 12)
+    assert few.generating.sum() == 4
+    assert many.generating.sum() == 12
     assert many.generating[few.generating].all()
     assert np.array_equal(few.load_wh, many.load_wh)
     assert not few.pv_wh[~few.generating].any()

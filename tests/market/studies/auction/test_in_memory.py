@@ -187,7 +187,8 @@ async def test_refusals_of_calls_and_queries_carry_their_code(market):
         await ann.submit("accounts:open", Party(party_id="north.ann"), Account)
     with pytest.raises(Refused) as asked:
         await ann.evaluate("auction:read_market", MarketRef(market_id="none"), Market)
-    assert (submitted.value.code, asked.value.code) == ("ALREADY_EXISTS", "NOT_FOUND")
+    assert submitted.value.code == "ALREADY_EXISTS"
+    assert asked.value.code == "NOT_FOUND"
 
 
 async def test_time_never_goes_back(market):

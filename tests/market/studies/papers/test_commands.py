@@ -44,7 +44,9 @@ def test_a_quick_run_writes_page_numbers_and_figures(reproduce, tmp_path, monkey
     (community,) = document["papers"]["vpp-2021"]["communities"]
     assert community["synthetic"] is True
     (configuration, homes), _ = experiment.call_args
-    assert (configuration.name, len(homes.homes), homes.slots) == ("vpp-2021", 3, 24)
+    assert configuration.name == "vpp-2021"
+    assert len(homes.homes) == 3
+    assert homes.slots == 24
     assert {path.name for path in folder.iterdir()} == {
         "reproduction.html",
         "reproduction.json",

@@ -55,7 +55,8 @@ def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_ot
     assert "bad.csv" in (inbox / "refused" / "bad.csv.txt").read_text()
     for day in (FIRST, NEXT):
         found = readings_of(town, records, day)
-        assert (list(found.known), [home.home for home in found.missing]) == (["ann"], ["bob"])
+        assert list(found.known) == ["ann"]
+        assert [home.home for home in found.missing] == ["bob"]
 
 
 def test_a_note_quotes_no_long_cell_in_full(town, records):
@@ -82,7 +83,9 @@ def test_what_a_home_says_itself_counts_for_it_alone_and_until_the_grid_operator
     assert take_inbox(town, records) == ["own.csv is used in part"]
     assert "ann has no meter AT2" in (inbox / "done" / "own.csv.txt").read_text()
     [(home, reading)] = readings_of(town, records, FIRST).known.items()
-    assert (home, set(reading.net_wh), set(reading.quality)) == ("ann", {100}, {Quality.ESTIMATED})
+    assert home == "ann"
+    assert set(reading.net_wh) == {100}
+    assert set(reading.quality) == {Quality.ESTIMATED}
     write_readings(inbox / "grid.csv")
     take_inbox(town, records)
     write_readings(own, kwh="0.1")

@@ -73,7 +73,8 @@ def test_a_new_market_refuses_another_community_than_that_of_its_first_file(mark
     refusal = f"refused: file.xml: is of the community {OTHER}, but this market has the files of {OURS}"
     assert said(market, record(OTHER, 4, day=day, made=11)).startswith(refusal)
     assert stored_kwh(market[1]) == 1
-    assert (said(market, record(OURS, 2, made=12)), stored_kwh(market[1])) == ("", 2)
+    assert said(market, record(OURS, 2, made=12)) == ""
+    assert stored_kwh(market[1]) == 2
 
 
 def test_listing_the_right_community_undoes_a_wrong_first_file(market):
@@ -82,7 +83,8 @@ def test_listing_the_right_community_undoes_a_wrong_first_file(market):
     assert "list your IDs as communities" in said(market, record(OURS, 1))
     choose(market[0], (OURS,))
     assert "replaces whole months" in said(market, record(OURS, 1))
-    assert (stored_kwh(market[1]), said(market, record(OTHER, 4, made=21))[:7]) == (1, "refused")
+    assert stored_kwh(market[1]) == 1
+    assert said(market, record(OTHER, 4, made=21))[:7] == "refused"
 
 
 @pytest.mark.parametrize("day", [date(2025, 3, 3), date(2025, 3, 4), date(2025, 4, 3)])
@@ -119,10 +121,8 @@ def test_an_upgraded_market_learns_its_community_and_may_have_a_second(market):
     assert said(market, record(OURS, 2, day=date(2025, 3, 4))) == ""
     assert said(market, record(OTHER, 4, made=11)).startswith("refused")
     warning = said(market, record(OTHER, 4).replace(point_id(1), point_id(2)))
-    assert (warning.startswith(f"file.xml: is of the community {OTHER}, and"), stored_kwh(market[1])) == (
-        True,
-        7,
-    )
+    assert warning.startswith(f"file.xml: is of the community {OTHER}, and")
+    assert stored_kwh(market[1]) == 7
 
 
 def test_files_of_one_series_each_give_the_newest_values_in_any_order(market):

@@ -15,7 +15,8 @@ def upgrade() -> None:
     for name in Seal._fields:
         op.add_column("change_log", sa.Column(name, sa.LargeBinary, nullable=True))
     blobs = (sa.column(name, sa.LargeBinary) for name in ("entry", *Seal._fields))
-    log, connection = sa.table("change_log", sa.column("number"), *blobs), op.get_bind()
+    log = sa.table("change_log", sa.column("number"), *blobs)
+    connection = op.get_bind()
     previous, rows = BEFORE_FIRST, []
     for number, entry in connection.execute(sa.select(log.c.number, log.c.entry).order_by(log.c.number)):
         sealed = seal(previous, entry, erased_form(entry))
