@@ -113,7 +113,10 @@ class TwoMassHouse:
         )
         capacities = heat_capacity * HOUSE_KWH_PER_K * np.array([[ROOM_SHARE], [1 - ROOM_SHARE]])
         self._steady_k_per_kw = np.linalg.solve(conductances, [1.0, 0.0])
-        self._rates_per_h, self._modes = np.linalg.eig(conductances / capacities)
+        # Heat flows do not oscillate, so both are real. NumPy 2.5 still returns them as complex numbers.
+        rates_per_h, modes = np.linalg.eig(conductances / capacities)
+        self._rates_per_h = rates_per_h.real
+        self._modes = modes.real
         self._to_modes = np.linalg.inv(self._modes)
 
     @classmethod
