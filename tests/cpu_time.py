@@ -26,7 +26,8 @@ def used_cpu_s():
 def _descendants():
     # Listing them reads the whole process table, which takes longer than most tests do.
     try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        if hasattr(os, "waitid"):  # macOS has it only from Python 3.13 on
+            os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
         return []
     return psutil.Process().children(recursive=True)

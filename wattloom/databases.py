@@ -4,7 +4,7 @@ import fcntl
 import sqlite3
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from threading import Lock
@@ -86,6 +86,13 @@ class Database:
         FormatRefused : a later release has written it
         DatabaseUnusable : it cannot be reached or migrated; it is as it was
         """
+        try:
+            self._migrate()
+        except BaseException:
+            self.close()  # callers migrate as they open a database, and then have no object to close
+            raise
+
+    def _migrate(self) -> None:
         if self.require_known() == self._formats[0]:
             return
         from alembic import command  # slow to import, and only a migration needs it
@@ -254,10 +261,23 @@ def require_primary(url: str) -> None:
         raise DatabaseUnusable(url=url, reason="only reads; name the primary server, or let it write again")
 
 
-def _connect_args(url: str) -> dict[str, int]:
+class _PooledSqliteConnection(sqlite3.Connection):
+    """A connection that is closed when its pool is discarded.
+
+    `Database.close` cannot close a connection that another thread is still using. SQLAlchemy leaves it to the
+    garbage collector, and from Python 3.13 on, a plain connection then issues a `ResourceWarning`.
+    """
+
+    def __del__(self) -> None:
+        with suppress(sqlite3.ProgrammingError):  # it could not be opened
+            self.close()
+
+
+def _connect_args(url: str) -> dict[str, object]:
+    if url.startswith("sqlite"):
+        return {"factory": _PooledSqliteConnection}
     stated = make_url(url).query
-    unstated = {name: value for name, value in _NOTICE_LOSS.items() if name not in stated}
-    return {} if url.startswith("sqlite") else unstated
+    return {name: value for name, value in _NOTICE_LOSS.items() if name not in stated}
 
 
 def _normal(url: str) -> str:

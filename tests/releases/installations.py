@@ -15,6 +15,7 @@ import pytest
 
 from tests.market.at_home.harness import ROOT, Program, install_simulated_link
 from tests.needs import missing
+from tests.pythons import python_for_releases
 from tests.releases.shell import extract
 from wattloom.processes import tied_to_this_thread
 
@@ -69,7 +70,8 @@ class SharedClock:
 class Installation:
     """The code in the folder `source`, whose programs work in the folder of their clock."""
 
-    def __init__(self, source, clock):
+    def __init__(self, source, clock, interpreter=None):
+        self.interpreter = interpreter or (sys.executable if source == ROOT else python_for_releases())
         self.source, self.folder = source, clock.file.parent
         self._loaded = self.folder / f"loaded-from-{source.name}.txt"
         path = STARTUP, source, install_simulated_link(self.folder / "plug-ins")
@@ -81,7 +83,7 @@ class Installation:
 
     def python(self, *arguments):
         """Run Python to its end, and return what it has printed."""
-        command = [sys.executable, "-P", *map(str, arguments)]
+        command = [self.interpreter, "-P", *map(str, arguments)]
         done = subprocess.run(
             command, cwd=self.folder, env=self.environment, capture_output=True, text=True, check=False
         )
@@ -110,7 +112,7 @@ class Server(Program):
         self._installation, self._line = installation, line
 
     def start(self):
-        command = tied_to_this_thread(sys.executable, "-m", "wattloom", *self._line.split())
+        command = tied_to_this_thread(self._installation.interpreter, "-m", "wattloom", *self._line.split())
         folder, environment = self._installation.folder, self._installation.environment
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log)

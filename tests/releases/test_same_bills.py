@@ -20,6 +20,7 @@ from market.town.agenda import Duty
 from tests.market.at_home.harness import ROOT
 from tests.market.replay.days import JUNE, write_days
 from tests.releases import looks
+from tests.pythons import python_for_releases
 from tests.releases.installations import Installation, MarketServer, SharedClock, last_in_ci
 from tests.releases.shell import RELEASES, run, unpack
 from wattloom.ports import free_address
@@ -62,7 +63,7 @@ def for_the_bank(file):
 def go_on(source, folder, files):
     """Let the code in `source` run the market in a folder, and return all that it asks of homes and bank."""
     clock, town = SharedClock(folder), folder / "town"
-    installation = Installation(source, clock)
+    installation = Installation(source, clock, python_for_releases())  # both use the same NumPy
     settings = town / "market.toml"
     settings.write_text(settings.read_text().replace("127.0.0.1:7460", free_address()))
     for morning, text in files.items():

@@ -63,11 +63,10 @@ def test_another_process_under_another_hash_seed_finds_the_same_root_at_every_he
 
 
 def other_pythons():
-    """Interpreters to try: those that `WATTLOOM_PYTHONS` lists as PATH would, else those found on PATH."""
-    named = os.environ.get("WATTLOOM_PYTHONS", "")
-    found = (
-        named.split(os.pathsep) if named else map(shutil.which, ("python3.11", "python3.12", "python3.13"))
-    )
+    """Return the interpreter in `WATTLOOM_OTHER_PYTHON`, or else the supported ones on the PATH."""
+    if named := os.environ.get("WATTLOOM_OTHER_PYTHON"):
+        return [named]
+    found = [shutil.which(f"python3.{minor}") for minor in range(11, 15)]
     return [python for python in found if python]
 
 
@@ -87,6 +86,6 @@ def test_other_python_versions_find_the_same_root_at_every_height(ledger, contra
     versions = {python: version_of(python) for python in other_pythons()}
     others = [python for python, version in versions.items() if version not in (None, sys.version_info[:2])]
     if not others:
-        pytest.skip("no other supported Python with the dependencies is here: name one in WATTLOOM_PYTHONS")
+        pytest.skip("no other supported Python with the dependencies is here: set WATTLOOM_OTHER_PYTHON")
     for python in others:
         assert roots_elsewhere(ledger, contracts, "0", python)[:-1] == signed_roots

@@ -5,6 +5,7 @@ It knows which records name a meter, and compares them with each receipt and the
 
 import json
 import sqlite3
+from contextlib import closing
 from hashlib import sha256
 from itertools import combinations
 
@@ -61,7 +62,7 @@ class Records:
 
 def rows_of(database):
     """Return every row of every table as bytes, binary columns in hexadecimal."""
-    with sqlite3.connect(database) as connection:
+    with closing(sqlite3.connect(database)) as connection:
         tables = [row[0] for row in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'")]
         rows = [row for table in tables for row in connection.execute(f'SELECT * FROM "{table}"')]
     return [

@@ -1,13 +1,26 @@
+import errno
 import socket
 import subprocess
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from types import SimpleNamespace
 
 import pytest
 
 from network.cometbft import socket_timeouts
 from network.cometbft.socket_timeouts import UNACKNOWLEDGED_S, UNLISTED_S, ForgottenLinks, limit_silence
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux shares a child's sockets")
+
+
+@contextmanager
+def skipped_if_unsupported():
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in (errno.EPERM, errno.EACCES, errno.ENOSYS):
+            raise
+        pytest.skip("this system does not let a process reach its child's sockets")
 
 
 def test_a_child_s_tcp_sockets_get_the_timeout_except_on_the_named_ports():
@@ -17,10 +30,8 @@ def test_a_child_s_tcp_sockets_get_the_timeout_except_on_the_named_ports():
         shared = [each.fileno() for each in (peer, rpc, unix)]
         command = [sys.executable, "-S", "-c", "import sys; sys.stdin.read()"]
         child = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=shared))
-        try:
+        with skipped_if_unsupported():
             limit_silence(child.pid, except_ports=[rpc.getsockname()[1]])
-        except PermissionError:
-            pytest.skip("this system does not let a process reach its child's sockets")
         timeouts = [each.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) for each in (peer, rpc, own)]
     assert timeouts == [UNACKNOWLEDGED_S * 1_000, 0, 0]
 
@@ -43,10 +54,8 @@ def test_only_a_link_that_stays_unlisted_is_closed(monkeypatch):
             clock.monotonic = lambda: now_s
             return links.close(child.pid, peer_ports=[peer.getsockname()[1]], listed=listed)
 
-        try:
+        with skipped_if_unsupported():
             assert closed_at(0) == []
-        except PermissionError:
-            pytest.skip("this system does not let a process reach its child's sockets")
         assert closed_at(5, "127.0.0.3") == []
         assert closed_at(UNLISTED_S + 1) == ["127.0.0.2"]
         assert far["127.0.0.2"].recv(1) == b""
