@@ -1,53 +1,68 @@
-# Every target works on a fresh clone with Python 3.11-3.13 and make: the first one makes .venv. See docs/install.md.
+# Every target works on a fresh clone with Python 3.11-3.14 and make, and installs what it needs into .venv. See docs/install.md.
 PYTHON ?= python3
+PAST_DAYS ?= 2
 VENV := .venv
 BIN := $(VENV)/bin
-STAMP := $(VENV)/.locked
+INSTALL := $(PYTHON) tools/install_packages.py $(VENV)
 
-.PHONY: help engine services demo serve reproduce test test-long soak check docs bench loadtest generate lock sbom release clean
+# These files record which packages are installed. Each set includes the one before it.
+RUN_PACKAGES := $(VENV)/.run
+TEST_PACKAGES := $(VENV)/.test
+ALL_PACKAGES := $(VENV)/.locked
+
+# Modules are compiled on first use. With this variable, every process would compile them again.
+unexport PYTHONDONTWRITEBYTECODE
+
+.NOTPARALLEL:
+.PHONY: help install engine services demo serve reproduce test test-long soak check docs bench loadtest generate lock sbom release clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
 
-$(STAMP): requirements.lock pyproject.toml
-	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))' || \
-	  { echo "Wattloom needs Python 3.11 to 3.13; choose one with: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
-	$(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
-	$(BIN)/python -m market.homes.batch
+$(RUN_PACKAGES): requirements.lock pyproject.toml
+	@$(INSTALL) portal
 	@touch $@
 
-demo: $(STAMP) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market day (DATA=FOLDER real data, KEEP=FOLDER keeps the ledger, ENGINE=cometbft a network)
+$(TEST_PACKAGES): requirements.lock pyproject.toml
+	@$(INSTALL) all test
+	@touch $(RUN_PACKAGES) $@
+
+$(ALL_PACKAGES): requirements.lock pyproject.toml
+	@$(INSTALL) all dev
+	$(BIN)/python -m market.homes.batch
+	@touch $(RUN_PACKAGES) $(TEST_PACKAGES) $@
+
+install: $(ALL_PACKAGES)  ## install all extras and the tools for development into .venv
+
+demo: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market day (DATA=FOLDER real data, KEEP=FOLDER keeps the ledger, ENGINE=cometbft a network)
 	$(BIN)/wattloom demo $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--keep "$(KEEP)")
 
-serve: $(STAMP) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (DATA=FOLDER measured days, KEEP=FOLDER keeps them, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
-	$(BIN)/wattloom market demo $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
+serve: $(RUN_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## start here: ten simulated homes trade, and you see one in the portal (DATA=FOLDER measured days, KEEP=FOLDER keeps them, PAST_DAYS=7 a longer past, ADDRESS=HOST:PORT another port, ENGINE=cometbft two utilities on four validators)
+	$(BIN)/wattloom market demo --past-days $(PAST_DAYS) $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)") $(if $(ADDRESS),--address "$(ADDRESS)")
 
-reproduce: $(STAMP)  ## the papers' figures, our numbers beside theirs (DATA=FOLDER real weeks, QUICK=1 one day, OUT=FOLDER)
+reproduce: $(RUN_PACKAGES)  ## the papers' figures, our numbers beside theirs (DATA=FOLDER real weeks, QUICK=1 one day, OUT=FOLDER)
 	$(BIN)/wattloom reproduce $(if $(DATA),--data "$(DATA)") $(if $(OUT),--out "$(OUT)") $(if $(QUICK),--quick)
 
-engine: $(STAMP)  ## find CometBFT, or build it into the user's cache (needs Go or the package registries once)
+engine: $(RUN_PACKAGES)  ## find CometBFT, or build it into the user's cache (needs Go or the package registries once)
 	@$(BIN)/python -c "from network.engine_binary import install_engine; print(install_engine(print))"
 
-services:  ## install the servers and programs that tests run against, such as PostgreSQL and nginx
-	@bash tools/install_services.sh
-	@bash tools/install_home_assistant.sh
-	@bash tools/install_oidc_provider.sh
+services:  ## install the servers and programs for the long tests, such as PostgreSQL; asks first (YES=1 does not)
+	@$(PYTHON) tools/install_test_programs.py $(if $(YES),--yes)
 
-test: $(STAMP)  ## the usual tests, some minutes
-	$(BIN)/python tools/run_tests.py $(PYTEST_ARGS)
+test: $(TEST_PACKAGES)  ## the quick tests, which need only Python
+	@$(BIN)/python tools/run_tests.py $(PYTEST_ARGS)
 
-test-long: $(STAMP)  ## the slow tests: running networks and agents, tutorials, crashes; up to an hour
-	$(BIN)/python tools/run_tests.py --long $(PYTEST_ARGS)
+test-long: $(ALL_PACKAGES)  ## the other tests, about an hour; asks before it installs servers and programs (YES=1 does not)
+	@$(BIN)/python tools/install_test_programs.py --engine --optional $(if $(YES),--yes)
+	@$(BIN)/python tools/run_tests.py --long $(PYTEST_ARGS)
 
-soak: engine services  ## longer forms of those tests, which run for hours; the real OpenADR server and Keycloak; as root, systemd and the images
+soak: $(ALL_PACKAGES) engine services  ## longer forms of those tests, which run for hours; the real OpenADR server and Keycloak; as root, systemd and the images
 	@bash tools/install_openadr_server.sh
 	@bash tools/install_oidc_provider.sh keycloak
 	@bash tools/install_containers.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
 
-check: $(STAMP)  ## format, lint, types, import directions, chaincode rules, freshness of what is generated, links of the manual
+check: $(ALL_PACKAGES)  ## format, lint, types, import directions, chaincode rules, freshness of what is generated, links of the manual
 	$(BIN)/ruff format --check
 	$(BIN)/ruff check
 	$(BIN)/mypy
@@ -56,24 +71,25 @@ check: $(STAMP)  ## format, lint, types, import directions, chaincode rules, fre
 	$(BIN)/python tools/generate.py --check
 	$(MAKE) --no-print-directory docs
 
-docs: $(STAMP)  ## build the manual as a site in build/site; a broken link fails
+docs: $(ALL_PACKAGES)  ## build the manual as a site in build/site; a broken link fails
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build
 	@echo "Open build/site/index.html. For the search, serve it: $(BIN)/mkdocs serve"
 
-bench: $(STAMP) $(if $(filter cometbft,$(ENGINE)),engine)  ## figures also in build/*.json (ENGINE=cometbft VALIDATORS=4,10 measures networks)
+bench: $(ALL_PACKAGES) $(if $(filter cometbft,$(ENGINE)),engine)  ## figures also in build/*.json (ENGINE=cometbft VALIDATORS=4,10 measures networks)
 	$(BIN)/python -m benchmarks $(if $(filter cometbft,$(ENGINE)),network $(if $(VALIDATORS),--validators $(VALIDATORS)))
 
-loadtest: $(STAMP)  ## how many homes a solo ledger carries on this machine; report in build/loadtest.html
+loadtest: $(TEST_PACKAGES)  ## how many homes a solo ledger carries on this machine; report in build/loadtest.html
 	$(BIN)/wattloom loadtest run orders --out build/loadtest.html
 
-generate: $(STAMP)  ## write the protobuf code, the reference pages and the hashes of an empty state
+generate: $(ALL_PACKAGES)  ## write the protobuf code, the reference pages and the hashes of an empty state
 	$(BIN)/python tools/generate.py
 
-lock: $(STAMP)  ## resolve requirements.lock again from pyproject.toml
+lock:  ## resolve requirements.lock again from pyproject.toml
+	@$(INSTALL)
 	$(BIN)/uv pip compile --universal --generate-hashes --no-emit-index-url --no-header --group dev --all-extras \
 	  -p 3.11 pyproject.toml -o requirements.lock
 
-sbom: $(STAMP)  ## write the software bill of materials, with the locked versions, to build/wattloom.cdx.json
+sbom: $(ALL_PACKAGES)  ## write the software bill of materials, with the locked versions, to build/wattloom.cdx.json
 	@mkdir -p build
 	$(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --all-extras \
 	  -p 3.11 pyproject.toml -c requirements.lock -o build/runtime.txt

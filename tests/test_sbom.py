@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -18,7 +19,8 @@ def test_the_bill_of_materials_has_each_dependency_of_all_extras_in_its_locked_v
     written = ROOT / "build" / "wattloom.cdx.json"
     written.unlink(missing_ok=True)
     # `--old-file` keeps make from reinstalling the environment while other tests use it.
-    subprocess.run(["make", "--old-file=.venv/.locked", "sbom"], cwd=ROOT, check=True)
+    command = ["make", f"VENV={sys.prefix}", f"--old-file={sys.prefix}/.locked", "sbom"]
+    subprocess.run(command, cwd=ROOT, check=True)
     bill = json.loads(written.read_text("utf-8"))
     listed = {(canonicalize_name(each["name"]), each["version"]) for each in bill["components"]}
     locked = re.findall(r"^([\w.-]+)==(\S+)", (ROOT / "requirements.lock").read_text("utf-8"), re.MULTILINE)

@@ -12,16 +12,24 @@ home_assistant="$cache/home-assistant-$(sed -n 's/^homeassistant==//p' "$lock")"
 fail() { echo "$1" >&2; exit 1; }
 from_conda_forge() { rm -rf "$1"; micromamba create --quiet --yes --prefix "$1" --channel conda-forge "$2" >/dev/null; }
 is_new_enough() { "$1" -c 'import sys; sys.exit(not (3, 14, 2) <= sys.version_info < (3, 15))' 2>/dev/null; }
+has_mosquitto() { [ -x "$mosquitto/sbin/mosquitto" ] || PATH="$PATH:/usr/sbin" command -v mosquitto >/dev/null; }
+
+# Checkouts share the installation, and may be running it. So a longer lock adds to it, and each leaves its own copy.
+installed="$home_assistant/installed-$(cksum <"$lock" | cut -d ' ' -f 1).lock"
+
+if [ "${1:-}" = --list ]; then
+  has_mosquitto || echo "mosquitto, with micromamba into $cache"
+  cmp -s "$lock" "$installed" || echo "Home Assistant and a Python for it (900 MB), into $cache"
+  exit 0
+fi
 
 mkdir -p "$cache"
-if [ ! -x "$mosquitto/sbin/mosquitto" ] && ! PATH="$PATH:/usr/sbin" command -v mosquitto >/dev/null; then
+if ! has_mosquitto; then
   command -v micromamba >/dev/null ||
     fail "mosquitto is missing: install it with this system's package manager, or install micromamba and run this again"
   from_conda_forge "$mosquitto" mosquitto=2.0.20
 fi
 
-# Checkouts share the installation, and may be running it. So a longer lock adds to it, and each leaves its own copy.
-installed="$home_assistant/installed-$(cksum <"$lock" | cut -d ' ' -f 1).lock"
 cmp -s "$lock" "$installed" && exit 0
 
 if ! compgen -G "$home_assistant/installed*.lock" >/dev/null || ! is_new_enough "$home_assistant/bin/python"; then

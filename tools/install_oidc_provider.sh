@@ -16,6 +16,10 @@ else
   root="$services/oidc-provider-$version"
   [ -f "$root/installed" ] && exit 0
   command -v npm >/dev/null || { echo "npm is missing, so the tests of single sign-on are skipped" >&2; exit 0; }
+  if [ "${1:-}" = --list ]; then
+    echo "an OpenID Connect provider, with npm into $services"
+    exit 0
+  fi
   npm install --prefix "$root" --silent --ignore-scripts --no-audit --no-fund "oidc-provider@$version"
   touch "$root/installed"
 fi

@@ -28,6 +28,10 @@ for font in "${!package_of_font[@]}"; do
   [ -n "$(find /usr/share/fonts -name "$font" 2>/dev/null)" ] || missing+=("${package_of_font[$font]}")
 done
 [ ${#missing[@]} -eq 0 ] && exit 0
+if [ "${1:-}" = --list ]; then
+  echo "system packages, with apt-get as root: ${missing[*]}"
+  exit 0
+fi
 
 if ! command -v apt-get >/dev/null; then
   echo "missing: ${missing[*]}; install them with this system's package manager" >&2
