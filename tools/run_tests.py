@@ -1,19 +1,25 @@
-"""Run the usual tests, or with `--long` the rest, in several pytest processes at once.
+"""Run the quick tests, or with `--long` the rest, in several pytest processes at once.
 
 Many tests wait for a ledger, so there are more processes than cores. Each process runs one lane from a
-queue, keeps what its tests share, such as a running network, and writes its JUnit report into build/. At the
-end the CPU time of each lane and of the most expensive tests is printed. Other arguments go to pytest.
+queue, keeps what its tests share, such as a running network, and writes its output and a JUnit report into
+build/. A failure is printed as soon as it happens. Other arguments go to pytest.
 """
 
+import argparse
+import json
 import os
+import platform
 import subprocess
 import sys
 import time
-from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
-from typing import NamedTuple
-from xml.etree import ElementTree
+from threading import Lock
+from typing import Any
+
+import pytest
 
 Lanes = Mapping[str, Sequence[str]]
 LANES: dict[bool, Lanes] = {
@@ -52,7 +58,7 @@ LANES: dict[bool, Lanes] = {
         "others": ("tests",),
     },
 }
-"""Folders by lane, for the usual and the long run; a lane leaves out what stands in another lane.
+"""Folders by lane, for the quick and the long run; a lane leaves out what stands in another lane.
 
 Lanes start in this order. Those that last long or mostly wait come first, so that no core idles at the end.
 """
@@ -61,34 +67,75 @@ AT_ONCE = 4
 """Lanes that run at the same time. With more, tests that have deadlines starve on two cores."""
 
 MARKS = {False: "not long and not soak", True: "long and not soak"}
-NO_TESTS = 5
 MOST_EXPENSIVE = 30
-
-SERVICES = {
-    "PostgreSQL and SoftHSM, for tests of the identity service": ["bash", "tools/install_services.sh"],
-    "CometBFT, for tests of networks": ["make", "--no-print-directory", "engine"],
-}
-"""What some tests run against, and the command that installs it."""
-
-LONG_SERVICES = {
-    "Home Assistant and mosquitto, for tests of devices": ["bash", "tools/install_home_assistant.sh"]
-}
+PROGRESS_INTERVAL_S = 20
 
 
-class LaneResult(NamedTuple):
-    """The exit code of a lane's pytest, and its CPU time including the children that it waited for."""
+class Results:
+    """The results that the lanes have reported so far."""
 
-    exit_code: int
-    cpu_s: float
+    def __init__(self, lanes: int) -> None:
+        self.passed: set[str] = set()
+        self.failed: dict[str, str] = {}
+        self.skipped: Counter[str] = Counter()
+        self.cpu_s_by_test: Counter[str] = Counter()
+        self.cpu_s_by_lane: dict[str, float] = {}
+        self._collected: list[int] = []
+        self._lanes = lanes
+        self._began_s = time.monotonic()
+        self._lock = Lock()
 
+    def add(self, message: Mapping[str, Any]) -> None:
+        """Record a message of `tests/live_results.py`. A skip without a reason is a failure."""
+        with self._lock:
+            match message:
+                case {"collected": count}:
+                    self._collected.append(count)
+                case {"test": test, "cpu_s": cpu_s}:
+                    self.cpu_s_by_test[test] = cpu_s
+                case {"test": test, "outcome": "passed"}:
+                    self.passed.add(test)
+                case {"test": test, "outcome": "skipped", "details": "" | "unconditional skip"}:
+                    self._fail(test, "It was skipped without a reason.")
+                case {"outcome": "skipped", "details": reason}:
+                    self.skipped[reason] += 1
+                case {"test": test, "details": details}:
+                    self._fail(test, details)
 
-def install_services(*, long: bool) -> None:
-    """Install what is missing; where that fails, say what is skipped for it, and go on."""
-    for what, command in (SERVICES | (LONG_SERVICES if long else {})).items():
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            reason = "\n  ".join((done.stdout + done.stderr).strip().splitlines()[-4:])
-            _say(f"missing: {what}. These tests are skipped.\n  {reason}\n")
+    def _fail(self, test: str, details: str) -> None:
+        self.passed.discard(test)  # its teardown has failed
+        errors = [line[1:].strip() for line in details.splitlines() if line.startswith("E ")]
+        self.failed.setdefault(test, errors[0] if errors else details.partition("\n")[0])
+        print(f"\nFAILED {test}\n{details}\n", flush=True)
+
+    def print_progress(self) -> None:
+        """Print one line. The number of all tests is known once every lane has started."""
+        minutes, seconds = divmod(round(time.monotonic() - self._began_s), 60)
+        done = len(self.cpu_s_by_test)
+        if len(self._collected) == self._lanes:
+            progress = f"{done} of {sum(self._collected)} tests done"
+        else:
+            progress = f"{done} tests and {len(self.cpu_s_by_lane)} of {self._lanes} groups done"
+        failures = f", failures: {len(self.failed)}" if self.failed else ""
+        print(f"{minutes:3}:{seconds:02}  {progress}{failures}", flush=True)
+
+    def print_cpu_times(self) -> None:
+        """Print the most expensive tests, as `tests/cpu_time.py` has recorded them, and then each lane."""
+        print("CPU seconds of the most expensive tests, with their fixtures and child processes:")
+        for test, cpu_s in self.cpu_s_by_test.most_common(MOST_EXPENSIVE):
+            print(f"{cpu_s:8.1f}  {test}")
+        print("CPU minutes by lane:")
+        for lane, cpu_s in self.cpu_s_by_lane.items():
+            print(f"{cpu_s / 60:8.1f}  {lane}")
+        print(f"{sum(self.cpu_s_by_lane.values()) / 60:8.1f}  in all")
+
+    def print_summary(self) -> None:
+        """Print the reasons for skips, the failed tests, and `N passed, N failed, N skipped`."""
+        for reason, count in self.skipped.items():
+            print(f"skipped ({count}): {reason}")
+        for test, reason in self.failed.items():
+            print(f"failed: {test}: {reason[:500]}")
+        print(f"{len(self.passed)} passed, {len(self.failed)} failed, {self.skipped.total()} skipped")
 
 
 def left_out(lanes: Lanes, lane: str) -> list[str]:
@@ -97,81 +144,83 @@ def left_out(lanes: Lanes, lane: str) -> list[str]:
     return [path for paths in lanes.values() for path in paths if path.startswith(within)]
 
 
-def run(lanes: Lanes, lane: str, report: Path, arguments: list[str]) -> LaneResult:
-    """Run one lane, and print its lines with its name."""
-    command = [sys.executable, "-m", "pytest", f"--junitxml={report}", *lanes[lane], *arguments]
-    command += [f"--ignore={path}" for path in left_out(lanes, lane)]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        for line in process.stdout or ():
-            _say(f"{lane:>10} | {line}")
-        _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = exit_code = os.waitstatus_to_exitcode(status)
-    return LaneResult(0 if exit_code == NO_TESTS else exit_code, usage.ru_utime + usage.ru_stime)
-
-
-def read_cases(reports: Iterable[Path]) -> list[ElementTree.Element]:
-    """Return the test cases of the JUnit reports that exist."""
-    roots = (ElementTree.parse(each).getroot() for each in reports if each.exists())  # noqa: S314 - our own
-    return [case for root in roots for case in root.iter("testcase")]
-
-
-def print_cpu_times(results: Mapping[str, LaneResult], cases: list[ElementTree.Element]) -> None:
-    """Print the most expensive tests, as `tests/cpu_time.py` has recorded them, and then each lane."""
-    costs = [
-        (float(recorded.attrib["value"]), f"{case.get('classname')}.{case.get('name')}")
-        for case in cases
-        for recorded in case.iterfind("properties/property[@name='cpu_s']")
+def run_lane(lane: str, arguments: Sequence[str], folder: Path, results: Results) -> None:
+    """Run one pytest process. If it crashes, or fails outside a test, that counts as a failure."""
+    log = folder / f"{lane}.log"
+    reader, writer = os.pipe()
+    command = [sys.executable, "-m", "pytest", "-p", "tests.live_results", f"--results-fd={writer}"]
+    command += [
+        f"--junitxml={folder / lane}.xml",
+        "--tb=short",
+        "--continue-on-collection-errors",
+        *arguments,
     ]
-    _say("CPU seconds of the most expensive tests, with their fixtures and child processes:\n")
-    for cpu_s, name in sorted(costs, reverse=True)[:MOST_EXPENSIVE]:
-        _say(f"{cpu_s:8.1f}  {name}\n")
-    _say("CPU minutes by lane:\n")
-    for lane, result in results.items():
-        _say(f"{result.cpu_s / 60:8.1f}  {lane}\n")
-    _say(f"{sum(each.cpu_s for each in results.values()) / 60:8.1f}  in all\n")
+    with log.open("w") as output:
+        process = subprocess.Popen(command, stdout=output, stderr=output, pass_fds=[writer])
+    os.close(writer)
+    expected_codes = {pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED}
+    with os.fdopen(reader, encoding="utf-8") as pipe:
+        for message in map(json.loads, pipe):
+            results.add(message)
+            if message.get("outcome") == "failed":
+                expected_codes.add(pytest.ExitCode.TESTS_FAILED)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    results.cpu_s_by_lane[lane] = usage.ru_utime + usage.ru_stime
+    if process.returncode not in expected_codes:
+        details = f"pytest ended with code {process.returncode}; see {log}"
+        if process.returncode != pytest.ExitCode.INTERRUPTED:
+            details += "\n" + log.read_text(errors="replace")[-8_000:]
+        results.add({"test": f"the group {lane}", "outcome": "failed", "details": details})
 
 
-def summarise(cases: list[ElementTree.Element]) -> bool:
-    """Print `N passed, N failed, N skipped`; tell whether all is well: a skip must say why."""
-    failed = [case for case in cases if case.find("failure") is not None or case.find("error") is not None]
-    skips = [(case, skip) for case in cases if (skip := case.find("skipped")) is not None]
-    silent = [case for case, skip in skips if skip.get("message", "").strip() in ("", "unconditional skip")]
-    for case in failed:  # again at the end, because lanes print between each other
-        reason = next(each for each in case if each.tag in ("failure", "error")).get("message", "")
-        _say(f"failed: {case.get('classname')}.{case.get('name')}: {reason[:1_000]}\n")
-    for case in silent:
-        _say(f"skipped without a reason: {case.get('classname')}.{case.get('name')}\n")
-    _say(f"{len(cases) - len(failed) - len(skips)} passed, {len(failed)} failed, {len(skips)} skipped\n")
-    return not failed and not silent
+def run_lanes(arguments_by_lane: Mapping[str, Sequence[str]], folder: Path) -> Results:
+    """Run the lanes, and print the progress regularly."""
+    results = Results(len(arguments_by_lane))
+    pool = ThreadPoolExecutor(AT_ONCE)
+    try:
+        runs = [pool.submit(run_lane, *lane, folder, results) for lane in arguments_by_lane.items()]
+        while wait(runs, PROGRESS_INTERVAL_S).not_done:
+            results.print_progress()
+    finally:
+        pool.shutdown(cancel_futures=True)  # after Ctrl+C, no further lane starts
+    for run in runs:
+        run.result()
+    results.print_progress()
+    return results
 
 
-def main(arguments: list[str]) -> int:
+def main() -> int:
     """Return the exit code."""
-    long = "--long" in arguments
-    rest = ["-m", MARKS[long], *(each for each in arguments if each != "--long")]
-    lanes = LANES[long]
-    reports = {lane: Path("build") / f"tests{'-long' * long}-{lane}.xml" for lane in lanes}
-    Path("build").mkdir(exist_ok=True)
-    for report in reports.values():
-        report.unlink(missing_ok=True)
-    install_services(long=long)
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser.add_argument("--long", action="store_true", help="run the long tests")
+    parser.add_argument("--lane", help="run only this lane")
+    options, for_pytest = parser.parse_known_args()
+    lanes = LANES[options.long]
+    if options.lane and options.lane not in lanes:
+        parser.error(f"--lane must be one of: {', '.join(lanes)}")
+    arguments_by_lane = {}
+    for lane in [options.lane] if options.lane else lanes:
+        ignored = [f"--ignore={path}" for path in left_out(lanes, lane)]
+        arguments_by_lane[lane] = ["-m", MARKS[options.long], *lanes[lane], *ignored, *for_pytest]
+
+    kind = "long" if options.long else "quick"
+    folder = Path("build") / f"tests-{kind}-{platform.python_version()}"
+    folder.mkdir(parents=True, exist_ok=True)
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # else hundreds of processes compile the same sources
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # lanes fill the cores, and its idle threads spin
-    began_s = time.monotonic()
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        results = list(pool.map(lambda lane: run(lanes, lane, reports[lane], rest), lanes))
-    cases = read_cases(reports.values())
-    codes = [each.exit_code for each in results]
-    print_cpu_times(dict(zip(lanes, results, strict=True)), cases)
-    _say(f"{(time.monotonic() - began_s) / 60:.1f} minutes\n")
-    complete = all(report.exists() for report in reports.values())
-    return max(codes) if complete and summarise(cases) else max(1, *codes)
-
-
-def _say(text: str) -> None:
-    sys.stdout.write(text)
-    sys.stdout.flush()
+    print(
+        f"Running the {kind} tests on Python {platform.python_version()}, with logs in {folder}", flush=True
+    )
+    results = run_lanes(arguments_by_lane, folder)
+    if os.environ.get("CI"):
+        results.print_cpu_times()
+    results.print_summary()
+    return 1 if results.failed or not (results.passed or results.skipped) else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit("Interrupted.")

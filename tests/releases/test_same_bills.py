@@ -19,8 +19,8 @@ import pytest
 from market.town.agenda import Duty
 from tests.market.at_home.harness import ROOT
 from tests.market.replay.days import JUNE, write_days
-from tests.releases import looks
 from tests.pythons import python_for_releases
+from tests.releases import looks
 from tests.releases.installations import Installation, MarketServer, SharedClock, last_in_ci
 from tests.releases.shell import RELEASES, run, unpack
 from wattloom.ports import free_address
