@@ -1,6 +1,7 @@
 """What tests need of the machine: its absence skips them with the remedy, and fails them in CI."""
 
 import os
+import shutil
 from typing import NoReturn
 
 import pytest
@@ -11,3 +12,8 @@ def missing(what: str) -> NoReturn:
     if os.environ.get("CI"):
         pytest.fail(what)
     pytest.skip(what)
+
+
+def poppler(program: str) -> str:
+    """Return the path of one of Poppler's programs, which read PDF files."""
+    return shutil.which(program) or missing(f"Poppler's {program} is missing: `make services` installs it")

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import LONG
+from tests.selection import QUICK
 from tools.run_tests import LANES, left_out
 
 ROOT = Path(__file__).parent.parent
-RUNS = pytest.mark.parametrize("lanes", LANES.values(), ids=["usual", "long"])
+RUNS = pytest.mark.parametrize("lanes", LANES.values(), ids=["quick", "long"])
 
 
 def files_in(*paths):
@@ -19,8 +19,11 @@ def files_in(*paths):
     return {file for each in found for file in ([each] if each.is_file() else each.rglob("test_*.py"))}
 
 
-def test_each_path_that_is_left_to_the_long_run_holds_tests():
-    assert [path for path in LONG if not files_in(path)] == [], "correct LONG in tests/conftest.py"
+@pytest.mark.parametrize("entry", QUICK)
+def test_each_entry_of_the_quick_tests_exists(entry):
+    path, _, name = entry.partition("::")
+    sources = [file.read_text("utf-8") for file in files_in(path)]
+    assert any(f"def {name}" in source for source in sources), "correct QUICK in tests/selection.py"
 
 
 @RUNS

@@ -24,17 +24,8 @@ import pytest
 Lanes = Mapping[str, Sequence[str]]
 LANES: dict[bool, Lanes] = {
     False: {
-        "ledgers": ("tests/conformance", "tests/network", "tests/replay"),
         "market": ("tests/market",),
-        "portal": (
-            "tests/market/portal",
-            "tests/market/replay",
-            "tests/market/service",
-            "tests/market/office",
-            "tests/market/town",
-            "tests/market/commands/market",
-            "tests/market/holds",
-        ),
+        "contracts": ("tests/chaincode",),
         "others": ("tests", "examples"),
     },
     True: {
@@ -45,17 +36,18 @@ LANES: dict[bool, Lanes] = {
         "at-home": ("tests/market/at_home", "tests/market/devices"),
         "releases": ("tests/releases",),
         "market": ("tests/market",),
+        "engines": ("tests/conformance",),
+        "ledgers": ("tests/network",),
         "loadtest": ("tests/loadtest",),
         "replay": ("tests/market/replay",),
         "pages": ("tests/docs",),
         "consortium": ("tests/network/consortium",),
         "operation": ("tests/deploy", "tests/market/backup"),
-        "engines": ("tests/conformance",),
+        "billing": ("tests/market/billing", "tests/market/data", "tests/market/office"),
         "studies": ("tests/market/studies",),
         "purses": ("tests/market/holds", "tests/market/meter"),
-        "ledgers": ("tests/network",),
         "wheel": ("tests/test_wheel.py",),
-        "others": ("tests",),
+        "others": ("tests", "examples"),
     },
 }
 """Folders by lane, for the quick and the long run; a lane leaves out what stands in another lane.

@@ -23,6 +23,7 @@ from tests.docs.clerk import GERMAN, PART, WORD, Clerk
 from tests.docs.pages import ROOT
 from tests.fixed_dates import FixedDay
 from tests.market.portal.browsers import DESKTOP, running_chromium
+from tests.needs import poppler
 
 HOMES = [f"home000{number}" for number in (1, 2, 3, 4)]
 
@@ -61,7 +62,9 @@ def follow(name, folder, market, locale, today):
 
 def pdf_text(town, home):
     [file] = town.glob(f"invoices/*/{home}-*.pdf")
-    return subprocess.run(["pdftotext", file, "-"], capture_output=True, text=True, check=True).stdout
+    return subprocess.run(
+        [poppler("pdftotext"), file, "-"], capture_output=True, text=True, check=True
+    ).stdout
 
 
 @pytest.mark.long

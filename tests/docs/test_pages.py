@@ -7,6 +7,7 @@ import pytest
 import typer
 
 from tests.docs.pages import ROOT, Page, pages
+from tests.needs import missing
 from wattloom.cli import LazyCommand, app
 
 PAGES = pages()
@@ -137,6 +138,8 @@ def test_every_page_that_the_code_names_exists():
 
 
 def test_no_file_names_a_machine_a_registry_or_an_address():
+    if not (ROOT / ".git").exists():
+        missing("the list of tracked files; work in a git clone")
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=True, text=True)
     found = []
     for name in filter(None, listed.stdout.split("\0")):

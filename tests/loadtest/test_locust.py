@@ -58,7 +58,6 @@ def run_until(rows, command):
     return process.returncode, "".join(lines)
 
 
-@pytest.mark.long
 def test_locust_counts_what_the_ledger_executes(servers, tmp_path):
     before = count_executed(servers)
     rows = [("ledger", "accounts:transfer", False), ("ledger", "auction:place_order", False)]

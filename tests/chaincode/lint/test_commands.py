@@ -1,8 +1,11 @@
 import json
 
+import pytest
 from typer.testing import CliRunner
 
 from wattloom.cli import app
+
+pytestmark = pytest.mark.long
 
 RUN = CliRunner()
 

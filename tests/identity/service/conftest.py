@@ -53,7 +53,7 @@ def make_folder(tmp_path, utility, maker):
     return make
 
 
-@pytest.fixture(params=["sqlite", "postgresql"])
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.long)])
 def on_each_database(request):
     """Have this test's services run on SQLite, then on PostgreSQL."""
     return request.param

@@ -9,7 +9,7 @@ from identity.service.database import Database, metadata, settings
 from wattloom.databases import DatabaseUnusable
 
 
-@pytest.fixture(params=["sqlite", "postgresql"])
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.long)])
 def url(request, tmp_path):
     if request.param == "sqlite":
         return f"sqlite:///{tmp_path / 'identity.db'}"

@@ -16,6 +16,7 @@ from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from tests.market.billing.hamlet import CUSTOMERS
+from tests.needs import poppler
 
 FIRST, DAYS = date(2026, 3, 1), 28
 
@@ -81,7 +82,9 @@ def read_pdf(pdf):
 
 def pages_of(pdf):
     """Return the text of each page in the order of writing, so that columns are not mixed."""
-    done = subprocess.run(["pdftotext", "-raw", "-", "-"], input=pdf, capture_output=True, check=True)
+    done = subprocess.run(
+        [poppler("pdftotext"), "-raw", "-", "-"], input=pdf, capture_output=True, check=True
+    )
     assert done.stderr == b""
     return [" ".join(each.split()) for each in done.stdout.decode().split("\f")[:-1]]
 
@@ -89,7 +92,7 @@ def pages_of(pdf):
 def first_page(pdf):
     """Return a picture of a PDF's first page, as Poppler draws it at 150 dpi."""
     done = subprocess.run(
-        ["pdftoppm", "-r", "150", "-singlefile", "-"], input=pdf, capture_output=True, check=True
+        [poppler("pdftoppm"), "-r", "150", "-singlefile", "-"], input=pdf, capture_output=True, check=True
     )
     return Image.open(io.BytesIO(done.stdout))
 

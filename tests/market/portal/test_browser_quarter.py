@@ -22,6 +22,7 @@ from tests.market.portal.quarter_by_hand import (
     operators_values,
 )
 from tests.market.portal.set_up_forms import FORMS
+from tests.needs import poppler
 
 
 def set_up(clerk):
@@ -73,7 +74,7 @@ def write_invoices(clerk):
     """Write what is due; return the text of all PDFs so far, by member."""
     clerk.do("Open **Invoices**, and press **Preview**. *Nothing is written yet.*")
     clerk.do("Press **Write the invoices**. *Last run* Into `.`, download **Download their PDFs (ZIP)**.")
-    texts, command = {name: [] for name in MEMBERS}, ["pdftotext", "-layout", "-", "-"]
+    texts, command = {name: [] for name in MEMBERS}, [poppler("pdftotext"), "-layout", "-", "-"]
     with zipfile.ZipFile(clerk.folder / "invoices.zip") as archive:
         for pdf in map(archive.read, archive.namelist()):
             text = subprocess.run(command, input=pdf, capture_output=True, check=True).stdout.decode()

@@ -14,6 +14,7 @@ from tests.fixed_dates import FixedDay
 from tests.market.portal.browsers import DESKTOP, running_chromium
 from tests.market.portal.set_up_forms import FORMS
 from tests.market.portal.year_end_by_hand import DAYS, DRAWN_WH, FED_IN_WH, FIRST, quarter_cents
+from tests.needs import poppler
 
 FORM = FORMS["vzev"] | {"energy_cents": "27.35", "inside_cents": "20", "fee": "2.50", "vat_percent": "8.1 %"}
 METERS = {**{name: (wh, 0) for name, wh in DRAWN_WH.items()}, "Rita": (0, FED_IN_WH)}
@@ -48,7 +49,7 @@ def set_up(clerk):
 
 def texts_in(archive):
     """Return the text of each PDF in a ZIP file, by member."""
-    texts, command = {}, ["pdftotext", "-layout", "-", "-"]
+    texts, command = {}, [poppler("pdftotext"), "-layout", "-", "-"]
     with zipfile.ZipFile(archive) as pdfs:
         for pdf in map(pdfs.read, pdfs.namelist()):
             text = subprocess.run(command, input=pdf, capture_output=True, check=True).stdout.decode()

@@ -24,6 +24,7 @@ from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, empty, issu
 from tests.market.billing.bank.statements import detail, document, entry
 from tests.market.billing.bank.support import texts
 from tests.market.billing.papers import read_pdf
+from tests.needs import poppler
 
 IBAN, QR_IBAN = "CH5800791123000889012", "CH4431999123000889012"  # the examples of SIX's guidelines
 PLAIN = Utility(name="vZEV Sonnenhof", address=("Seestrasse 12a", "8002 Zürich"), iban=IBAN)
@@ -46,7 +47,7 @@ def in_francs(sample, cents=194_975, **changes):
 def scanned(pdf, folder, page=None):
     """Return the lines of the QR code on a PDF's page, by default the last, and the code's width in mm."""
     page = str(page or pdf.count(b"/Type /Page\n"))
-    command = ["pdftoppm", "-gray", "-r", "150", "-f", page, "-singlefile", "-", folder / "page"]
+    command = [poppler("pdftoppm"), "-gray", "-r", "150", "-f", page, "-singlefile", "-", folder / "page"]
     subprocess.run(command, input=pdf, check=True)
     with Image.open(folder / "page.pgm") as image:
         [code] = zxingcpp.read_barcodes(image)

@@ -15,6 +15,7 @@ from market.billing.pdf.particulars import missing_fonts
 from market.commands.bill.main import app
 from tests.market.billing.hamlet import CUSTOMERS
 from tests.market.billing.papers import printed, read_pdf, sample
+from tests.needs import poppler
 
 ARABIC, HEBREW, THAI = "محمد", "דוד", "น้ำใจ"
 NAMES = ("Γιώργος", "Дмитрий", ARABIC, HEBREW, "王秀英", "さくら", "김민준", "लक्ष्मी", THAI, "Nguyễn", "بڑے")
@@ -59,7 +60,9 @@ def test_arabic_letters_are_joined():
 )
 def test_hebrew_and_its_numbers_run_from_right_to_left(text, lengths):
     pdf, _ = written(text)
-    boxes = subprocess.run(["pdftotext", "-bbox", "-", "-"], input=pdf, capture_output=True, check=True)
+    boxes = subprocess.run(
+        [poppler("pdftotext"), "-bbox", "-", "-"], input=pdf, capture_output=True, check=True
+    )
     words = re.findall(r'<word xMin="([\d.]+)"[^>]*>(\w+)<', boxes.stdout.decode())
     assert [len(word) for _, word in sorted(words, key=lambda each: float(each[0]))] == lengths
 
