@@ -14,7 +14,9 @@ from msgspec import inspect
 from chaincode.api import Int64Array
 from chaincode.api.contract import Function
 
-FEW_AND_MANY = pytest.mark.parametrize("examples", [60, pytest.param(20_000, marks=pytest.mark.soak)])
+FEW_AND_MANY = pytest.mark.parametrize(
+    "examples", [pytest.param(60, marks=pytest.mark.long), pytest.param(20_000, marks=pytest.mark.soak)]
+)
 
 
 def explore(check: Callable[[st.DataObject], None], *, examples: int) -> None:

@@ -95,6 +95,7 @@ def test_an_order_that_cannot_trade_changes_nothing(book, pricing):
     ("wishes", "pricing"),
     [(True, Pricing.PAY_AS_OFFER), (True, Pricing.MID_PRICE), (False, Pricing.UNIFORM)],
 )
+@pytest.mark.long
 def test_withdrawing_a_losing_quote_changes_nothing(wishes, pricing):
     @unhurried
     @given(book=books(wishes=wishes))

@@ -5,6 +5,7 @@ from chaincode.lint.linter import _verifier_sources
 from chaincode.lint.sources import CHAINCODE, OUTSIDE, python_files, read_source
 
 
+@pytest.mark.long
 def test_wattlooms_own_chaincode_has_no_finding():
     assert [str(finding) for finding in lint()] == []
 
