@@ -191,6 +191,8 @@ def create_environment(folder: Path) -> None:
 
 
 if __name__ == "__main__":
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
     try:
         main(Path(sys.argv[1]), sys.argv[2:])
     except KeyboardInterrupt:

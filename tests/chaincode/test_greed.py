@@ -19,8 +19,7 @@ SETTLED_S = 8 * DAY_S
     ("seed", "days", "deeds"),
     [
         (1, 3, 300),
-        pytest.param(2, 10, 2_000, marks=pytest.mark.long),
-        *(pytest.param(seed, 10, 2_000, marks=pytest.mark.soak) for seed in range(3, 8)),
+        *(pytest.param(seed, 10, 2_000, marks=pytest.mark.soak) for seed in range(2, 8)),
     ],
 )
 def test_a_town_of_greedy_homes_harms_nobody_else(seed, days, deeds):

@@ -267,5 +267,5 @@ class ManyVotes(Votes):
 TestVotes = Votes.TestCase
 TestVotes.settings = settings(max_examples=10, stateful_step_count=50, deadline=None)
 
-TestManyVotes = pytest.mark.long(ManyVotes.TestCase)
+TestManyVotes = pytest.mark.soak(ManyVotes.TestCase)
 TestManyVotes.settings = settings(max_examples=40, stateful_step_count=60, deadline=None)

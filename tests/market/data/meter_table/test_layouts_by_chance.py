@@ -14,8 +14,7 @@ from tests.market.data.layouts import FORMS, community, write_community
 
 SEEDS = [
     range(1),
-    pytest.param(range(1, 5), marks=pytest.mark.long),
-    pytest.param(range(5, 40), marks=pytest.mark.soak),
+    pytest.param(range(1, 40), marks=pytest.mark.soak),
 ]
 
 
