@@ -6,6 +6,7 @@ import json
 import os
 import stat
 import subprocess
+import sys
 import tarfile
 from contextlib import closing
 from datetime import date
@@ -195,9 +196,12 @@ def test_a_very_deep_folder_in_a_homes_inbox_stops_no_backup_and_no_morning(tmp_
         with closing(town.records()) as records:
             records.change_household("ann", until=date(2024, 6, 2), wants_erasure=True)
             [note] = erase_due(town, records, date.max)
-        assert note == f"ann is not erased yet: {own}: has too deep folders; delete it with `rm -r`"
+        if sys.version_info < (3, 12):
+            assert note == f"ann is not erased yet: {own}: has too deep folders; delete it with `rm -r`"
+        else:  # newer versions of `rmtree` do not recurse, but may run out of file descriptors
+            assert note.startswith("ann is not erased yet" if own.exists() else "ann is erased")
     finally:
-        subprocess.run(["rm", "-r", own], check=True)  # pytest could not
+        subprocess.run(["rm", "-rf", own], check=True)  # pytest could not
 
 
 def test_an_entry_of_the_inbox_that_cannot_be_read_prevents_no_backup(tmp_path):
