@@ -1,3 +1,4 @@
+import io
 import os
 import re
 import subprocess
@@ -27,13 +28,16 @@ def test_a_command_of_the_market_without_its_group_names_the_whole_command(word)
     assert f"`wattloom market {word}`" in result.stderr
 
 
-def test_a_long_step_is_repeated_if_the_output_is_no_terminal(capsys):
-    lines = []
-    with show_progress() as shown, shown.repeating(0.01):
-        shown.show("compiling")
-        wait_for(
-            lambda: lines.extend(capsys.readouterr().err.split()) or lines.count("compiling") > 1, "lines"
-        )
+def test_a_long_step_is_printed_once_and_then_its_time_if_the_output_is_no_terminal(monkeypatch):
+    output = io.StringIO()
+    monkeypatch.setattr("sys.stderr", output)
+    with show_progress() as shown:
+        shown.begin("loading")
+        with shown.repeating(0.01):
+            shown.show("compiling")
+            wait_for(lambda: "compiling\nstill working after" in output.getvalue(), "the time is printed")
+    steps = [line for line in output.getvalue().splitlines() if not line.startswith("still working")]
+    assert steps == ["loading", "compiling"]
 
 
 def test_help_names_every_command():

@@ -5,6 +5,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import site
 import subprocess
 import sys
@@ -19,6 +20,9 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
+from market.commands.market.example import PASSWORD
+from tests.market.portal.demos import running_demo
+from tests.market.portal.visitor import signed_in
 from tests.needs import missing
 from tests.network.state.support import LIMITED
 from tests.sources import ROOMS, SOURCES
@@ -158,6 +162,8 @@ def installed(wheel, tmp_path_factory):
 @pytest.fixture(scope="module")
 def lowest(wheel, tmp_path_factory):
     """Return a Python that has the wheel, and the lowest version that it allows of each dependency."""
+    if sys.version_info >= (3, 12):
+        pytest.skip("some of the lowest versions have wheels only for the oldest supported Python")
     folder = tmp_path_factory.mktemp("lowest")
     # uv prefers what its output holds. So indirect dependencies stay as locked, whatever is released later.
     locked = re.findall(
@@ -172,6 +178,16 @@ def lowest(wheel, tmp_path_factory):
     resolution = ("--resolution", "lowest-direct", "--all-extras", "--output-file", "lowest.txt")
     uv("pip", "compile", *options, *resolution, "pyproject.toml", folder=folder)
     uv("pip", "install", *options, "--no-deps", "--requirement", "lowest.txt", wheel, folder=folder)
+    return python
+
+
+@pytest.fixture
+def newest(wheel, tmp_path):
+    """Return a Python into which pip has installed the wheel as the README says, without the lock file."""
+    run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], tmp_path)
+    python = tmp_path / "venv" / "bin" / "python"
+    pip = (sys.executable, "-m", "pip", "--python", python)
+    run([*pip, "install", "--quiet", "--no-compile", f"{wheel}[identity,market,portal]"], tmp_path)
     return python
 
 
@@ -261,6 +277,23 @@ def test_a_market_day_runs_from_the_wheel_with_the_lowest_versions(lowest, tmp_p
 
 
 @pytest.mark.long
+@pytest.mark.timeout(1_800)
+def test_the_demo_writes_invoices_from_the_wheel_with_the_versions_that_pip_chooses(newest, tmp_path_factory):
+    with running_demo(
+        tmp_path_factory.mktemp("t"),
+        ["--homes", "2", "--past-days", "2"],
+        last_words="sign in as staff",
+        stop=signal.SIGTERM,
+        program=[newest.parent / "wattloom"],
+        PYTHONPATH="",
+        **own_cache(newest),
+    ) as demo:
+        invoices = signed_in(demo.url, "staff", PASSWORD)("/office/invoices.json")["listed"]
+        assert len({invoice["home"] for invoice in invoices}) == 2
+        assert "the home solver is being compiled" in demo.said
+
+
+@pytest.mark.soak  # the market day above is its short form
 def test_the_demo_runs_from_the_wheel_with_the_lowest_versions(lowest, tmp_path):
     # On a very busy machine homes miss the session's deadlines; the day then costs more, and the code is 1.
     shown = run([lowest.parent / "wattloom", "demo", "--homes", 2], tmp_path, (0, 1), **own_cache(lowest))

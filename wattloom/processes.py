@@ -64,15 +64,45 @@ def end_with_starters() -> None:
         threading.Thread(target=_end_after, args=(starters,), name="starters", daemon=True).start()
 
 
+_interrupts: list[int] = []
+"""The signals that have arrived within `until_stopped`."""
+
+
 @contextlib.contextmanager
 def until_stopped() -> Iterator[None]:
-    """Let SIGTERM act as Ctrl-C does, and let both end the context without an error."""
-    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    """Let SIGTERM act as Ctrl-C does, and let both end the context without an error.
+
+    Python discards a `KeyboardInterrupt` that is raised in a finaliser or in a callback from C. The signal is
+    therefore also recorded, and `check_interrupt` and `run_until_stopped` raise the exception again.
+    """
+    usual_hook = sys.unraisablehook
+
+    def interrupt(number: int, _frame: object) -> None:
+        _interrupts.append(number)
+        raise KeyboardInterrupt
+
+    def report_unraisable(unraisable: "sys.UnraisableHookArgs") -> None:
+        if unraisable.exc_type is not KeyboardInterrupt:
+            usual_hook(unraisable)
+
+    before = {signal.SIGTERM: signal.signal(signal.SIGTERM, interrupt)}
+    if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
+        before[signal.SIGINT] = signal.signal(signal.SIGINT, interrupt)
+    sys.unraisablehook = report_unraisable
     try:
         with contextlib.suppress(KeyboardInterrupt):
             yield
     finally:
-        signal.signal(signal.SIGTERM, before)
+        sys.unraisablehook = usual_hook
+        for number, handler in before.items():
+            signal.signal(number, handler)
+        _interrupts.clear()
+
+
+def check_interrupt() -> None:
+    """Raise `KeyboardInterrupt` if the `until_stopped` around this call has received a signal."""
+    if _interrupts:
+        raise KeyboardInterrupt
 
 
 @contextlib.contextmanager
@@ -155,6 +185,8 @@ def run_until_stopped(work: Coroutine[object, None, object], *, within_s: float 
         signal.signal(signal.SIGTERM, on_signal)
         if before[signal.SIGINT] is not signal.SIG_IGN:
             signal.signal(signal.SIGINT, on_signal)
+        if _interrupts:
+            cancel()
         await task
 
     _watch(stop.asked, ended, within_s)

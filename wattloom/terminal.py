@@ -8,9 +8,10 @@ import json
 import re
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, NoReturn, Protocol
 
@@ -72,6 +73,8 @@ NUMBER = re.compile(r"-?[0-9]*(\.[0-9]+)?")
 
 CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 """The terminal control characters, except tab and line feed."""
+
+QUIET_INTERVALS = 4
 
 WIDTH = 100_000
 """Columns where output is no terminal: whatever a row takes, because programs look for whole names."""
@@ -294,12 +297,16 @@ class ProgressLine:
     _bar: "Progress"
     _task: "TaskID"
     _step: str = "starting"
+    _printed_step: str = ""
+    _printing: threading.Lock = field(default_factory=threading.Lock)
 
     def begin(self, step: str) -> None:
         """Show a step, and also print it as a line if the output is not a terminal."""
-        self.show(step)
-        if not sys.stderr.isatty():
-            typer.echo(step, err=True)
+        with self._printing:
+            self.show(step)
+            self._printed_step = step
+            if not sys.stderr.isatty():
+                typer.echo(step, err=True)
 
     def show(self, step: str) -> None:
         """Show a step on a terminal only."""
@@ -310,12 +317,21 @@ class ProgressLine:
 
     @contextmanager
     def repeating(self, every_s: float) -> Iterator[None]:
-        """Without a terminal, print the present step at an interval, so that a long step is not silent."""
+        """Without a terminal, print the present step at an interval, if it has changed.
+
+        During a long step, every `QUIET_INTERVALS` intervals a line gives the time that has passed.
+        """
         ended = threading.Event()
+        began_s = time.monotonic()
 
         def repeat() -> None:
+            quiet = 0
             while not sys.stderr.isatty() and not ended.wait(every_s):
-                typer.echo(self._step, err=True)
+                quiet += 1
+                if self._print_new_step():
+                    quiet = 0
+                elif quiet % QUIET_INTERVALS == 0:
+                    typer.echo(f"still working after {time.monotonic() - began_s:.0f} s", err=True)
 
         thread = threading.Thread(target=repeat, daemon=True)
         thread.start()
@@ -324,6 +340,15 @@ class ProgressLine:
         finally:
             ended.set()
             thread.join()
+
+    def _print_new_step(self) -> bool:
+        """Print the present step unless it was the last one printed; tell whether it was new."""
+        with self._printing:
+            if self._step == self._printed_step:
+                return False
+            self._printed_step = self._step
+            typer.echo(self._printed_step, err=True)
+            return True
 
 
 @contextmanager

@@ -159,10 +159,11 @@ def solve_central(homes: Sequence[Home]) -> CentralOptimum:
     )
 
 
-def compile_solvers() -> None:
+def compile_solvers(*, is_admm_only: bool = False) -> None:
     """Compile the solvers' numerics now, or load what was compiled before.
 
     Call this before homes must answer within a deadline: the first call ever takes ten seconds or more.
+    `is_admm_only` leaves out the code that only second-order coordination needs.
     """
     from market.homes.batch.batches import KktBatch  # as in `CommunitySolver._batch`
 
@@ -173,6 +174,8 @@ def compile_solvers() -> None:
     solvers[0].solve_exchange(np.zeros(1), np.zeros(1), 0.1)
     community = CommunitySolver(solvers)
     community.solve_exchange(np.zeros(1), np.zeros((homes, 1)), 0.1)
+    if is_admm_only:
+        return
     community.sensitivity()
     for count in (1, homes):
         kkt = KktBatch([solver.standard for solver in solvers[:count]])

@@ -119,6 +119,7 @@ class Demo:
         app.extensions[EXTENSION] = self
         app.jinja_env.globals["demo_state"] = self.state
         app.before_request_funcs[None].insert(0, _lead_to_tour)  # before the redirect to the sign-in form
+        app.before_request(_wait_until_ready)
         app.register_blueprint(bp)
 
 
@@ -269,6 +270,21 @@ def _lead_to_tour() -> ResponseReturnValue | None:
     if request.endpoint == "today.start" and current_account() is None:
         return redirect(url_for("tour.show"), code=303)
     return None
+
+
+def _wait_until_ready() -> ResponseReturnValue | None:
+    """Replace the pages with a notice until the demo is ready, because they would show faults.
+
+    During the replay, readings look overdue and some servers do not run yet. Public pages, the API, and
+    routes with a file extension, such as JSON, answer as usual.
+    """
+    route = request.url_rule
+    if _the_demo().state.phase is Phase.RUNNING or route is None or request.method != "GET":
+        return None
+    is_public = getattr(current_app.view_functions[route.endpoint], "is_public", False)
+    if is_public or route.endpoint in ("static", "today.start") or "." in route.rule:
+        return None
+    return render_template("demo_not_ready.html")
 
 
 def _is_local(address: str) -> bool:

@@ -32,11 +32,14 @@ from market.service.meters.registry import MarketParts
 from market.service.meters.service import MeterService
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.tariffs.price_server import PriceServers
+from market.town.agenda import Event
 from market.town.clock import Clock
 from market.town.folder import Town
 from market.town.key_faults import noting_key_fault
 from market.town.records import Records
 from network.client import AsyncClient, Refused, whole
+from wattloom.health import is_foreseen
+from wattloom.logs import log
 from wattloom.supervision import Supervisor
 
 T = TypeVar("T")
@@ -45,6 +48,11 @@ AT_FIRST, AT_ONCE = 64, 512
 """First and largest batch size of `in_turns`; the largest is half of a gateway's limit for one member."""
 
 TURN_S: Final = 8
+
+
+def log_duty_failure(event: Event, error: Exception, reason: str) -> None:
+    """Log the error that is being handled as a duty's failure, with a traceback if it is a bug."""
+    log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=not is_foreseen(error))
 
 
 class Market:
@@ -63,6 +71,7 @@ class Market:
     plans_off_ledger : whether the hosted homes' joint plan is computed before a masked session; this follows
         the settings, but a demo sets it while it replays its past
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
+    on_duty_failure : called for each failed attempt at a duty; a demo raises an error there to stop
     invoicing : writes a live service's invoices in the background; without it, as in a replay, other duties
         wait for the invoices
     reader : runs the utility's queries that each slot repeats; a replay keeps their answers
@@ -100,6 +109,7 @@ class Market:
         self.connections_kw: dict[str, float] = {}
         self.plans_off_ledger = town.settings.trading.coordination != "admm"
         self.before_planning: Callable[[int], Awaitable[None]] | None = None
+        self.on_duty_failure: Callable[[Event, Exception, str], None] = log_duty_failure
         self.invoicing: Invoicing | None = None
         self.reached_s: int | None = None
         self.lacks_days = False

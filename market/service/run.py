@@ -132,11 +132,11 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
         except (PricesAwaited, SessionAwaited) as awaited:
             market.records.note(event, WAITS, str(awaited))
             return str(awaited)
-        except Exception as error:  # a flaw in one duty must not end the market
+        except Exception as error:  # noqa: BLE001 - a flaw in one duty must not end the market
             check_stop()  # a clean-up that fails hides the cancellation
             is_flaw = not is_foreseen(error)
             reason = f"{type(error).__name__}: {error}" if is_flaw else reason_of(error)
-            log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=is_flaw)
+            market.on_duty_failure(event, error, reason)
             again_s = int(market.clock.seconds()) + pause_s * market.clock.pace
             if again_s > event.latest_s:
                 break

@@ -3,6 +3,7 @@
 import os
 import shlex
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
@@ -16,7 +17,12 @@ import typer
 
 from market.commands.market.portal import ADDRESS, Address, can_listen, portal_beside
 from wattloom.ports import free_ports
-from wattloom.processes import end_children_with_this_process, run_until_stopped, until_stopped
+from wattloom.processes import (
+    check_interrupt,
+    end_children_with_this_process,
+    run_until_stopped,
+    until_stopped,
+)
 from wattloom.terminal import ProgressLine, fail, show_progress, tell, warn
 
 if TYPE_CHECKING:
@@ -24,7 +30,6 @@ if TYPE_CHECKING:
     from market.endpoint import Endpoint
     from market.portal.tour import DemoState
     from market.replay.town import Replayed
-    from market.town.agenda import Event
 
 MEMORY: Final = Path("/dev/shm")  # noqa: S108 - `tempfile` makes the folder there
 ROOM_BYTES: Final = 2**30
@@ -93,6 +98,9 @@ def demo(
     ):
         shown.begin("the homes are set up")
         starting.enter_context(shown.repeating(REPEAT_S))
+        from market.homes.batch.background import compiling_in_background
+
+        compiler = starting.enter_context(compiling_in_background(is_admm_only=engine == "solo"))
         from market.service.serving import collect_garbage_rarely
 
         collect_garbage_rarely()
@@ -104,7 +112,7 @@ def demo(
         examples, state = _open(
             path, network, _urls(addresses), homes=homes, data=data, speed=speed, past_days=past_days
         )
-        _run(examples, network, state, addresses, shown, on_open=starting.close)
+        _run(examples, network, state, addresses, shown, compiler=compiler, on_open=starting.close)
         tell("the example's last day is billed, so the demo ends")
 
 
@@ -146,6 +154,7 @@ def _run(
     addresses: list[str],
     shown: ProgressLine,
     *,
+    compiler: subprocess.Popen[bytes] | None,
     on_open: Callable[[], None],
 ) -> None:
     """Start the portals, the network and the markets, and run them until the last day is billed."""
@@ -155,14 +164,11 @@ def _run(
     from market.replay.network import running_network
     from market.replay.simulated_meters import admit_manufacturers
     from market.replay.utilities import found_community
-    from market.town.agenda import Duty
 
     ledgers: list[Future[Endpoint]] = [Future() for _ in examples]
 
-    def progress(event: "Event", note: str) -> None:
+    def progress() -> None:
         shown.show(f"the past is replayed: {state.percent}%")
-        if event.duty is Duty.INVOICES and state.past_days > 1:
-            tell(f"invoices are written for {note.partition(';')[0]}")
 
     def invite(notes: "showing.Notes") -> None:
         on_open()
@@ -181,8 +187,12 @@ def _run(
             ending.enter_context(running_network(network, shown.show))
             admit_manufacturers(network, examples[0].town)
             found_community([each.town for each in examples], examples[0].first)
-        shown.begin("the home solver is loading, which takes about a minute the first time")
-        compile_solvers()
+        check_interrupt()
+        if compiler is not None:
+            shown.begin("the home solver is being compiled, which only the first start needs")
+            compiler.wait()
+        uses_admm = examples[0].town.settings.trading.coordination == "admm"
+        compile_solvers(is_admm_only=uses_admm and network is None)
         state.phase = Phase.REPLAYING
         shown.begin("the past is replayed: 0%")
         run_until_stopped(
@@ -198,6 +208,7 @@ def _serving_portal(
     from market.commands.market.example import NAMES, PASSWORD, STAFF, let_in
     from market.portal.people.accounts import Role
     from market.portal.tour import Demo, DemoSignIn
+    from network.client import NotAnswered
 
     let_in(shown, NAMES[place])
     accounts = {Role.HOME: NAMES[place], Role.STAFF: STAFF}
@@ -210,7 +221,11 @@ def _serving_portal(
             if time.monotonic() > deadline_s:
                 fail(f"--address {site.address}: cannot listen there; is the port in use?", exit_code=1)
             time.sleep(0.02)
-        yield
+        try:
+            yield
+        finally:
+            if not ledger.done():  # a request that waits for the ledger would keep the portal from stopping
+                ledger.set_exception(NotAnswered("the demo has stopped"))
 
 
 def _in_memory() -> Path | None:
@@ -241,6 +256,7 @@ def _invite(
     from market.commands.market.example import COOLED, NAMES, PASSWORD, STAFF, cooled_homes
 
     url, *others = urls
+    tell("the demo is ready, and runs until you press Ctrl-C")
     tell(f"open {url}")
     tell(f"sign in as {NAMES[0]}, with the password: {PASSWORD}")
     tell(f"for the operators' console, sign in as {STAFF}, with the same password")

@@ -13,7 +13,7 @@ import typer
 
 from market.portal.people.permissions import ALL_PERMISSIONS, Permission
 from market.town.folder import Town
-from wattloom.processes import until_stopped
+from wattloom.processes import check_interrupt, until_stopped
 from wattloom.terminal import fail, host_and_port, tell, warn
 
 if TYPE_CHECKING:
@@ -99,6 +99,7 @@ def portal(
         url = origin or f"http://localhost:{port}"
         server.on_listening = lambda: tell(f"the portal of {town.settings.organisation} is at {url}")
         gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
+        check_interrupt()
         server.run()
 
 

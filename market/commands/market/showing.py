@@ -18,6 +18,7 @@ from market.endpoint import Endpoint
 from market.office.utilities import balance_cents, statement_days
 from market.portal.tour import NEIGHBOUR_NAME, DemoState, Phase
 from market.replay.clerk import book_first_payment
+from market.replay.failures import FailureLimit
 from market.replay.families import AHEAD_S, OrderingFamilies, sell_in_private, trade_by_orders
 from market.replay.holds import FUNDS_NANO, give_money, play_neighbour
 from market.replay.public_offers import keep_offering
@@ -26,7 +27,7 @@ from market.replay.town import Replayed
 from market.replay.utilities import replaying_together, serving_hold_nodes
 from market.service.market import Market
 from market.service.private_trading import desk_of, offers_private_trades
-from market.town.agenda import Duty, Event
+from market.town.agenda import WAITS, Duty, Event
 from market.town.clock import NOTICE_SKIP_S
 from market.town.meter_enrolment import has_identity_service
 from market.units import money
@@ -34,7 +35,7 @@ from network.client import list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.supervision import running
-from wattloom.terminal import warn
+from wattloom.terminal import tell, warn
 
 LEAD_S: Final = 2 * 3_600
 """The families begin to order this long before the present, and offer their sale a day before that, s."""
@@ -49,12 +50,12 @@ async def show(
     *,
     state: DemoState,
     ledgers: Sequence[Future[Endpoint]],
-    progress: Callable[[Event, str], None],
+    progress: Callable[[], None],
     is_open: Callable[[Notes], None],
 ) -> None:
     """Run the examples to their last bill; `ledgers` get their endpoints, and `state` follows the run.
 
-    `progress` is called after each duty of the past, with the duty's note. Then `is_open` is called.
+    `progress` is called after each duty of the past. Then `is_open` is called.
     """
     first = examples[0]
     from_s = example.shown_from_s(examples[0], state.past_days)
@@ -65,9 +66,11 @@ async def show(
         """Leave out the slots before the first day's plans: nobody is billed for them."""
         return event.duty is not Duty.SLOT or event.at_s >= slots.start - slots.step
 
-    def count(event: Event, note: str) -> None:
+    def count(event: Event, _note: str) -> None:
         state.percent = max(state.percent, 100 * (event.at_s - slots.start) // (from_s - slots.start))
-        progress(event, note)
+        progress()
+        if event.duty is Duty.INVOICES and has_story:
+            _announce_invoices(markets, event)
 
     # A network hurries through the earlier days, so its homes would answer the grid's events too late.
     grid = example.grid_script(first, quiet_days=0 if network is None else state.past_days - 1)
@@ -78,6 +81,8 @@ async def show(
         for ledger, simulation in zip(ledgers, together.simulations, strict=True):
             ledger.set_result(simulation.endpoint)
         markets = together.markets
+        for market in markets:
+            market.on_duty_failure = FailureLimit(market.clock.seconds)
         replay_until = partial(together.run_until, on_duty=count, only=is_needed)
         offers_s = from_s - LEAD_S - DAY_S if has_story else from_s
         seller = (markets[0], example.cast_of(first)[0])
@@ -128,6 +133,18 @@ async def show(
         state.phase, state.percent = Phase.RUNNING, 100
         is_open(notes)
         await together.run_until(first.end_s)
+
+
+def _announce_invoices(markets: Sequence[Market], event: Event) -> None:
+    """Print each utility's invoices, once all utilities have written theirs."""
+    lines = []
+    for market in markets:
+        entry = market.records.entry_of(event)
+        if entry is None or entry.outcome == WAITS:
+            return
+        utility = f" ({market.settings.organisation})" if len(markets) > 1 else ""
+        lines.append(f"invoices are written for {entry.note.partition(';')[0]}{utility}")
+    tell("\n".join(lines))
 
 
 async def _keep_skipping(state: DemoState, market: Market, desks: Sequence[TradeDesk]) -> NoReturn:

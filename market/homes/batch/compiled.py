@@ -67,20 +67,26 @@ def _keeping() -> Iterator[None]:
     """
     settings = vars(numba.config)
     usual = settings["CACHE_DIR"]
-    settings["CACHE_DIR"] = str(_folder(usual))
+    settings["CACHE_DIR"] = str(_folder())
     try:
         yield
     finally:
         settings["CACHE_DIR"] = usual
 
 
-@cache
-def _folder(base: str) -> Path:
-    """Return the cache folder for this version and location of the sources; log a warning if it is new."""
+def cache_of_sources() -> Path:
+    """Return the cache folder for this version and location of the sources; it may not exist yet."""
+    base = vars(numba.config)["CACHE_DIR"]
     package = Path(__file__).parent  # numba's cache also depends on the path of the sources
     contents = [str(package).encode(), *(source.read_bytes() for source in sorted(package.glob("*.py")))]
     version = hashlib.sha256(b"".join(contents)).hexdigest()[:16]
-    folder = Path(base or cache_folder() / "compiled") / version
+    return Path(base or cache_folder() / "compiled") / version
+
+
+@cache
+def _folder() -> Path:
+    """Return the cache folder, and log a warning if it is new."""
+    folder = cache_of_sources()
     if not folder.exists():
         log.warning(f"compiling the home solver, which takes about ten seconds once; it is kept in {folder}")
     return folder

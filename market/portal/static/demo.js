@@ -1,7 +1,7 @@
-// Keeps the clock in a demo's banner running, and loads the page again when a skip has ended.
+// Keeps the clock in a demo's banner running, and loads the page again when the start or a skip has ended.
 const EVERY_MS = 2000;
-let awaitsSkip = document.querySelector("#demo-banner[data-skips]") !== null;
-addEventListener("input", () => (awaitsSkip = false)); // what the visitor has typed must stay
+let isWaiting = document.querySelector("#demo-banner[data-waits], #not-ready") !== null;
+addEventListener("input", () => (isWaiting = false)); // what the visitor has typed must stay
 
 async function tick() {
   const banner = document.getElementById("demo-banner");
@@ -9,7 +9,7 @@ async function tick() {
   const answer = await fetch(`/demo/banner?next=${encodeURIComponent(location.pathname + location.search)}`);
   const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("demo-banner");
   if (!answer.ok || !banner.isConnected) return;
-  if (awaitsSkip && !("skips" in fresh.dataset)) return location.reload();
+  if (isWaiting && !("waits" in fresh.dataset)) return location.reload();
   // Buttons that have not changed stay, so that they keep the focus and lose no click.
   const [skip, freshSkip] = [banner, fresh].map((each) => each.querySelector("#demo-skip")?.getAttribute("formaction").split("&")[0]);
   if (skip !== freshSkip) return banner.replaceWith(fresh);

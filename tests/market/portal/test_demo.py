@@ -1,7 +1,6 @@
 """`make serve` on both engines, as a visitor uses it."""
 
 import json
-import os
 import re
 import shlex
 import signal
@@ -9,11 +8,11 @@ import socket
 import subprocess
 import sys
 import time
-from contextlib import closing, contextmanager
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
 from datetime import date
 from html import unescape
 from pathlib import Path
-from typing import NamedTuple
 
 import psutil
 import pytest
@@ -26,11 +25,12 @@ from market.town.agenda import WAITS
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError
 from tests.market.portal.browsers import DESKTOP, running_chromium
+from tests.market.portal.demos import check_clean_stop, read_until, running_demo, started_demo
 from tests.market.portal.visitor import buy_from_public_offer, sell_in_private, signed_in
 from tests.market.replay.days import write_days
 from tests.network.waiting import PATIENCE_S, wait_for
 from tests.releases.shell import attempt
-from wattloom.ports import free_address, free_ports
+from wattloom.ports import free_address
 
 PASSWORD = example.PASSWORD
 STEPS = ["home", "admm", "auction", "escrow", "meter", "invoices", "ledger", "load-test"]
@@ -43,38 +43,6 @@ JOINT_SIZES = [  # a utility with fewer than three homes sends no plan to a join
     pytest.param(["--homes", "6", "--past-days", "2"], 6, 2, id="short", marks=pytest.mark.long),
     SIZES[1],
 ]
-
-
-class RunningDemo(NamedTuple):
-    url: str
-    said: str
-    process: psutil.Process
-    folder: Path
-
-
-@contextmanager
-def running_demo(scratch, options, *, last_words, stop):
-    """Yield a demo that has replayed its past. Afterwards, the signal `stop` must leave nothing of it."""
-    [port] = free_ports(1)
-    program = [sys.executable, "-m", "wattloom", "market", "demo", "--address", f"127.0.0.1:{port}", *options]
-    url, lines, environment = f"http://localhost:{port}", [], os.environ | {"TMPDIR": str(scratch)}
-    with subprocess.Popen(program, stderr=subprocess.PIPE, text=True, env=environment) as demo:
-        try:
-            assert any(lines.append(line) or f"watch them at {url}/demo" in line for line in demo.stderr)
-            assert f"anna and staff, with the password {PASSWORD}" in lines[-1]
-            assert not any("replayed" in line for line in lines), "the sign-ins come before the past"
-            assert "Back to the tour" in signed_in(url, "anna", PASSWORD)("/today")
-            assert any(lines.append(line) or last_words in line for line in demo.stderr), lines
-            assert not [line for line in lines if line.startswith("{")], "nothing is logged"
-            started = (process := psutil.Process(demo.pid)).children(recursive=True)
-            yield RunningDemo(url, "".join(lines), process, next(scratch.glob("wattloom-*/town")))
-            demo.send_signal(stop)
-            assert "Traceback" not in "".join(lines) + demo.stderr.read()
-            assert demo.wait() == 0
-            assert list(scratch.iterdir()) == []
-            assert [each for each in started if each.is_running() and each.status() != "zombie"] == []
-        finally:
-            demo.kill()
 
 
 def follow_tour(url):
@@ -219,6 +187,41 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
                     lambda: (last := records.last_entry()).at_s > stopped_s and last.outcome != WAITS,
                     f"{name} does its next duty",
                 )
+
+
+WITH_BROKEN_BILLS = """
+from market.service.run import DUTIES, Duty
+from wattloom.cli import main
+
+DUTIES[Duty.BILL] = lambda *_: round(1j)
+main()
+"""
+
+
+@pytest.mark.long
+def test_a_duty_that_keeps_failing_stops_the_demo_with_its_error(tmp_path_factory):
+    scratch = tmp_path_factory.mktemp("t")
+    program = [sys.executable, "-c", WITH_BROKEN_BILLS]
+    with started_demo(scratch, ["--homes", "2", "--past-days", "1"], program=program) as (demo, _):
+        said = demo.stderr.read()
+        assert demo.wait() == 1
+    assert "error: the demo stops, because its bill duty has failed 5 times: TypeError: type complex" in said
+    assert said.count("Traceback") == 1
+    assert list(scratch.iterdir()) == []
+
+
+@pytest.mark.soak  # test_background.py and test_processes.py have its parts
+def test_a_demo_stops_while_it_compiles_and_a_request_waits_for_its_ledger(tmp_path_factory):
+    scratch = tmp_path_factory.mktemp("t")
+    cache = tmp_path_factory.mktemp("compiled")
+    with started_demo(scratch, ["--homes", "2"], NUMBA_CACHE_DIR=str(cache)) as (demo, url):
+        read_until(demo, "being compiled")
+        for compiler in psutil.Process(demo.pid).children():
+            compiler.suspend()
+        with ThreadPoolExecutor(1) as browser:
+            request = browser.submit(signed_in(url, "staff", PASSWORD), "/console/contracts.json")
+            wait([request], timeout=2)
+            check_clean_stop(demo, scratch, signal.SIGTERM)
 
 
 def opened(path, *, past_days=None, data=None):

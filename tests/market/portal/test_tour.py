@@ -87,6 +87,27 @@ def test_pages_tell_the_progress_and_then_the_speed(app, sign_in):
         assert "Die Zeit läuft 60-mal so schnell" in browser.get(path, headers={"Accept-Language": "de"}).text
 
 
+@pytest.mark.parametrize("phase", [Phase.STARTING, Phase.REPLAYING])
+def test_pages_say_that_the_demo_is_not_ready_in_place_of_errors(app, browser, sign_in, phase):
+    state = as_demo(app)
+    state.phase = phase
+    family = sign_in("home0001")
+    staff = sign_in("", Role.STAFF)
+    notice = "The demo is not ready yet"
+    for visitor, path in [(family, "/today"), (family, "/market/private"), (staff, "/console/escrow")]:
+        page = visitor.get(path).text
+        assert notice in page
+        assert "data-waits" in page
+        assert "card problem" not in page
+    assert "noch nicht bereit" in family.get("/today", headers={"Accept-Language": "de"}).text
+    assert family.get("/money.json").is_json
+    assert notice not in browser.get("/sign-in").text
+    assert browser.get("/today").location.startswith("/sign-in")
+    state.phase = Phase.RUNNING
+    assert notice not in family.get("/today").text
+    assert "data-waits" not in family.get("/demo/banner").text
+
+
 def button(page, label):
     """Return the address to which a button of the banner posts, or None."""
     found = re.search(f'formaction="([^"]+)"[^>]*>{label}', page.text)
