@@ -4,10 +4,12 @@ structlog is imported with the first line: that takes as long as all else that a
 """
 
 import sys
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Any, TextIO, cast
 
 _on_first_line = False
+_printed: set[str] | None = None
 
 
 class Log:
@@ -46,6 +48,17 @@ def configure_on_first_line() -> None:
     _on_first_line = True
 
 
+@contextmanager
+def logging_each_sentence_once() -> Iterator[None]:
+    """Drop repeated entries from a log of plain sentences while the context lasts."""
+    global _printed
+    _printed = set()
+    try:
+        yield
+    finally:
+        _printed = None
+
+
 def _sentence(_logger: object, _method: str, line: dict[str, Any]) -> str:
     """Format a log entry as a plain sentence, in the style of a command's own warnings."""
     del line["timestamp"]
@@ -53,6 +66,12 @@ def _sentence(_logger: object, _method: str, line: dict[str, Any]) -> str:
     tracebacks = [line.pop(name) for name in ("exception", "traceback") if name in line]
     facts = ", ".join(f"{name} {value}" for name, value in line.items())
     told = ": ".join(map(str, filter(None, parts))) + (f" ({facts})" if facts else "")
+    if (printed := _printed) is not None:
+        if told in printed:
+            from structlog import DropEvent
+
+            raise DropEvent
+        printed.add(told)
     return "\n".join(["".join(each if each.isprintable() else "?" for each in told), *tracebacks])
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from market.service.market import log_duty_failure
-from market.town.agenda import Duty, Event
+from market.town.agenda import Event
 from wattloom.errors import WattloomError
 from wattloom.health import is_foreseen
 
@@ -33,7 +33,7 @@ class _Failures:
 
 
 class FailureLimit:
-    """A handler for `Market.on_duty_failure` that logs each reason once, and limits the retries."""
+    """A handler for `Market.on_duty_failure` that logs the failure, and limits the retries."""
 
     def __init__(
         self, simulated_seconds: Callable[[], float], *, seconds: Callable[[], float] = time.monotonic
@@ -41,13 +41,10 @@ class FailureLimit:
         self._simulated_seconds = simulated_seconds
         self._seconds = seconds
         self._failures: dict[Event, _Failures] = {}
-        self._logged: set[tuple[Duty, str]] = set()
 
     def __call__(self, event: Event, error: Exception, reason: str) -> None:
         """Count a failure, and raise `DutyKeepsFailing` if the demo should stop."""
-        if (event.duty, reason) not in self._logged:
-            self._logged.add((event.duty, reason))
-            log_duty_failure(event, error, reason)
+        log_duty_failure(event, error, reason)
         now_s = self._seconds()
         simulated_s = self._simulated_seconds()
         failures = self._failures.setdefault(event, _Failures(now_s, simulated_s))

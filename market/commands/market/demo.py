@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 import typer
 
 from market.commands.market.portal import ADDRESS, Address, can_listen, portal_beside
+from wattloom.logs import logging_each_sentence_once
 from wattloom.ports import free_ports
 from wattloom.processes import (
     check_interrupt,
@@ -90,6 +91,7 @@ def demo(
         )
     with (
         until_stopped(),
+        logging_each_sentence_once(),
         tempfile.TemporaryDirectory(
             prefix="wattloom-", dir=_in_memory() if engine == "solo" else None
         ) as scratch,
