@@ -18,6 +18,8 @@ from wattloom.ports import free_ports
 FROM_CHECKOUT = (sys.executable, "-m", "wattloom")
 
 FAULT = re.compile(r"duty fails|Traceback|\w*Warning: |^error|^\{", re.MULTILINE)
+BUG = re.compile(r"Traceback|\w*Warning: ")
+"""What must not appear even after a test has stopped a validator, when a duty may need a second attempt."""
 
 
 class RunningDemo(NamedTuple):
@@ -54,19 +56,19 @@ def read_until(demo, words):
     return said
 
 
-def check_clean_stop(demo, scratch, stop):
+def check_clean_stop(demo, scratch, stop, *, fault=FAULT):
     """Send the signal `stop`, which must leave neither files nor processes."""
     children = psutil.Process(demo.pid).children(recursive=True)
     demo.send_signal(stop)
     said = demo.stderr.read()
-    assert not FAULT.search(said), said
+    assert not fault.search(said), said
     assert demo.wait() == 0
     assert list(scratch.iterdir()) == []
     assert [child for child in children if child.is_running() and child.status() != "zombie"] == []
 
 
 @contextmanager
-def running_demo(scratch, options, *, last_words, stop, **settings):
+def running_demo(scratch, options, *, last_words, stop, later_fault=FAULT, **settings):
     """Yield a demo that has replayed its past, and stop it afterwards; see `started_demo` for `settings`."""
     with started_demo(scratch, options, **settings) as (demo, url):
         said = read_until(demo, f"watch them at {url}/demo")
@@ -81,4 +83,4 @@ def running_demo(scratch, options, *, last_words, stop, **settings):
             with closing(Town(file.parent).records()) as records:
                 assert list(records.entries("skipped")) == []
         yield RunningDemo(url, said, psutil.Process(demo.pid), folder)
-        check_clean_stop(demo, scratch, stop)
+        check_clean_stop(demo, scratch, stop, fault=later_fault)

@@ -25,7 +25,7 @@ from market.town.agenda import WAITS
 from market.town.folder import SETTINGS, Town
 from market.town.settings import SettingsError
 from tests.market.portal.browsers import DESKTOP, running_chromium
-from tests.market.portal.demos import check_clean_stop, read_until, running_demo, started_demo
+from tests.market.portal.demos import BUG, check_clean_stop, read_until, running_demo, started_demo
 from tests.market.portal.visitor import buy_from_public_offer, sell_in_private, signed_in
 from tests.market.replay.days import write_days
 from tests.network.waiting import PATIENCE_S, wait_for
@@ -144,7 +144,9 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(
     tmp_path_factory, options, homes, past_days
 ):
     scratch, options = tmp_path_factory.mktemp("t"), [*options, "--engine", "cometbft"]
-    with running_demo(scratch, options, last_words="network start", stop=signal.SIGINT) as demo:
+    with running_demo(
+        scratch, options, last_words="network start", stop=signal.SIGINT, later_fault=BUG
+    ) as demo:
         north, east = demo.url, re.search(r"east has its portal at (\S+),", demo.said)[1]
         assert [each.name() for each in demo.process.children(recursive=True)].count("cometbft") == 4
         due = re.search(
