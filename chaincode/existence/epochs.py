@@ -76,6 +76,7 @@ def open_epoch(ctx: Context) -> Epoch:
 
 def draw(ctx: Context, request: EpochRef) -> None:
     """Draw an epoch's witnesses, using the hash of the first block after the request deadline as seed."""
+    witnesses.strike_off_distrusted(ctx)
     # READ
     epoch = load_epoch(ctx, request.number)
     rolls = ((key.partition("/")[2], roll.places) for key, roll in ctx.state.range(Roll, "roll"))

@@ -2,6 +2,9 @@
 
 from chaincode.api import keys
 
+REMOVALS = "removals"
+"""How many removals of manufacturers have been applied to the rolls."""
+
 NEWEST = "newest"
 
 

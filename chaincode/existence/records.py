@@ -105,6 +105,12 @@ class Enlisted(Record, frozen=True, kw_only=True):
     blind_key: BlindKey
 
 
+class Removals(Record, frozen=True, kw_only=True):
+    """The number of manufacturers' removals that have been applied to the rolls."""
+
+    count: int = 0
+
+
 class Place(Record, frozen=True, kw_only=True):
     """The meter at one position in an organisation's list of witnesses."""
 

@@ -17,11 +17,13 @@ from chaincode.existence.records import (
     MeterRef,
     PageOfRoll,
     Place,
+    Removals,
     RevokedMeter,
     Roll,
     Witness,
 )
 from chaincode.registry import keys as registry_keys
+from chaincode.registry import removals
 from chaincode.registry.clients import require_own
 from chaincode.registry.membership import rejections_as
 from chaincode.registry.records import Meter, MeterCertificate
@@ -41,9 +43,12 @@ def is_member(ctx: Context, organisation: str) -> bool:
 
 
 def is_revoked(ctx: Context, organisation: str, lfdi: str) -> bool:
-    """Tell whether an organisation has revoked its meter or the meter's certificate, or has left."""
+    """Tell whether a meter or its certificate is revoked, or its organisation or manufacturer has left."""
     registry = ctx.within("registry").state
     if ctx.state.exists(keys.revoked(organisation, lfdi)) or not is_member(ctx, organisation):
+        return True
+    meter = registry.find(registry_keys.meter(lfdi), Meter)
+    if meter is not None and removals.is_distrusted(registry, meter):
         return True
     certificate = registry.find(registry_keys.meter_certificate(organisation, lfdi), MeterCertificate)
     if certificate is None:
@@ -178,6 +183,21 @@ def retire_witnesses(ctx: Context, drawn: Iterable[Drawn]) -> None:
         witness = find_witness(ctx, each.lfdi)
         if witness is not None and witness.blind_key == each.blind_key:
             _strike_off(ctx, witness)
+
+
+def strike_off_distrusted(ctx: Context) -> None:
+    """Take a removed manufacturer's meters off the rolls, so that they cannot crowd out the others."""
+    handled = ctx.state.find(keys.REMOVALS, Removals) or Removals()
+    present = Removals(count=removals.count_removals(ctx))
+    if handled == present:
+        return
+    registry = ctx.within("registry").state
+    lfdis = [place.lfdi for _, place in ctx.state.range(Place, "place")]
+    ctx.take_work(len(lfdis))
+    for lfdi in lfdis:
+        if removals.is_distrusted(registry, registered_meter(ctx, lfdi)):
+            _strike_off(ctx, ctx.state.get(keys.witness(lfdi), Witness))
+    ctx.state.put(keys.REMOVALS, present)
 
 
 def _strike_off(ctx: Context, witness: Witness) -> None:

@@ -1,4 +1,4 @@
-"""Votes that admit or remove organisations, trust meter manufacturers, and set issuing limits."""
+"""Votes that admit or remove organisations and meter manufacturers, and set issuing limits."""
 
 from chaincode.accounts import issuing
 from chaincode.api import Context
@@ -7,11 +7,12 @@ from chaincode.governance.errors import LastOrganisation
 from chaincode.governance.messages import (
     AddManufacturer,
     AddOrganisation,
+    RemoveManufacturer,
     RemoveOrganisation,
     SetIssuingLimit,
 )
 from chaincode.governance.records import Newcomer
-from chaincode.registry import organisations
+from chaincode.registry import organisations, removals
 from chaincode.registry.records import Manufacturer, Organisation
 
 
@@ -56,6 +57,11 @@ def add_manufacturer(ctx: Context, action: AddManufacturer) -> None:
     """Trust a manufacturer; see `organisations.trust_manufacturer` for refusals."""
     request = Manufacturer(manufacturer=action.manufacturer, root_certificate=action.root_certificate)
     organisations.trust_manufacturer(ctx, request)
+
+
+def remove_manufacturer(ctx: Context, action: RemoveManufacturer) -> None:
+    """End the trust in a manufacturer; see `removals.remove_manufacturer` for refusals."""
+    removals.remove_manufacturer(ctx, action.manufacturer)
 
 
 def set_issuing_limit(ctx: Context, action: SetIssuingLimit) -> None:

@@ -4,18 +4,20 @@ The vote that passes a proposal also carries it out.
 """
 
 from chaincode.api import Context, Contract, Page
-from chaincode.api.versions import CAS_REPLACEABLE
+from chaincode.api.versions import CAS_REPLACEABLE, MANUFACTURERS_REMOVABLE
 from chaincode.governance import (
     admission,
     authorities,
     clock,
     keys,
+    later_actions,
     proposals,
     quorum,
     rules,
     seats,
     validators,
 )
+from chaincode.governance.errors import NeedsVote
 from chaincode.governance.messages import (
     PageRequest,
     Parameters,
@@ -28,7 +30,7 @@ from chaincode.governance.messages import (
 from chaincode.governance.observers import load_observers
 from chaincode.governance.records import ConsensusLimits, Incident, Observer
 from chaincode.governance.seats import Tally, electorate, require_sole_elector
-from chaincode.registry import organisations
+from chaincode.registry import organisations, removals
 from chaincode.registry.records import Manufacturer, Organisation
 
 
@@ -119,11 +121,14 @@ def add_manufacturer(ctx: Context, request: Manufacturer) -> None:
 
     Raises
     ------
-    NeedsVote : other organisations have a vote: propose it to them
+    NeedsVote : other organisations have a vote, or the manufacturer was voted out: propose it
     AlreadyExists : the name is taken
     CertificateRefused : this is not the manufacturer's root certificate
     """
     require_sole_elector(ctx)
+    # A market calls this by itself for the manufacturers in its folder, which must not undo a vote.
+    if removals.is_removed(ctx, request.manufacturer):
+        raise NeedsVote(electors=1)
     organisations.trust_manufacturer(ctx, request)
 
 
@@ -145,6 +150,7 @@ governance.transaction(roles=[ADMIN], since=CAS_REPLACEABLE)(authorities.approve
 governance.timer(proposals.expire)
 governance.timer(validators.lapse)
 governance.query()(read_proposal)
+governance.query(since=MANUFACTURERS_REMOVABLE)(later_actions.read_action)
 governance.query()(list_proposals)
 governance.query()(read_validators)
 governance.query()(list_misbehaviour)

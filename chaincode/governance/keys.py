@@ -69,6 +69,11 @@ def proposal(number: int) -> str:
     return keys.join("proposal", keys.number(number))
 
 
+def action(number: int) -> str:
+    """`action/<number>`: the action of a proposal that holds only a placeholder."""
+    return keys.join("action", keys.number(number))
+
+
 def open_proposal(organisation: str, number: int) -> str:
     """`open/<organisation>/<number>`: the proposals of an organisation that are open."""
     return keys.join("open", organisation, keys.number(number))

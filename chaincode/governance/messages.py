@@ -11,6 +11,7 @@ from msgspec import Meta, field
 from chaincode.api import Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import AmountNano, Name, PartyId, TimeS
+from chaincode.api.versions import MANUFACTURERS_REMOVABLE, since
 from chaincode.governance.records import (
     Admission,
     ConsensusLimits,
@@ -51,6 +52,12 @@ class AddManufacturer(Record, frozen=True, kw_only=True, tag="add_manufacturer")
 
     manufacturer: Name
     root_certificate: Certificate
+
+
+class RemoveManufacturer(Record, frozen=True, kw_only=True, tag="remove_manufacturer"):
+    """End the trust in a manufacturer and its meters. Past bills and proofs stay valid."""
+
+    manufacturer: Annotated[Name, since(MANUFACTURERS_REMOVABLE)]
 
 
 class AddValidator(Record, frozen=True, kw_only=True, tag="add_validator"):
@@ -133,12 +140,19 @@ Action = (
     | Upgrade
     | CancelUpgrade
 )
+"""The actions that a `Proposal` can hold. Released programs read it, so this union must not grow."""
 
+LaterAction = RemoveManufacturer
+"""The actions of `later_actions`. Each needs a required field with `since`, so earlier rules refuse it."""
+
+AnyAction = Action | LaterAction
+
+MAX_TEXT_CHARS = 500
 
 Number = Annotated[int, Meta(ge=1, le=10**9, description="number of a proposal, from 1")]
 Bookmark = Annotated[str, Meta(max_length=MAX_KEY_BYTES)]
 Limit = Annotated[int, Meta(ge=1, le=50)]
-Text = Annotated[str, Meta(max_length=500, description="reasons, for people")]
+Text = Annotated[str, Meta(max_length=MAX_TEXT_CHARS, description="reasons, for people")]
 OpenFor = Annotated[int, Meta(ge=60, le=30 * DAY_S, description="duration, whole seconds")]
 
 
@@ -171,9 +185,22 @@ class Proposal(Record, frozen=True, kw_only=True):
 class Propose(Record, frozen=True, kw_only=True):
     """Request to open a proposal. Opening it does not count as a vote for it."""
 
-    action: Action
+    action: AnyAction
     text: Text = ""
     open_for_s: OpenFor = 7 * DAY_S
+
+
+class ProposedAction(Record, frozen=True, kw_only=True):
+    """The action and the text of a proposal, as its proposer sent them.
+
+    Fields
+    ------
+    meters : for `remove_manufacturer`, the number of its registered meters when the proposal was opened
+    """
+
+    action: AnyAction
+    text: Text
+    meters: int = 0
 
 
 class CastVote(Record, frozen=True, kw_only=True):

@@ -12,16 +12,25 @@ from msgspec.structs import replace
 from chaincode.api import ChaincodeError, Context, Forbidden
 from chaincode.api.keys import number as number_part
 from chaincode.api.state import Overlay
-from chaincode.governance import admission, keys, messages, observers, rules, validators
+from chaincode.governance import admission, keys, later_actions, messages, observers, rules, validators
 from chaincode.governance.errors import AlreadyVoted, ProposalClosed, TooFewSigning, TooManyProposals
-from chaincode.governance.messages import Action, CastVote, Proposal, ProposalNumber, Propose, Status, Voted
+from chaincode.governance.messages import (
+    AnyAction,
+    CastVote,
+    Proposal,
+    ProposalNumber,
+    Propose,
+    Status,
+    Voted,
+)
 from chaincode.governance.records import Vote
 from chaincode.governance.seats import Tally, greet_newcomer, require_elector
 
-ACTIONS: dict[type[Action], Callable[[Context, Any], None]] = {
+ACTIONS: dict[type[AnyAction], Callable[[Context, Any], None]] = {
     messages.AddOrganisation: admission.add_organisation,
     messages.RemoveOrganisation: admission.remove_organisation,
     messages.AddManufacturer: admission.add_manufacturer,
+    messages.RemoveManufacturer: admission.remove_manufacturer,
     messages.AddValidator: validators.add_validator,
     messages.RemoveValidator: validators.remove_validator,
     messages.ReinstateValidator: validators.reinstate_validator,
@@ -34,13 +43,13 @@ ACTIONS: dict[type[Action], Callable[[Context, Any], None]] = {
 """The function that executes each kind of action. Each refuses a change that would halt the ledger."""
 
 
-def rehearse_action(ctx: Context, action: Action) -> None:
+def rehearse_action(ctx: Context, action: AnyAction) -> None:
     """Dry-run an action and raise any refusal, except the temporary `TooFewSigning`."""
     with suppress(TooFewSigning):
         ACTIONS[type(action)](_trial_of(ctx), action)
 
 
-def execute_action(ctx: Context, action: Action) -> None:
+def execute_action(ctx: Context, action: AnyAction) -> None:
     """Execute an action; if it is refused, change nothing."""
     trial = _trial_of(ctx)
     ACTIONS[type(action)](trial, action)
@@ -79,12 +88,14 @@ def propose(ctx: Context, request: Propose) -> Proposal:
     rehearse_action(ctx, request.action)
     # WRITE
     greet_newcomer(ctx)
+    number = 1 if last is None else last.number + 1
+    action, text = later_actions.record_action(ctx, number, request)
     proposal = Proposal(
-        number=1 if last is None else last.number + 1,
+        number=number,
         organisation=organisation,
         proposer=ctx.caller.party_id,
-        action=request.action,
-        text=request.text,
+        action=action,
+        text=text,
         opened_at_s=ctx.block_time_s,
         expires_at_s=ctx.block_time_s + request.open_for_s,
     )
@@ -192,7 +203,7 @@ def _carry_out(ctx: Context, proposal: Proposal) -> Proposal:
     """Execute a passed proposal's action, and close it as executed or, if permanently refused, as failed."""
     ctx.emit("proposal_passed", proposal)
     try:
-        execute_action(ctx, proposal.action)
+        execute_action(ctx, later_actions.load_action(ctx, proposal).action)
     except TooFewSigning:
         raise
     except ChaincodeError as refusal:

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument
 from chaincode.api.records import organisation_of
-from chaincode.registry import keys, origins
+from chaincode.registry import keys, origins, removals
 from chaincode.registry.errors import ClientRevoked
 from chaincode.registry.records import (
     Binding,
@@ -120,6 +120,8 @@ def read_standing(ctx: Context, request: Binding) -> CertificateStanding:
 
     Services use it after they have verified the certificate itself.
     """
+    if removals.is_distrusted_party(ctx.state, request.party_id):
+        return CertificateStanding(accepted=False)
     revocation = keys.revocation(organisation_of(request.party_id), request.client_id)
     bound = ctx.state.find(keys.party(request.party_id), Binding)
     known = ctx.state.find(keys.client(request.client_id), Client)

@@ -1,11 +1,19 @@
 """The `registry` contract: its functions, and the roles that may call them.
 
-Organisations and manufacturers are added by `governance`.
+Organisations and manufacturers are added and removed by `governance`.
 """
 
 from chaincode.api import Contract
-from chaincode.api.versions import CAS_REPLACEABLE, LOG_HEADS, MARKET_CAS_LIMITED
-from chaincode.registry import agents, change_logs, clients, homes, meter_registration, organisations
+from chaincode.api.versions import CAS_REPLACEABLE, LOG_HEADS, MANUFACTURERS_REMOVABLE, MARKET_CAS_LIMITED
+from chaincode.registry import (
+    agents,
+    change_logs,
+    clients,
+    homes,
+    meter_registration,
+    organisations,
+    removals,
+)
 
 registry = Contract("registry", summary="Organisations, clients, homes, manufacturers and meters.")
 
@@ -30,6 +38,7 @@ registry.query()(homes.read_home)
 registry.query(since=3)(homes.read_former_home)
 registry.query(roles=["registrar", "auditor"])(homes.list_homes)
 registry.query(roles=["registrar", "auditor"])(meter_registration.read_meter)
+registry.query(since=MANUFACTURERS_REMOVABLE)(removals.read_manufacturer)
 registry.query()(meter_registration.find_announced)
 registry.query()(homes.read_home_meter)
 registry.transaction(roles=["registrar"], since=LOG_HEADS)(change_logs.record_log_head)

@@ -8,7 +8,7 @@ from msgspec import UNSET, UnsetType
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.versions import MOVES_REVERSIBLE
-from chaincode.registry import keys, origins
+from chaincode.registry import keys, origins, removals
 from chaincode.registry.clients import acting_client, bind, require_overseer, require_own, unbind
 from chaincode.registry.records import (
     Binding,
@@ -172,13 +172,16 @@ def load_home_meter(ctx: Context, party_id: str, *, since_s: int) -> Meter:
     Raises
     ------
     NotFound : the home has no meter
-    InvalidArgument : its meter was installed later
+    InvalidArgument : its meter was installed later, or the meter's manufacturer was voted out
     """
     state = ctx.within("registry").state
     installation = state.get(keys.home_meter(party_id), Installation)
     if state.get(keys.measures_since(party_id), MeasuresSince).since_s > since_s:
         raise InvalidArgument(reason=f"the meter of {party_id} was installed after the period had begun")
-    return state.get(keys.meter(installation.lfdi), Meter)
+    meter = state.get(keys.meter(installation.lfdi), Meter)
+    if removals.is_distrusted(state, meter):
+        raise InvalidArgument(reason=f"the manufacturer of the meter of {party_id} was voted out")
+    return meter
 
 
 def move_out(ctx: Context, request: HomeId) -> None:

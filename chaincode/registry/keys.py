@@ -44,6 +44,16 @@ def manufacturer(name: str) -> str:
     return keys.join("manufacturer", name)
 
 
+def removal(name: str) -> str:
+    """`removal/<name>`: the last vote that removed a manufacturer."""
+    return keys.join("removal", name)
+
+
+def enrolled_after(lfdi: str) -> str:
+    """`enrolled_after/<lfdi>`: the last removal of its manufacturer before a meter enrolled."""
+    return keys.join("enrolled_after", lfdi)
+
+
 def meter(lfdi: str) -> str:
     """`meter/<lfdi>`."""
     return keys.join("meter", lfdi)

@@ -16,7 +16,7 @@ from chaincode.api.errors import ChaincodeError
 from chaincode.api.records import Name, PartyId, decode, is_bearer
 from chaincode.api.state import Overlay, Reader, State
 from chaincode.api.versions import MARKET_CAS_LIMITED, NEWEST_RULES
-from chaincode.registry import keys, origins
+from chaincode.registry import keys, origins, removals
 from chaincode.registry.errors import (
     CertificateExpired,
     CertificateNotYetValid,
@@ -119,6 +119,8 @@ def admit(
     state = State(overlay, REGISTRY, read_only=True)
     if origins.is_outdated(state, client.organisation, client.authorised_by or client.client_id):
         raise ClientRevoked(client_id=client.client_id)
+    if removals.is_distrusted_party(state, client.party_id):
+        raise ClientRevoked(client_id=client.client_id)
     if client.status is ClientStatus.REPLACED:
         bound = state.get(keys.party(client.party_id), Binding)
         raise PartyBound(party_id=client.party_id, client_id=bound.client_id)
@@ -177,6 +179,8 @@ def _require_market_member(client: Client) -> None:
 
 def _is_revoked(state: State, client: Client, *, is_limited: bool) -> bool:
     """Tell whether a new certificate is revoked. A market's revocation counts only for its own members."""
+    if removals.is_distrusted_party(state, client.party_id):
+        return True
     if state.exists(keys.limited_revocation(client.organisation, client.client_id)):
         is_delegated = state.exists(keys.delegation(client.party_id)) and client.role != origins.ADMIN_ROLE
         return is_limited or is_delegated

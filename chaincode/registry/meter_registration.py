@@ -5,7 +5,7 @@ signature moves it to another. The organisation that it leaves is not asked, bec
 """
 
 from chaincode.api import AlreadyExists, ChaincodeError, Context
-from chaincode.registry import keys
+from chaincode.registry import keys, removals
 from chaincode.registry.clients import bind, check_bindable, require_own
 from chaincode.registry.errors import CertificateRefused, ClientRevoked, EnrolmentOutdated
 from chaincode.registry.homes import NO_CERTIFICATE
@@ -25,6 +25,7 @@ from chaincode.registry.records import (
     RefusedMeter,
 )
 from identity.digests import enrolment_statement
+from identity.errors import Code
 from identity.signatures import VerifyingKey
 from identity.verify import verify_meter
 
@@ -38,7 +39,8 @@ def enrol_meters(ctx: Context, request: MeterEnrolments) -> EnrolledMeters:
     Refusals of a meter
     -------------------
     NotFound : its manufacturer is not on the ledger
-    CertificateRefused : its chain does not hold at its manufacture, or it has not signed this
+    CertificateRefused : its chain does not hold at its manufacture, it has not signed this, or its
+        manufacturer was voted out
     EnrolmentOutdated : it is another organisation's, and has not signed to leave that
     ClientRevoked, InvalidArgument : as of `certify_meter`
     """
@@ -63,6 +65,7 @@ def certify_meter(ctx: Context, request: MeterCertificate) -> None:
     ------
     NotFound : no such meter
     AlreadyExists : it acts through this certificate already
+    CertificateRefused : its manufacturer was voted out
     ClientRevoked : this certificate, or the one that it follows, is revoked
     InvalidArgument : the certificate is another party's
     """
@@ -74,6 +77,8 @@ def certify_meter(ctx: Context, request: MeterCertificate) -> None:
     require_own(ctx, meter.organisation)
     if before == request:
         raise AlreadyExists(key=f"registry:{key}")
+    if removals.is_distrusted(ctx.state, meter):
+        raise _voted_out(meter.manufacturer)
     check_bindable(ctx, _binding(meter, request.client_id))
     if before is not None and ctx.state.exists(keys.revocation(meter.organisation, before.client_id)):
         raise ClientRevoked(client_id=before.client_id)
@@ -103,6 +108,8 @@ def _check_enrolment(ctx: Context, request: MeterEnrolment) -> Meter:
     # READ
     manufacturer = claimed_organisation(request.chain[0])
     organisation = ctx.caller.organisation
+    if removals.is_removed(ctx, manufacturer):
+        raise _voted_out(manufacturer)
     root = ctx.state.get(keys.manufacturer(manufacturer), Manufacturer).root_certificate
     # CHECK
     with rejections_as(CertificateRefused):
@@ -132,6 +139,11 @@ def _check_enrolment(ctx: Context, request: MeterEnrolment) -> Meter:
     return meter
 
 
+def _voted_out(manufacturer: str) -> CertificateRefused:
+    sentence = f"the members have voted the manufacturer {manufacturer} out"
+    return CertificateRefused(reason=Code.CERTIFICATE_UNTRUSTED, sentence=sentence)
+
+
 def _enrol(ctx: Context, meter: Meter, client_id: str) -> None:
     before = ctx.state.find(keys.meter(meter.lfdi), Meter)
     if before is None or before.organisation != meter.organisation:
@@ -139,6 +151,7 @@ def _enrol(ctx: Context, meter: Meter, client_id: str) -> None:
             _leave(ctx, before)
         ctx.state.put(keys.meter(meter.lfdi), meter)
         ctx.emit("meter_registered", meter)
+    removals.restore_trust(ctx.state, meter)
     certificate = MeterCertificate(lfdi=meter.lfdi, client_id=client_id)
     binding = _binding(meter, client_id)
     certified = ctx.state.find(keys.meter_certificate(meter.organisation, meter.lfdi), MeterCertificate)
@@ -158,7 +171,7 @@ def _leave(ctx: Context, meter: Meter) -> None:
 
 
 def _binding(meter: Meter, client_id: str) -> Binding:
-    return Binding(party_id=f"{meter.organisation}.meter-{meter.lfdi}", client_id=client_id)
+    return Binding(party_id=f"{meter.organisation}.{removals.METER_PREFIX}{meter.lfdi}", client_id=client_id)
 
 
 def _certify(ctx: Context, meter: Meter, certificate: MeterCertificate) -> None:

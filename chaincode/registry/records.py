@@ -166,6 +166,27 @@ class Manufacturer(Record, frozen=True, kw_only=True):
     root_certificate: Certificate
 
 
+class ManufacturerId(Record, frozen=True, kw_only=True):
+    """Reference to a manufacturer."""
+
+    manufacturer: Name
+
+
+class ManufacturerStanding(Record, frozen=True, kw_only=True):
+    """Whether a manufacturer's meters may enrol, and whether a vote has ended that."""
+
+    is_trusted: bool
+    is_removed: bool
+
+
+class Removal(Record, frozen=True, kw_only=True):
+    """The removal of a manufacturer by vote. `number` counts this manufacturer's removals, from 1."""
+
+    manufacturer: Name
+    number: int
+    removed_at_s: TimeS
+
+
 Signature = Annotated[
     bytes, Meta(min_length=64, max_length=64, description="ECDSA P-256, r then s, low s, base64")
 ]

@@ -11,13 +11,15 @@ import msgspec
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.governance.errors import TooFewSigning
+from chaincode.governance.later_actions import PLACEHOLDER
 from chaincode.governance.messages import (
-    Action,
+    AnyAction,
     PageRequest,
     Proposal,
     ProposalNumber,
     ProposalView,
     Propose,
+    ProposedAction,
     Status,
     UpgradeView,
 )
@@ -151,7 +153,7 @@ SHOWN_CHARS = 64
 def read_proposal(action: bytes, *, where: str, text: str, open_for_s: int) -> Propose:
     """Build a proposal from an action's JSON; raise `ProposalMalformed`, naming the field."""
     try:
-        found: Action = msgspec.json.decode(action, type=Action)
+        found: AnyAction = msgspec.json.decode(action, type=AnyAction)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ProposalMalformed(f"{where}: {error}; {FORMS}") from error
     wish = Propose(action=found, text=text, open_for_s=open_for_s)
@@ -172,6 +174,14 @@ def view_proposal(client: Client, number: int) -> ProposalView:
     return client.evaluate("governance:read_proposal", ProposalNumber(number=number), whole(ProposalView))
 
 
+def proposed_action(client: Client, proposal: Proposal) -> ProposedAction:
+    """Return a proposal's action and text, asking the ledger if the proposal holds only a placeholder."""
+    if proposal.action != PLACEHOLDER:
+        return ProposedAction(action=proposal.action, text=proposal.text)
+    number = ProposalNumber(number=proposal.number)
+    return client.evaluate("governance:read_action", number, whole(ProposedAction))
+
+
 def proposal_row(view: ProposalView) -> tuple[str, ...]:
     """Return a proposal's row in the table of `wattloom network proposals`."""
     proposal = view.proposal
@@ -184,6 +194,11 @@ def proposal_row(view: ProposalView) -> tuple[str, ...]:
 
 def describe(proposal: Proposal) -> str:
     """Describe a proposal in one line, with control characters replaced to protect the terminal."""
+    line = proposal.text if proposal.action == PLACEHOLDER else _summary(proposal)
+    return "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
+
+
+def _summary(proposal: Proposal) -> str:
     fields: dict[str, Any] = msgspec.to_builtins(proposal.action)
     said = [str(fields.pop("type"))]
     for name, value in fields.items():
@@ -191,8 +206,7 @@ def describe(proposal: Proposal) -> str:
             said.append(f"{name} sha256:{sha256(getattr(proposal.action, name)).hexdigest()}")
         elif value not in (None, [], {}):
             said.append(f"{name} {_short(value)}")
-    line = " ".join(said) + (f" ({proposal.text})" if proposal.text else "")
-    return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in line)
+    return " ".join(said) + (f" ({proposal.text})" if proposal.text else "")
 
 
 def is_same_fingerprint(typed: str, computed: str) -> bool:

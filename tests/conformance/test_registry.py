@@ -7,7 +7,14 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Page
-from chaincode.governance.messages import AddManufacturer, AddOrganisation, Propose
+from chaincode.governance.messages import (
+    AddManufacturer,
+    AddOrganisation,
+    ProposalNumber,
+    Propose,
+    ProposedAction,
+    RemoveManufacturer,
+)
 from chaincode.registry.change_logs import LogHead, PageOfLogHeads, RecordedLogHead
 from chaincode.registry.records import (
     Announced,
@@ -20,6 +27,8 @@ from chaincode.registry.records import (
     Home,
     HomeId,
     Installation,
+    ManufacturerId,
+    ManufacturerStanding,
     Meter,
     MeterCertificate,
     MeterEnrolments,
@@ -158,6 +167,14 @@ def test_a_genuine_meter_belongs_to_the_organisation_that_it_signs_for(town, ass
         moving = enrolment(meter, organisation="east", replaces=replaces, **options)
         assert enrolled(stranger, moving) == refused
     assert registrar.query("registry:read_meter", wanted, Meter).organisation == "east"
+
+    removal = assembly.propose(RemoveManufacturer(manufacturer=name))
+    proposed = auditor.query("governance:read_action", ProposalNumber(number=removal.number), ProposedAction)
+    assert proposed.meters == 2
+    assembly.decide(removal)
+    asked = ManufacturerId(manufacturer=name)
+    assert auditor.query("registry:read_manufacturer", asked, ManufacturerStanding).is_removed
+    assert enrolled(registrar, own) == {0: "CERTIFICATE_REFUSED"}
 
 
 def test_a_meter_measures_a_home_through_renewals_until_the_household_moves_out(town, assembly, manufacturer):

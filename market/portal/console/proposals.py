@@ -16,7 +16,7 @@ from market.portal.console.words import cents
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from network.client import Client, ClientError, list_all, whole
-from network.consortium.governance import view_proposal
+from network.consortium.governance import proposed_action, view_proposal
 
 bp = Blueprint("proposals", __name__)
 
@@ -125,6 +125,7 @@ def _all(client: Client) -> list[Proposal]:
 def _shown(client: Client, listed: Proposal) -> ShownProposal:
     view = view_proposal(client, listed.number)
     proposal = view.proposal
+    proposed = proposed_action(client, proposal)
     voted = {each.organisation for each in view.votes}
     is_open = proposal.status is Status.OPEN
     awaited = [each for each in view.electors if each not in voted] if is_open else []
@@ -133,12 +134,12 @@ def _shown(client: Client, listed: Proposal) -> ShownProposal:
         status=proposal.status,
         failure=proposal.failure,
         organisation=proposal.organisation,
-        text=proposal.text,
+        text=proposed.text,
         opened_at_s=proposal.opened_at_s,
         ends_at_s=proposal.expires_at_s if is_open else proposal.closed_at_s,
-        action=msgspec.to_builtins(proposal.action),
-        effect=effect_of(proposal.action),
-        changes=_changes(client, proposal.action) if is_open else [],
+        action=msgspec.to_builtins(proposed.action),
+        effect=effect_of(proposed.action, meters=proposed.meters),
+        changes=_changes(client, proposed.action) if is_open else [],
         votes=view.votes,
         yes=view.yes,
         no=view.no,
@@ -158,7 +159,7 @@ def _commands(number: int) -> list[str]:
     return [f"""{submit} '{{"number": {number}, "approve": {side}}}'""" for side in ("true", "false")]
 
 
-def _changes(client: Client, action: actions.Action) -> list[Change]:
+def _changes(client: Client, action: actions.AnyAction) -> list[Change]:
     """Return every parameter that would change. Groups are set as a whole, so some may be unintended."""
     if isinstance(action, actions.SetIssuingLimit):
         issuers = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
@@ -178,7 +179,7 @@ def _changes(client: Client, action: actions.Action) -> list[Change]:
     ]
 
 
-def effect_of(action: actions.Action) -> str:
+def effect_of(action: actions.AnyAction, *, meters: int = 0) -> str:
     """Describe in the user's language what a governance action does if its proposal passes."""
     fields = {name: getattr(action, name) for name in action.__struct_fields__}
     sentences: dict[type, str] = {
@@ -187,6 +188,9 @@ def effect_of(action: actions.Action) -> str:
             "%(organisation)s is removed with its validators, and its homes can no longer trade."
         ),
         actions.AddManufacturer: gettext("Meters of the manufacturer %(manufacturer)s are trusted."),
+        actions.RemoveManufacturer: gettext(
+            "Meters of the manufacturer %(manufacturer)s are no longer trusted. Past bills stay valid."
+        ),
         actions.AddValidator: gettext(
             "The node %(node)s of %(organisation)s is offered a validator's seat, and with it a vote."
         ),
@@ -199,6 +203,8 @@ def effect_of(action: actions.Action) -> str:
     }
     said = [sentences.get(type(action), "") % fields]
     match action:
+        case actions.RemoveManufacturer():
+            said.append(gettext("Meters affected: %(meters)s.", meters=meters))
         case actions.AddValidator(instead_of=str(node)):
             said.append(gettext("The seat of %(node)s ends then.", node=node))
         case actions.ReinstateValidator(public_key=bytes()):

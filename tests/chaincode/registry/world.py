@@ -3,6 +3,7 @@
 from hashlib import sha256
 
 from chaincode.api.state import MemoryReader, Overlay
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.genesis import GenesisState, Organisation, write_genesis
 from chaincode.governance.contract import governance
 from chaincode.registry.contract import registry
@@ -71,8 +72,8 @@ def genesis(*authorities: Authority) -> GenesisState:
 class World(MemoryLedger):
     """A ledger with registry and governance, and members who present themselves."""
 
-    def __init__(self, *authorities: Authority) -> None:
-        super().__init__([governance, registry], time_s=T0)
+    def __init__(self, *authorities: Authority, rules_version: int = NEWEST_RULES) -> None:
+        super().__init__([governance, registry], time_s=T0, rules_version=rules_version)
         overlay = Overlay(self.committed)
         write_genesis(overlay, genesis(*authorities))
         self.committed.apply(overlay.changes)

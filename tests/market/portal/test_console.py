@@ -17,7 +17,7 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from chaincode.auction.records import SlotStatus
-from chaincode.governance.messages import Action
+from chaincode.governance.messages import AnyAction
 from chaincode.transactive.circle_records import Fate
 from market.households.readings import Source
 from market.portal.app import create_app
@@ -348,7 +348,7 @@ def test_a_proposal_shows_its_effect_its_votes_and_the_command_to_vote(console):
 
 def test_every_kind_of_action_has_its_effect_in_words(console):
     with console.app.test_request_context():
-        for kind in get_args(Action):
+        for kind in get_args(AnyAction):
             needed = [each.name for each in msgspec.structs.fields(kind) if each.required]
             assert effect_of(kind(**dict.fromkeys(needed, 7))).endswith("."), kind
 
