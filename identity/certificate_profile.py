@@ -14,22 +14,11 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.x509.oid import ExtensionOID
 
+from identity.der import BIT_STRING, SEQUENCE, UTF8_STRING, tlv
 from identity.errors import Code, IdentityError, IdentityRejected, InvalidRequest
 
-UTF8_STRING = 0x0C
-_BIT_STRING = 0x03
-_SEQUENCE = 0x30
-_ECDSA_WITH_SHA256 = bytes.fromhex("300a06082a8648ce3d040302")
+ECDSA_WITH_SHA256 = bytes.fromhex("300a06082a8648ce3d040302")
 """AlgorithmIdentifier of ecdsa-with-SHA256, without parameters. Source: RFC 5758, 3.2."""
-
-
-def tlv(tag: int, content: bytes) -> bytes:
-    """Encode a DER value: the tag, the length in its shortest form, and the content."""
-    size = len(content)
-    if size < 0x80:
-        return bytes((tag, size)) + content
-    length = size.to_bytes((size.bit_length() + 7) // 8, "big")
-    return bytes((tag, 0x80 | len(length))) + length + content
 
 
 def utf8_string(text: bytes) -> bytes:
@@ -49,7 +38,7 @@ def utf8_content(encoded: bytes) -> bytes | None:
 def encode_signed(tbs: bytes, r: int, s: int) -> bytes:
     """Assemble signed bytes and their ECDSA-SHA256 signature into the DER of a certificate or CRL."""
     signature = encode_dss_signature(r, s)
-    return tlv(_SEQUENCE, tbs + _ECDSA_WITH_SHA256 + tlv(_BIT_STRING, b"\x00" + signature))
+    return tlv(SEQUENCE, tbs + ECDSA_WITH_SHA256 + tlv(BIT_STRING, b"\x00" + signature))
 
 
 ARC: Final = "2.25.64369179690955253556100162950088638404"

@@ -143,6 +143,14 @@ class IdentityClient:
         )
         return int(self.call(self.stub.Revoke, request).revoked_at_s)
 
+    def bar(self, registrar: ClientIdentity, lfdi: bytes, *, lift: bool = False) -> wire.BarResponse:
+        """Bar a meter from enrolling and revoke its certificate, or lift the bar, as a registrar."""
+        nonce = self._nonce()
+        statement = statements.barring(nonce, lfdi, lift=lift)
+        request = wire.BarRequest(operator=_operator(registrar, nonce, statement), lfdi=lfdi, lift=lift)
+        answer: wire.BarResponse = self.call(self.stub.Bar, request)
+        return answer
+
     def list(self, registrar: ClientIdentity, *, only_valid: bool = False) -> Iterator[wire.Record]:
         """Yield the issued certificates in the log's order; only a registrar may ask."""
         after_index = 0

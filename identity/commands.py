@@ -40,7 +40,7 @@ app = Commands(
             "sign-successor",
         ),
         "Run the identity service": ("init", "serve", "trust", "rotate"),
-        "Call the identity service": ("enrol", "renew", "revoke", "list", "crl", "monitor"),
+        "Call the identity service": ("enrol", "renew", "revoke", "bar", "list", "crl", "monitor"),
     },
 )
 
@@ -259,6 +259,7 @@ app.command("rotate")(service_commands.rotate)
 app.command("enrol")(service_commands.enrol)
 app.command("renew")(service_commands.renew)
 app.command("revoke")(service_commands.revoke)
+app.command("bar")(service_commands.bar)
 app.command("list")(service_commands.list_certificates)
 app.command("crl")(service_commands.crl)
 

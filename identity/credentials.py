@@ -193,7 +193,7 @@ class AgentIdentity:
 
 @dataclass(frozen=True)
 class MeterIdentity(Credential):
-    """A meter's key and its three certificates."""
+    """A meter's key and its certificates, up to the manufacturer's root."""
 
     STEM: ClassVar[str] = "meter"
 

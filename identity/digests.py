@@ -7,6 +7,7 @@ import re
 from hashlib import sha256
 from typing import Final
 
+from identity import der
 from identity.errors import InvalidRequest
 
 P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
@@ -30,12 +31,35 @@ def client_id(certificate: bytes) -> str:
     return sha256(certificate).hexdigest()
 
 
+def signature_numbers(signature: der.Value) -> tuple[int, int]:
+    """Return r and s of a certificate's signature field; raise `ValueError` unless it is ECDSA on P-256."""
+    numbers = der.read(signature.expect(der.BIT_STRING)[1:]).parts()
+    r, s = (number.integer() for number in numbers)
+    if not (0 < r < P256_ORDER and 0 < s < P256_ORDER):
+        raise ValueError("r and s must be in 1 .. n-1")
+    return r, s
+
+
+def canonical_certificate(certificate: bytes) -> bytes:
+    """Return a certificate with the low-s form of its signature; anything else is returned unchanged.
+
+    Anybody can replace s by n - s without the issuer's key, so both forms must count as one certificate.
+    """
+    try:
+        tbs, algorithm, signature = der.read(certificate).parts()
+        r, s = signature_numbers(signature)
+    except ValueError:
+        return certificate
+    numbers = der.tlv(der.SEQUENCE, der.encode_integer(r) + der.encode_integer(min(s, P256_ORDER - s)))
+    return der.tlv(der.SEQUENCE, tbs.encoded + algorithm.encoded + der.tlv(der.BIT_STRING, b"\x00" + numbers))
+
+
 def lfdi(certificate: bytes) -> str:
     """Return a device's long-form identifier: the leftmost 160 bits of the SHA-256, 40 lower-case digits.
 
-    Source: IEEE 2030.5-2018, 6.3.4.
+    Source: IEEE 2030.5-2018, 6.3.4. Unlike the standard, we hash the `canonical_certificate`.
     """
-    return sha256(certificate).digest()[:LFDI_BYTES].hex()
+    return sha256(canonical_certificate(certificate)).digest()[:LFDI_BYTES].hex()
 
 
 def sfdi(lfdi: str) -> str:

@@ -191,7 +191,7 @@ def describe(certificate: bytes) -> Description:
         authority = any(isinstance(value, x509.BasicConstraints) and value.ca for value in found.values())
         purposes = _purposes(found.get(x509.ExtendedKeyUsage.oid.dotted_string))
         membership = _membership(found.get(MEMBERSHIP_OID))
-        lfdi = None if authority or purposes else digests.lfdi(certificate)
+        lfdi = None if authority or membership or purposes == ("serverAuth",) else digests.lfdi(certificate)
         return Description(
             subject=loaded.subject.rfc4514_string(),
             issuer=loaded.issuer.rfc4514_string(),
@@ -218,7 +218,7 @@ def _purposes(value: x509.ExtensionType | None) -> tuple[str, ...]:
 def _hosts(value: x509.ExtensionType | None) -> tuple[str, ...]:
     if not isinstance(value, x509.SubjectAlternativeName):
         return ()
-    return tuple(str(name.value) for name in value)
+    return tuple(str(name.value) for name in value if not isinstance(name, x509.OtherName))
 
 
 def _membership(value: x509.ExtensionType | None) -> Membership | None:

@@ -54,7 +54,7 @@ def check_links(certificates: Sequence[ParsedCertificate]) -> None:
 
 
 @lru_cache(maxsize=_REMEMBERED)
-def _verified(spki: bytes, signature: bytes, tbs: bytes) -> None:
+def verify_certificate_signature(spki: bytes, signature: bytes, tbs: bytes) -> None:
     """Raise unless the key has signed; valid signatures are cached, as all chains share authorities."""
     VerifyingKey(spki).verify(signature, tbs)
 
@@ -64,7 +64,7 @@ def check_signed(certificate: ParsedCertificate, issuer: ParsedCertificate) -> N
     if certificate.issuer != issuer.subject:
         raise _untrusted(certificate, "it names another issuer than the next certificate")
     try:
-        _verified(issuer.spki, certificate.signature, certificate.tbs)
+        verify_certificate_signature(issuer.spki, certificate.signature, certificate.tbs)
     except IdentityRejected as rejected:
         if rejected.code is Code.SIGNATURE_INVALID:
             raise _untrusted(certificate, "it is not signed by the next certificate's key") from None
@@ -213,7 +213,7 @@ def verify_client(chain: Sequence[bytes], organisation_ca: bytes, *, at_s: int) 
 
 
 def verify_meter(chain: Sequence[bytes], manufacturer_root: bytes, *, manufactured_at_s: int) -> Meter:
-    """Verify a chain of meter, intermediate and root, and return the `Meter`; raise `IdentityRejected`."""
+    """Verify a meter's chain as rules 1 to 4 do; raise `IdentityRejected`. See also `device_chains`."""
     check_length(chain, METER_CHAIN_LENGTHS)  # (1) exactly three
     certificates = [parse(der) for der in chain]  # (2) strict DER, P-256, ECDSA-SHA256, nothing unknown
     check_anchor(certificates, manufacturer_root)  # (3) ends in exactly the trusted certificate

@@ -7,7 +7,11 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final, TypeVar
 
+from msgspec import UNSET
+
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound, Record
+from chaincode.api.errors import UnknownFunction
+from chaincode.api.versions import ORDINARY_METER_CHAINS
 from chaincode.registry.errors import CertificateRefused, ClientRevoked, EnrolmentOutdated
 from chaincode.registry.records import (
     MAX_METERS,
@@ -17,15 +21,19 @@ from chaincode.registry.records import (
     ClientId,
     ClientIds,
     EnrolledMeters,
+    ManufacturerId,
+    ManufacturerStanding,
     Meter,
     MeterCertificate,
     MeterEnrolment,
     MeterEnrolments,
     MeterId,
 )
+from identity.device_chains import is_strict
 from identity.parsing import parse
 from identity.service.announcements import Announcement, Consent, Event, NotPublished
 from identity.service.errors import LedgerSilent
+from identity.verify import METER_CHAIN_LENGTHS
 from network.client import AsyncClient, Client, ClientError, Refused
 
 R = TypeVar("R", bound=Record)
@@ -48,6 +56,18 @@ Enrolment = tuple[MeterEnrolment, "asyncio.Future[None]"]
 """A meter's enrolment request, and the future that receives its outcome."""
 
 
+async def is_voted_out(client: AsyncClient, manufacturer: str) -> bool:
+    """Ask whether the members have voted a manufacturer out. May raise `ClientError`."""
+    asked = ManufacturerId(manufacturer=manufacturer)
+    try:
+        standing = await client.evaluate("registry:read_manufacturer", asked, ManufacturerStanding)
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:  # else the ledger's rules have no such vote
+            raise
+        return False
+    return standing.is_removed
+
+
 class LedgerPublisher:
     """Publishes certificate announcements as a registrar; meters are registered to its organisation.
 
@@ -57,6 +77,8 @@ class LedgerPublisher:
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
         self._gathered: list[Enrolment] = []
+        self._rules_version = 0
+        self._removals: dict[str, asyncio.Task[bool]] = {}
 
     async def publish(self, announcement: Announcement) -> None:
         """Submit an announcement and wait for its block. May raise `NotPublished`."""
@@ -80,6 +102,23 @@ class LedgerPublisher:
             if refusal.code == NotFound.code:
                 return None
             raise LedgerSilent(reason=str(refusal)) from refusal
+
+    async def is_removed(self, manufacturer: str) -> bool:
+        """Return whether the ledger says in time that a manufacturer was voted out.
+
+        Meters that enrol at the same time share one query.
+        """
+        query = self._removals.get(manufacturer)
+        if query is None or query.done():
+            query = asyncio.create_task(self._ask_removal(manufacturer))
+            self._removals[manufacturer] = query
+        return await asyncio.shield(query)
+
+    async def _ask_removal(self, manufacturer: str) -> bool:
+        try:
+            return await asyncio.wait_for(is_voted_out(self._client, manufacturer), ANSWER_S)
+        except (ClientError, TimeoutError):  # meters may enrol while the ledger is down; it checks them later
+            return False
 
     async def accepts(self, party_id: str, certificate_id: str) -> bool:
         """Return whether the ledger lets a party act through a certificate. May raise `LedgerSilent`."""
@@ -107,8 +146,12 @@ class LedgerPublisher:
 
     async def _enrolled(self, announcement: Announcement, consent: Consent) -> None:
         """Enrol a meter, in one batch with the other enrolments that are waiting."""
+        chain = list(announcement.chain)
+        await self._require_rules_for(chain)
+        fits_all_rules = len(chain) in METER_CHAIN_LENGTHS
         request = MeterEnrolment(
-            chain=list(announcement.chain),
+            chain=chain if fits_all_rules else UNSET,
+            certificates=UNSET if fits_all_rules else chain,
             manufactured_at_s=announcement.manufactured_at_s,
             client_id=announcement.certificate_id,
             replaces=consent.replaces,
@@ -120,6 +163,17 @@ class LedgerPublisher:
         if len(self._gathered) == 1:
             self._sending = asyncio.create_task(self._send_gathered())
         await told
+
+    async def _require_rules_for(self, chain: list[bytes]) -> None:
+        """Let an enrolment wait for an upgrade if the present rules would refuse its chain for good."""
+        if self._rules_version >= ORDINARY_METER_CHAINS or is_strict(chain):
+            return
+        self._rules_version = (await self._client.describe()).rules_version
+        if self._rules_version < ORDINARY_METER_CHAINS:
+            reason = (
+                f"the meter's certificates need rules {ORDINARY_METER_CHAINS}: upgrade the ledger's rules"
+            )
+            raise NotPublished(reason, final=False)
 
     async def _send_gathered(self) -> None:
         gathered, self._gathered = self._gathered, []

@@ -5,6 +5,7 @@ signature moves it to another. The organisation that it leaves is not asked, bec
 """
 
 from chaincode.api import AlreadyExists, ChaincodeError, Context
+from chaincode.api.versions import ORDINARY_METER_CHAINS
 from chaincode.registry import keys, removals
 from chaincode.registry.clients import bind, check_bindable, require_own
 from chaincode.registry.errors import CertificateRefused, ClientRevoked, EnrolmentOutdated
@@ -24,9 +25,11 @@ from chaincode.registry.records import (
     MeterId,
     RefusedMeter,
 )
+from identity.device_chains import claimed_manufacturer, verify_device
 from identity.digests import enrolment_statement
 from identity.errors import Code
 from identity.signatures import VerifyingKey
+from identity.verify import Meter as GenuineMeter
 from identity.verify import verify_meter
 
 
@@ -105,15 +108,9 @@ def find_announced(ctx: Context, request: ClientIds) -> Announced:
 
 def _check_enrolment(ctx: Context, request: MeterEnrolment) -> Meter:
     """Return the meter as it will be registered; raise the refusals of `enrol_meters`."""
-    # READ
-    manufacturer = claimed_organisation(request.chain[0])
     organisation = ctx.caller.organisation
-    if removals.is_removed(ctx, manufacturer):
-        raise _voted_out(manufacturer)
-    root = ctx.state.get(keys.manufacturer(manufacturer), Manufacturer).root_certificate
-    # CHECK
     with rejections_as(CertificateRefused):
-        genuine = verify_meter(request.chain, root, manufactured_at_s=request.manufactured_at_s)
+        genuine = _verify_chain(ctx, request)
         statement = enrolment_statement(
             ctx.block.chain_id,
             organisation=organisation,
@@ -128,7 +125,7 @@ def _check_enrolment(ctx: Context, request: MeterEnrolment) -> Meter:
         raise EnrolmentOutdated(lfdi=genuine.lfdi, registration=present or "")
     meter = Meter(
         lfdi=genuine.lfdi,
-        manufacturer=manufacturer,
+        manufacturer=genuine.manufacturer,
         serial=genuine.serial,
         organisation=organisation,
         registration=ctx.tx_id,
@@ -137,6 +134,22 @@ def _check_enrolment(ctx: Context, request: MeterEnrolment) -> Meter:
     )
     check_bindable(ctx, _binding(meter, request.client_id))
     return meter
+
+
+def _verify_chain(ctx: Context, request: MeterEnrolment) -> GenuineMeter:
+    chain = request.chain or request.certificates or []
+    if ctx.rules_version < ORDINARY_METER_CHAINS:
+        root = _trusted_root(ctx, claimed_organisation(chain[0]))
+        return verify_meter(chain, root, manufactured_at_s=request.manufactured_at_s)
+    root = _trusted_root(ctx, claimed_manufacturer(chain))
+    now_s = ctx.block.machine_s(ctx.block_time_s)
+    return verify_device(chain, root, manufactured_at_s=request.manufactured_at_s, enrols_at_s=now_s)
+
+
+def _trusted_root(ctx: Context, manufacturer: str) -> bytes:
+    if removals.is_removed(ctx, manufacturer):
+        raise _voted_out(manufacturer)
+    return ctx.state.get(keys.manufacturer(manufacturer), Manufacturer).root_certificate
 
 
 def _voted_out(manufacturer: str) -> CertificateRefused:

@@ -6,6 +6,7 @@ A CA that the members replace by vote ends at once, together with all certificat
 """
 
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound
+from chaincode.api.versions import ORDINARY_METER_CHAINS
 from chaincode.registry import keys, origins
 from chaincode.registry.errors import CertificateRefused
 from chaincode.registry.membership import check_authority, rejections_as
@@ -17,6 +18,7 @@ from chaincode.registry.records import (
     Replacement,
     Succession,
 )
+from identity.device_chains import verify_root
 from identity.digests import client_id, succession_statement
 from identity.errors import Code
 from identity.signatures import VerifyingKey
@@ -85,10 +87,21 @@ def trust_manufacturer(ctx: Context, request: Manufacturer) -> None:
     # CHECK
     if registry.state.exists(key):
         raise AlreadyExists(key=f"{REGISTRY}:{key}")
-    check_authority(request.root_certificate, organisation=request.manufacturer)
+    if ctx.rules_version >= ORDINARY_METER_CHAINS:
+        _check_root(request)
+    else:
+        check_authority(request.root_certificate, organisation=request.manufacturer)
     # WRITE
     registry.state.put(key, request)
     registry.emit("manufacturer_added", request)
+
+
+def _check_root(request: Manufacturer) -> None:
+    with rejections_as(CertificateRefused):
+        name = verify_root(request.root_certificate)
+    if name != request.manufacturer:
+        sentence = f"manufacturer: must be {name} for this root certificate, not {request.manufacturer}"
+        raise CertificateRefused(reason=Code.CERTIFICATE_SUBJECT, sentence=sentence)
 
 
 def require_member(ctx: Context, name: str) -> None:

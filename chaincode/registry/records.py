@@ -8,7 +8,7 @@ from msgspec import UNSET, Meta, UnsetType
 from chaincode.api import Caller, Mandate, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import HexDigest, Name, PartyId, TimeS
-from chaincode.api.versions import since
+from chaincode.api.versions import ORDINARY_METER_CHAINS, since
 
 Lfdi = Annotated[
     str, Meta(pattern=r"\A[0-9a-f]{40}\Z", description="long-form device identifier, IEEE 2030.5, 6.3.4")
@@ -190,6 +190,7 @@ class Removal(Record, frozen=True, kw_only=True):
 Signature = Annotated[
     bytes, Meta(min_length=64, max_length=64, description="ECDSA P-256, r then s, low s, base64")
 ]
+MeterChain = Annotated[list[Certificate], Meta(min_length=2, max_length=4)]
 
 
 class MeterEnrolment(Record, frozen=True, kw_only=True):
@@ -198,18 +199,24 @@ class MeterEnrolment(Record, frozen=True, kw_only=True):
     Attributes
     ----------
     chain, manufactured_at_s : its own certificate, the intermediate's, the root's, and when it was made
+    certificates : in place of `chain`, from the meter's to the root's with up to two intermediates
     client_id : the certificate that the organisation has issued for it to act through
     replaces : the `registration` that this one takes the place of, if the meter is registered already
     request : hash of what else the meter asks of the identity service
     signature : of the meter's manufacturer key over `identity.digests.enrolment_statement`
     """
 
-    chain: Annotated[list[Certificate], Meta(min_length=3, max_length=3)]
+    chain: Annotated[list[Certificate], Meta(min_length=3, max_length=3)] | UnsetType = UNSET
+    certificates: Annotated[MeterChain | UnsetType, since(ORDINARY_METER_CHAINS)] = UNSET
     manufactured_at_s: TimeS
     client_id: HexDigest
     replaces: HexDigest | None = None
     request: HexDigest
     signature: Signature
+
+    def __post_init__(self) -> None:
+        if (self.chain is UNSET) == (self.certificates is UNSET):
+            raise ValueError("give either chain or certificates")
 
 
 MAX_METERS = 32

@@ -61,6 +61,10 @@ class Publisher(Protocol):
         """Return the id of a meter's registration on the ledger, if it has one. May raise `LedgerSilent`."""
         ...
 
+    async def is_removed(self, manufacturer: str) -> bool:
+        """Return whether the ledger says in time that a manufacturer was voted out."""
+        ...
+
     async def accepts(self, party_id: str, certificate_id: str) -> bool:
         """Return whether the ledger lets a party act through a certificate. May raise `LedgerSilent`."""
         ...

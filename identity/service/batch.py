@@ -10,8 +10,8 @@ from sqlalchemy import Connection, bindparam, func, insert, select, update
 from identity.digests import leaf_hash
 from identity.parsing import load_certificate, to_seconds
 from identity.service.announcements import Announcement, Consent, Event
-from identity.service.database import audit, certificates, meters, outbox
-from identity.service.errors import NotFound, NotValid, TooOften
+from identity.service.database import audit, barred_meters, certificates, meters, outbox
+from identity.service.errors import MeterBarred, NotFound, NotValid, TooOften
 from identity.service.issuance import CertificateOrder, Issuers, MeterFacts, member_name
 from identity.service.nonces import UsedNonces
 from wattloom import DAY_S
@@ -23,6 +23,9 @@ Row = dict[str, Any]
 
 # Statements are built once: building one takes longer than a small batch takes to run it.
 _KNOWN: Final = select(meters).where(meters.c.lfdi.in_(bindparam("lfdis", expanding=True)))
+_BARRED: Final = select(barred_meters.c.lfdi).where(
+    barred_meters.c.lfdi.in_(bindparam("lfdis", expanding=True))
+)
 _LATELY: Final = (
     select(certificates.c.lfdi, func.count().label("number"))
     .where(
@@ -78,6 +81,7 @@ class Batch:
         lfdis = {order.meter.lfdi for order in orders if order.meter}
         lfdis |= {row["lfdi"] for row in self._renewed.values()}
         self._meters = known_meters(connection, lfdis)
+        self._barred = barred_among(connection, lfdis)
         self._stored = frozenset(self._meters)
         self._lately = _issued_since(connection, lfdis, now_s - DAY_S)
         self.rows: list[Row] = []
@@ -89,10 +93,12 @@ class Batch:
 
         Raises
         ------
-        NonceRefused, NotFound, NotValid, TooOften
+        NonceRefused, MeterBarred, NotFound, NotValid, TooOften
         """
         self._nonces.use(order.nonce)
         facts, before = self._meter_of(order)
+        if facts.lfdi in self._barred:
+            raise MeterBarred(lfdi=facts.lfdi)
         lately = self._lately.get(facts.lfdi, 0)
         if lately >= self._per_day:
             raise TooOften(limit=f"{self._per_day} certificates of one meter in a day", retry_after_s=3_600)
@@ -220,6 +226,11 @@ def known_meters(connection: Connection, lfdis: Iterable[str]) -> dict[str, Know
         )
         for row in found
     }
+
+
+def barred_among(connection: Connection, lfdis: Iterable[str]) -> set[str]:
+    """Return those of the LFDIs that a registrar has barred."""
+    return set(connection.scalars(_BARRED, {"lfdis": sorted(lfdis)}))
 
 
 def _certificates(connection: Connection, ids: Sequence[bytes]) -> dict[bytes, Row]:

@@ -9,10 +9,10 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, delete, func, insert, select, update
 
+from identity.device_certificates import parse_device
 from identity.digests import LFDI_BYTES
 from identity.existence import receipts
 from identity.existence.receipts import MODULUS_BYTES
-from identity.parsing import parse
 from identity.service.batch import known_meters
 from identity.service.database import Database
 from identity.service.database import existence_questions as questions
@@ -205,7 +205,7 @@ def _key_of(connection: Connection, lfdi: str, others: Sequence[str] = ()) -> by
     for each in (lfdi, *others):
         if each not in known:
             raise NotFound(what=f"enrolled meter {each}")
-    return parse(known[lfdi].facts.chain[0]).spki
+    return parse_device(known[lfdi].facts.chain[0]).spki
 
 
 def _check_numbers(epoch: int, tree: int) -> None:

@@ -1,9 +1,11 @@
 """The `wattloom identity` commands that manage a service's folder or call a running service.
 
-`init`, `trust` and `rotate` manage the folder; `enrol`, `renew`, `revoke`, `list` and `crl` call the service.
+`init`, `trust` and `rotate` manage the folder; the other commands call the service.
 """
 
 import json
+import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -15,18 +17,20 @@ import typer
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from identity import files
+from identity import digests, files
 from identity.certificates import Authority
 from identity.client import IdentityClient, load_log_key
 from identity.credentials import ClientIdentity, MeterIdentity, SigningKey, load_pem, load_roots
+from identity.device_certificates import parse_device
+from identity.device_chains import valid_from_s
 from identity.digests import check_chain_id
-from identity.parsing import parse, to_seconds
+from identity.parsing import to_seconds
 from identity.passphrases import PassphraseFile, read_passphrase
 from identity.service.folder import LedgerSettings, ServiceFolder, Settings
 from identity.tls import LOOPBACK
 from identity.wire import identity_pb2 as wire
 from wattloom.formats import relative_to
-from wattloom.terminal import fail, host_and_port
+from wattloom.terminal import fail, host_and_port, tell, warn
 
 Service = Annotated[Path, typer.Argument(help="Folder of the identity service, such as service.")]
 Root = Annotated[
@@ -109,6 +113,8 @@ def init(
     typer.echo(
         f"identity service of {root.organisation}: {made.path}; clients trust {made.tls_path}/tls-ca.pem"
     )
+    for name in made.manufacturers():
+        tell(f"manufacturer {name} is trusted")
     typer.echo(f"give {made.path / 'log.pem'} to those who monitor the log; take the root's key offline")
 
 
@@ -216,7 +222,7 @@ def enrol(
         typer.Option(
             formats=["%Y-%m-%dT%H:%M:%SZ"],
             help="Time of manufacture in UTC, such as 2026-03-01T08:00:00Z. Default: when the meter's "
-            "certificate became valid.",
+            "certificates had all become valid.",
         ),
     ] = None,
     passphrase_file: PassphraseFile = None,
@@ -226,7 +232,7 @@ def enrol(
         passphrase = read_passphrase(passphrase_file)
         identity = MeterIdentity.load(meter, password=passphrase)
         made_at_s = (
-            parse(identity.certificate).not_before_s
+            valid_from_s(identity.chain)
             if manufactured_at is None
             else to_seconds(manufactured_at.replace(tzinfo=UTC))
         )
@@ -274,12 +280,60 @@ def revoke(
     ] = ReasonName.UNSPECIFIED,
     passphrase_file: PassphraseFile = None,
 ) -> None:
-    """Revoke a certificate permanently, in the service and on the ledger."""
+    """Revoke a certificate permanently, in the service and on the ledger.
+
+    The meter can enrol again. To prevent that, use `wattloom identity bar`.
+    """
     wanted = _digest("CERTIFICATE_ID", certificate_id)
     with _client(service, tls_ca) as client:
         operator = ClientIdentity.load(registrar, password=read_passphrase(passphrase_file))
         client.revoke(operator, wanted, reason=reason.value_on_wire)
     typer.echo(f"revoked {certificate_id}")
+    if reason is ReasonName.KEY_COMPROMISE:
+        tell(
+            "note: the meter can enrol again with its manufacturer's key. If the meter or that key was "
+            "stolen, run `wattloom identity bar LFDI`; `wattloom identity list` shows the LFDI."
+        )
+
+
+def bar(
+    meter: Annotated[
+        str,
+        typer.Argument(
+            help="The meter's LFDI in 40 hexadecimal digits, as printed by `wattloom identity list`, or its "
+            "certificate from the manufacturer, such as meters/1/meter.pem."
+        ),
+    ],
+    registrar: As,
+    tls_ca: TlsCa,
+    service: Address = USUAL_ADDRESS,
+    lift: Annotated[
+        bool, typer.Option("--lift", help="Lift the bar, so that the meter can enrol again.")
+    ] = False,
+    passphrase_file: PassphraseFile = None,
+) -> None:
+    """Bar a stolen meter from enrolling again, and revoke its certificate."""
+    lfdi = _lfdi(meter)
+    with _client(service, tls_ca) as client:
+        operator = ClientIdentity.load(registrar, password=read_passphrase(passphrase_file))
+        answer = client.bar(operator, bytes.fromhex(lfdi), lift=lift)
+    if answer.revoked_certificate_id:
+        typer.echo(f"revoked {answer.revoked_certificate_id.hex()}")
+    typer.echo(f"meter {lfdi} is no longer barred" if lift else f"meter {lfdi} is barred")
+    if not (lift or answer.has_enrolled):
+        warn("this meter has never enrolled here; check its LFDI with `wattloom identity show`")
+
+
+def _lfdi(meter: str) -> str:
+    """Return the LFDI that was typed or that of a certificate file, or end the command with an error."""
+    if re.fullmatch(r"[0-9a-fA-F]{40}", meter):
+        return meter.lower()
+    if not os.path.isfile(meter):  # noqa: PTH113 - `Path.is_file` raises an error for a very long name
+        fail("METER: expected an LFDI of 40 hexadecimal digits, or a file such as meters/1/meter.pem")
+    certificate = load_pem(Path(meter))[0]
+    if parse_device(certificate).is_authority:
+        fail(f"{meter}: begins with the certificate of a CA; give the meter's own")
+    return digests.lfdi(certificate)
 
 
 def list_certificates(
@@ -300,7 +354,8 @@ def list_certificates(
         typer.echo(json.dumps(rows, indent=2))
         return
     for row in rows:
-        typer.echo(f"{row['index']:>6}  {row['certificate_id']}  {row['lfdi']}  {row['state']}")
+        barred = ", meter barred" if row["barred"] else ""
+        typer.echo(f"{row['index']:>6}  {row['certificate_id']}  {row['lfdi']}  {row['state']}{barred}")
 
 
 def crl(
@@ -350,6 +405,7 @@ def _row(record: wire.Record) -> dict[str, Any]:
         "state": _state(record),
         "issued_at": _iso(record.issued_at_s),
         "not_after": _iso(record.not_after_s),
+        "barred": record.barred,
         "on_ledger": record.on_ledger,
     }
 

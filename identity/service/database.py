@@ -51,11 +51,19 @@ meters = Table(
     Column("lfdi", String(40), primary_key=True),
     Column("manufacturer", String(64), nullable=False),
     Column("serial", String(64), nullable=False),
-    Column("chain", LargeBinary, nullable=False),  # msgpack of its three certificates
+    Column("chain", LargeBinary, nullable=False),  # msgpack of its certificates
     Column("manufactured_at_s", BigInteger, nullable=False),
     Column("certificate_id", LargeBinary(32), nullable=False),  # its current certificate
     Column("enrolled_at_s", BigInteger, nullable=False),
 )
+
+barred_meters = Table(
+    "barred_meters",
+    metadata,
+    Column("lfdi", String(40), primary_key=True),
+    Column("barred_at_s", BigInteger, nullable=False),
+)
+"""Meters that get no certificate. They need not have enrolled before."""
 
 certificates = Table(
     "certificates",

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from identity.device_chains import claimed_manufacturer, verify_device
 from identity.digests import enrolment_statement
 from identity.errors import Code, IdentityRejected
 from identity.parsing import parse
@@ -12,7 +13,7 @@ from identity.service.errors import BadRequest, NotPossessed, UnknownManufacture
 from identity.service.issuance import CertificateOrder, MeterFacts, member_name
 from identity.service.nonces import Challenges
 from identity.signatures import VerifyingKey
-from identity.verify import Meter, unsafe_organisation, verify_meter
+from identity.verify import Meter
 from identity.wire import identity_pb2 as wire
 
 ID_BYTES: Final = 32
@@ -133,7 +134,9 @@ def _genuine(request: wire.EnrolRequest, manufacturers: Mapping[str, bytes], *, 
         raise BadRequest(field="manufacturer_chain", reason="is empty")
     if not 0 <= request.manufactured_at_s <= now_s:
         raise BadRequest(field="manufactured_at_s", reason="is before 1970 or in the future")
-    name = unsafe_organisation(chain[0])
+    name = claimed_manufacturer(chain)
     if name not in manufacturers:
         raise UnknownManufacturer(manufacturer=name)
-    return verify_meter(chain, manufacturers[name], manufactured_at_s=request.manufactured_at_s)
+    return verify_device(
+        chain, manufacturers[name], manufactured_at_s=request.manufactured_at_s, enrols_at_s=now_s
+    )

@@ -6,6 +6,8 @@ IdentityError
     ├── BadRequest               a field of the call does not fit
     ├── NonceRefused             no nonce of ours, expired, or used already: ask for another one
     ├── UnknownManufacturer      its root is not among those that the service trusts
+    ├── ManufacturerRemoved      the ledger's members have voted the manufacturer out
+    ├── MeterBarred              a registrar has barred the meter
     ├── NotPossessed             a signature does not prove possession of its key
     ├── NotFound                 no such certificate, list or size
     ├── NotValid                 the certificate is revoked, replaced or expired
@@ -65,6 +67,25 @@ class UnknownManufacturer(ServiceRefusal):
 
     def __init__(self, *, manufacturer: str) -> None:
         super().__init__(f"{manufacturer!a} is not a trusted manufacturer", manufacturer=manufacturer)
+
+
+class ManufacturerRemoved(ServiceRefusal):
+    """The ledger's members have voted the manufacturer out."""
+
+    code, status = "MANUFACTURER_REMOVED", StatusCode.PERMISSION_DENIED
+
+    def __init__(self, *, manufacturer: str) -> None:
+        sentence = f"the ledger's members have voted the manufacturer {manufacturer} out: fit another meter"
+        super().__init__(sentence, manufacturer=manufacturer)
+
+
+class MeterBarred(ServiceRefusal):
+    """A registrar has barred the meter from enrolling."""
+
+    code, status = "METER_BARRED", StatusCode.PERMISSION_DENIED
+
+    def __init__(self, *, lfdi: str) -> None:
+        super().__init__(f"the meter {lfdi} is barred: only a registrar can lift that", lfdi=lfdi)
 
 
 class NotPossessed(ServiceRefusal):

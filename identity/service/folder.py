@@ -13,11 +13,11 @@ from msgspec import Meta
 from identity import files
 from identity.certificates import BACKDATE_S, CLIENT_DAYS, Authority
 from identity.credentials import ClientIdentity, SigningKey, load_pem, load_roots, to_pem
-from identity.errors import InvalidRequest, KeyFileError
+from identity.device_chains import verify_root
+from identity.errors import KeyFileError
 from identity.parsing import parse
 from identity.service.errors import ServiceNotStarted
 from identity.tls import LOOPBACK, TlsAuthority, TlsFolder
-from identity.verify import verify_anchor
 from wattloom.formats import FolderFormat, find_named
 
 if TYPE_CHECKING:
@@ -129,7 +129,7 @@ class ServiceFolder:
         from identity.service.database import Database  # as in `issuers`
 
         Database(settings.database).close()  # raises a clear error if the URL is invalid
-        trusted = {_manufacturer(root): root for root in manufacturers}
+        trusted = {verify_root(root): root for root in manufacturers}
         start_s = int(time.time()) - BACKDATE_S
         issuing = _issuing(organisation, number=1, start_s=start_s)
         tls = TlsAuthority.create(f"{organisation.organisation} identity TLS", not_before_s=start_s)
@@ -151,17 +151,12 @@ class ServiceFolder:
 
     def trust(self, root: bytes) -> str:
         """Trust a manufacturer's root certificate (DER), which may have expired; return its name."""
-        name = _manufacturer(root)
+        name = verify_root(root)
         if (file := self.path / MANUFACTURERS / f"{name}.pem").exists():
             raise KeyFileError(f"{file}: exists already; nothing is overwritten")
         # Write atomically: a truncated file would make the certificates of all manufacturers unreadable.
         files.replace(file, to_pem((root,)), mode=files.PUBLIC)
         return name
-
-    @staticmethod
-    def name_of(root: bytes) -> str:
-        """Return the name in a manufacturer's root certificate; raise `IdentityError` if it is invalid."""
-        return _manufacturer(root)
 
     def manufacturers(self) -> dict[str, bytes]:
         """Return the DER roots that are trusted, by name."""
@@ -218,16 +213,6 @@ class ServiceFolder:
     def _numbers(self) -> list[int]:
         folders = (path.name for path in (self.path / ISSUING).glob("*") if path.name.isdecimal())
         return sorted(map(int, folders))
-
-
-def _manufacturer(root: bytes) -> str:
-    """Return the name in a manufacturer's root certificate; raise `IdentityError` if it is invalid."""
-    anchor = verify_anchor(root, at_s=parse(root).not_before_s)
-    if not anchor.path_length:
-        raise InvalidRequest(
-            f"manufacturer {anchor.organisation}: is not a root CA that allows intermediate CAs"
-        )
-    return anchor.organisation
 
 
 def _issuing(organisation: Authority, *, number: int, start_s: int) -> Authority:

@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Select, exists, select
 
 from identity.errors import InvalidRequest
-from identity.service.database import Database, certificates, meters, outbox
+from identity.service.database import Database, barred_meters, certificates, meters, outbox
 from identity.service.errors import BadRequest, NotFound
 from identity.service.register import Register
 from identity.service.revocation import ListingPermit
@@ -56,6 +56,14 @@ def present_certificates(database: Database, lfdi: str | None = None) -> dict[st
         }
 
 
+def manufacturer_of(database: Database, lfdi: str) -> str:
+    """Return the manufacturer of an enrolled meter."""
+    with database.reading() as connection:
+        return str(
+            connection.execute(select(meters.c.manufacturer).where(meters.c.lfdi == lfdi)).scalar_one()
+        )
+
+
 def entries(database: Database, first_index: int, limit: int) -> list[bytes]:
     """Return the log's entries from an index on."""
     if first_index > _MAX_INDEX:
@@ -104,7 +112,8 @@ def listing(database: Database, permit: ListingPermit, *, now_s: int) -> wire.Li
 def _page(permit: ListingPermit, limit: int, now_s: int) -> "Select[Any]":
     told = outbox.c.certificate_id == certificates.c.certificate_id
     untold = exists().where(told, outbox.c.done_at_s.is_(None)).label("untold")
-    asked = select(certificates, untold).where(certificates.c.leaf_index >= permit.after_index)
+    barred = exists().where(barred_meters.c.lfdi == certificates.c.lfdi).label("barred")
+    asked = select(certificates, untold, barred).where(certificates.c.leaf_index >= permit.after_index)
     if permit.only_valid:
         asked = asked.where(certificates.c.revoked_at_s.is_(None), certificates.c.not_after_s >= now_s)
     return asked.order_by(certificates.c.leaf_index).limit(limit)
@@ -122,4 +131,5 @@ def _record(row: Any) -> wire.Record:  # noqa: ANN401 - a row of SQLAlchemy's
         reason=wire.Reason.ValueType(row["reason"] or 0),
         replaced_by=row["replaced_by"] or b"",
         on_ledger=not row["untold"],
+        barred=row["barred"],
     )

@@ -65,7 +65,7 @@ def judge_revocation(
         )
     nonce = challenges.check(request.operator.nonce, now_s=now_s)
     statement = statements.revocation(request.operator.nonce, request.certificate_id, request.reason)
-    actor = _registrar(request.operator, statement, roots, now_s=now_s)
+    actor = verify_registrar(request.operator, statement, roots, now_s=now_s)
     return RevocationPermit(actor, nonce, request.certificate_id, request.reason)
 
 
@@ -79,16 +79,15 @@ def judge_listing(
     statement = statements.listing(
         request.operator.nonce, request.after_index, request.limit, only_valid=request.only_valid
     )
-    actor = _registrar(request.operator, statement, roots, now_s=now_s)
+    actor = verify_registrar(request.operator, statement, roots, now_s=now_s)
     return ListingPermit(actor, request.after_index, request.limit, request.only_valid)
 
 
-async def require_accepted(permit: RevocationPermit | ListingPermit, publisher: Publisher | None) -> None:
+async def require_accepted(actor: Registrar, publisher: Publisher | None) -> None:
     """Raise `NotAllowed` if the ledger refuses the registrar's certificate, `LedgerSilent` without an answer.
 
     A registrar who has left may still hold a valid certificate. Without a ledger the service cannot tell.
     """
-    actor = permit.actor
     if publisher is not None and not await publisher.accepts(actor.party_id, actor.certificate_id):
         raise NotAllowed(needed=f"a certificate that the ledger accepts for {actor.party_id}")
 
@@ -108,23 +107,29 @@ def revoke(database: Database, permit: RevocationPermit, *, now_s: int) -> None:
         if row.revoked_at_s is not None:
             raise NotValid(certificate_id=certificate_id.hex(), state="revoked or replaced already")
         # WRITE
-        ended = update(certificates).where(certificates.c.certificate_id == certificate_id)
-        connection.execute(ended.values(revoked_at_s=now_s, reason=permit.reason))
-        meter = known_meters(connection, [row.lfdi])[row.lfdi]
-        told = announcement(Event.REVOKED, meter.facts, certificate_id)
-        connection.execute(insert(outbox).values(outbox_row(told, now_s)))
-        connection.execute(
-            insert(audit).values(
-                at_s=now_s,
-                action=Event.REVOKED,
-                subject=certificate_id.hex(),
-                actor=permit.actor.party_id,
-                detail=f"reason {permit.reason}",
-            )
+        record_revocation(connection, permit, row.lfdi, now_s=now_s)
+
+
+def record_revocation(connection: Connection, permit: RevocationPermit, lfdi: str, *, now_s: int) -> None:
+    """Mark a meter's certificate as revoked, queue the announcement, and write the audit log."""
+    certificate_id = permit.certificate_id
+    ended = update(certificates).where(certificates.c.certificate_id == certificate_id)
+    connection.execute(ended.values(revoked_at_s=now_s, reason=permit.reason))
+    meter = known_meters(connection, [lfdi])[lfdi]
+    told = announcement(Event.REVOKED, meter.facts, certificate_id)
+    connection.execute(insert(outbox).values(outbox_row(told, now_s)))
+    connection.execute(
+        insert(audit).values(
+            at_s=now_s,
+            action=Event.REVOKED,
+            subject=certificate_id.hex(),
+            actor=permit.actor.party_id,
+            detail=f"reason {permit.reason}",
         )
+    )
 
 
-def _registrar(
+def verify_registrar(
     operator: wire.Operator, statement: bytes, roots: Collection[bytes], *, now_s: int
 ) -> Registrar:
     """Return the caller; raise unless a registrar of the organisation has signed the statement."""

@@ -15,10 +15,10 @@ from prometheus_client.process_collector import ProcessCollector
 from sqlalchemy.exc import SQLAlchemyError
 
 from identity.digests import LFDI_BYTES
-from identity.service import blind_signing, lookups
+from identity.service import barring, blind_signing, lookups
 from identity.service.announcements import Publisher
 from identity.service.enrolment import Terms, judge_enrolment, judge_renewal, require_id, require_length
-from identity.service.errors import LedgerSilent, NotServed, TooOften
+from identity.service.errors import LedgerSilent, ManufacturerRemoved, NotServed, TooOften
 from identity.service.issuance import CertificateOrder, IssuanceQueue, IssuedCertificate, member_name
 from identity.service.nonces import Challenges
 from identity.service.outbox import Outbox
@@ -204,11 +204,23 @@ class IdentityService:
         roots = self._register.issuers.roots
         now_s = self._now_s()
         permit = judge_revocation(request, self._challenges, roots, now_s=now_s)
-        await require_accepted(permit, self._publisher)
+        await require_accepted(permit.actor, self._publisher)
         await asyncio.to_thread(revoke, self._register.database, permit, now_s=now_s)
         self._outbox.wake()
         self.metrics.revoked.inc()
         return wire.RevokeResponse(revoked_at_s=now_s)
+
+    async def Bar(self, request: wire.BarRequest) -> wire.BarResponse:  # noqa: N802
+        """Bar a meter from enrolling, or lift the bar."""
+        self._limit_rate()
+        now_s = self._now_s()
+        permit = barring.check_bar(request, self._challenges, self._register.issuers.roots, now_s=now_s)
+        await require_accepted(permit.actor, self._publisher)
+        answer = await asyncio.to_thread(barring.apply_bar, self._register.database, permit, now_s=now_s)
+        if answer.revoked_certificate_id:
+            self._outbox.wake()
+            self.metrics.revoked.inc()
+        return answer
 
     async def List(self, request: wire.ListRequest) -> wire.ListResponse:  # noqa: N802
         """List issued certificates."""
@@ -216,7 +228,7 @@ class IdentityService:
         roots = self._register.issuers.roots
         now_s = self._now_s()
         permit = judge_listing(request, self._challenges, roots, now_s=now_s)
-        await require_accepted(permit, self._publisher)
+        await require_accepted(permit.actor, self._publisher)
         return await self._read(lookups.listing, self._register.database, permit, now_s=now_s)
 
     async def GetCRL(self, request: wire.GetCRLRequest) -> wire.GetCRLResponse:  # noqa: N802
@@ -281,8 +293,15 @@ class IdentityService:
         return await self._host.deliver(request)
 
     async def _admit(self, order: CertificateOrder) -> None:
+        lfdi = order.name.removeprefix(member_name(""))
+        if self._publisher is not None:
+            if order.meter is None:
+                manufacturer = await asyncio.to_thread(lookups.manufacturer_of, self._register.database, lfdi)
+            else:
+                manufacturer = order.meter.manufacturer
+            if await self._publisher.is_removed(manufacturer):
+                raise ManufacturerRemoved(manufacturer=manufacturer)
         if self._host is not None:
-            lfdi = order.name.removeprefix(member_name(""))
             present = await asyncio.to_thread(lookups.present_certificates, self._register.database, lfdi)
             await self._host.admit(lfdi, present.get(lfdi))
 

@@ -30,6 +30,11 @@ def revocation(nonce: bytes, certificate_id: bytes, reason: int) -> bytes:
     return _statement("revoke", nonce, certificate_id, reason.to_bytes(1, "big"))
 
 
+def barring(nonce: bytes, lfdi: bytes, *, lift: bool) -> bytes:
+    """Return the statement with which a registrar bars a meter, or lifts the bar."""
+    return _statement("bar", nonce, lfdi, bytes([lift]))
+
+
 def listing(nonce: bytes, after_index: int, limit: int, *, only_valid: bool) -> bytes:
     """Return the statement with which a registrar lists certificates."""
     return _statement(

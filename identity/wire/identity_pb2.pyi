@@ -122,7 +122,7 @@ class EnrolRequest(_message.Message):
     """as in the challenge: the one that this takes the place of"""
     @_builtins.property
     def manufacturer_chain(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """DER: meter, intermediate, root"""
+        """DER: meter, up to two intermediates, root"""
 
     def __init__(
         self,
@@ -339,6 +339,58 @@ class RevokeResponse(_message.Message):
 Global___RevokeResponse: _TypeAlias = RevokeResponse  # noqa: Y015
 
 @_typing.final
+class BarRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    LFDI_FIELD_NUMBER: _builtins.int
+    LIFT_FIELD_NUMBER: _builtins.int
+    lfdi: _builtins.bytes
+    """20 bytes; the meter need not have enrolled"""
+    lift: _builtins.bool
+    """let the meter enrol again"""
+    @_builtins.property
+    def operator(self) -> Global___Operator: ...
+    def __init__(
+        self,
+        *,
+        operator: Global___Operator | None = ...,
+        lfdi: _builtins.bytes = ...,
+        lift: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lfdi", b"lfdi", "lift", b"lift", "operator", b"operator"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___BarRequest: _TypeAlias = BarRequest  # noqa: Y015
+
+@_typing.final
+class BarResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HAS_ENROLLED_FIELD_NUMBER: _builtins.int
+    REVOKED_CERTIFICATE_ID_FIELD_NUMBER: _builtins.int
+    has_enrolled: _builtins.bool
+    """whether this service has ever certified the meter"""
+    revoked_certificate_id: _builtins.bytes
+    """the certificate that this call has revoked, if any"""
+    def __init__(
+        self,
+        *,
+        has_enrolled: _builtins.bool = ...,
+        revoked_certificate_id: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_enrolled", b"has_enrolled", "revoked_certificate_id", b"revoked_certificate_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___BarResponse: _TypeAlias = BarResponse  # noqa: Y015
+
+@_typing.final
 class ListRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -410,6 +462,7 @@ class Record(_message.Message):
     REASON_FIELD_NUMBER: _builtins.int
     REPLACED_BY_FIELD_NUMBER: _builtins.int
     ON_LEDGER_FIELD_NUMBER: _builtins.int
+    BARRED_FIELD_NUMBER: _builtins.int
     certificate_id: _builtins.bytes
     """SHA-256 of the certificate"""
     leaf_index: _builtins.int
@@ -426,6 +479,8 @@ class Record(_message.Message):
     """the certificate_id of its renewal, if there is one"""
     on_ledger: _builtins.bool
     """whether the ledger knows all of this yet"""
+    barred: _builtins.bool
+    """whether its meter is barred from enrolling"""
     def __init__(
         self,
         *,
@@ -439,10 +494,11 @@ class Record(_message.Message):
         reason: Global___Reason.ValueType = ...,
         replaced_by: _builtins.bytes = ...,
         on_ledger: _builtins.bool = ...,
+        barred: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificate_id", b"certificate_id", "issued_at_s", b"issued_at_s", "leaf_index", b"leaf_index", "lfdi", b"lfdi", "name", b"name", "not_after_s", b"not_after_s", "on_ledger", b"on_ledger", "reason", b"reason", "replaced_by", b"replaced_by", "revoked_at_s", b"revoked_at_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["barred", b"barred", "certificate_id", b"certificate_id", "issued_at_s", b"issued_at_s", "leaf_index", b"leaf_index", "lfdi", b"lfdi", "name", b"name", "not_after_s", b"not_after_s", "on_ledger", b"on_ledger", "reason", b"reason", "replaced_by", b"replaced_by", "revoked_at_s", b"revoked_at_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -54,6 +54,11 @@ class IdentityStub:
                 request_serializer=identity_dot_wire_dot_identity__pb2.RevokeRequest.SerializeToString,
                 response_deserializer=identity_dot_wire_dot_identity__pb2.RevokeResponse.FromString,
                 _registered_method=True)
+        self.Bar = channel.unary_unary(
+                '/wattloom.identity.v1.Identity/Bar',
+                request_serializer=identity_dot_wire_dot_identity__pb2.BarRequest.SerializeToString,
+                response_deserializer=identity_dot_wire_dot_identity__pb2.BarResponse.FromString,
+                _registered_method=True)
         self.List = channel.unary_unary(
                 '/wattloom.identity.v1.Identity/List',
                 request_serializer=identity_dot_wire_dot_identity__pb2.ListRequest.SerializeToString,
@@ -132,6 +137,13 @@ class IdentityServicer:
 
     def Revoke(self, request, context):
         """Takes a certificate back for ever; a registrar's call.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Bar(self, request, context):
+        """Bars a meter from enrolling and revokes its certificate, or lifts the bar; a registrar's call.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -229,6 +241,11 @@ def add_IdentityServicer_to_server(servicer, server):
                     servicer.Revoke,
                     request_deserializer=identity_dot_wire_dot_identity__pb2.RevokeRequest.FromString,
                     response_serializer=identity_dot_wire_dot_identity__pb2.RevokeResponse.SerializeToString,
+            ),
+            'Bar': grpc.unary_unary_rpc_method_handler(
+                    servicer.Bar,
+                    request_deserializer=identity_dot_wire_dot_identity__pb2.BarRequest.FromString,
+                    response_serializer=identity_dot_wire_dot_identity__pb2.BarResponse.SerializeToString,
             ),
             'List': grpc.unary_unary_rpc_method_handler(
                     servicer.List,
@@ -389,6 +406,33 @@ class Identity:
             '/wattloom.identity.v1.Identity/Revoke',
             identity_dot_wire_dot_identity__pb2.RevokeRequest.SerializeToString,
             identity_dot_wire_dot_identity__pb2.RevokeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Bar(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.identity.v1.Identity/Bar',
+            identity_dot_wire_dot_identity__pb2.BarRequest.SerializeToString,
+            identity_dot_wire_dot_identity__pb2.BarResponse.FromString,
             options,
             channel_credentials,
             insecure,

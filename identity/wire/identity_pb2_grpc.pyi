@@ -39,6 +39,8 @@ class IdentityStub:
     """Gives an enrolled meter a certificate for its next key; the one before ends."""
     Revoke: _grpc.UnaryUnaryMultiCallable[_identity_pb2.RevokeRequest, _identity_pb2.RevokeResponse]
     """Takes a certificate back for ever; a registrar's call."""
+    Bar: _grpc.UnaryUnaryMultiCallable[_identity_pb2.BarRequest, _identity_pb2.BarResponse]
+    """Bars a meter from enrolling and revokes its certificate, or lifts the bar; a registrar's call."""
     List: _grpc.UnaryUnaryMultiCallable[_identity_pb2.ListRequest, _identity_pb2.ListResponse]
     """Lists the certificates issued, page by page; a registrar's call."""
     GetCRL: _grpc.UnaryUnaryMultiCallable[_identity_pb2.GetCRLRequest, _identity_pb2.GetCRLResponse]
@@ -71,6 +73,8 @@ class IdentityAsyncStub(IdentityStub):
     """Gives an enrolled meter a certificate for its next key; the one before ends."""
     Revoke: _aio.UnaryUnaryMultiCallable[_identity_pb2.RevokeRequest, _identity_pb2.RevokeResponse]  # type: ignore[assignment]
     """Takes a certificate back for ever; a registrar's call."""
+    Bar: _aio.UnaryUnaryMultiCallable[_identity_pb2.BarRequest, _identity_pb2.BarResponse]  # type: ignore[assignment]
+    """Bars a meter from enrolling and revokes its certificate, or lifts the bar; a registrar's call."""
     List: _aio.UnaryUnaryMultiCallable[_identity_pb2.ListRequest, _identity_pb2.ListResponse]  # type: ignore[assignment]
     """Lists the certificates issued, page by page; a registrar's call."""
     GetCRL: _aio.UnaryUnaryMultiCallable[_identity_pb2.GetCRLRequest, _identity_pb2.GetCRLResponse]  # type: ignore[assignment]
@@ -124,6 +128,14 @@ class IdentityServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identity_pb2.RevokeResponse, _abc.Awaitable[_identity_pb2.RevokeResponse]]:
         """Takes a certificate back for ever; a registrar's call."""
+
+    @_abc_1.abstractmethod
+    def Bar(
+        self,
+        request: _identity_pb2.BarRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identity_pb2.BarResponse, _abc.Awaitable[_identity_pb2.BarResponse]]:
+        """Bars a meter from enrolling and revokes its certificate, or lifts the bar; a registrar's call."""
 
     @_abc_1.abstractmethod
     def List(

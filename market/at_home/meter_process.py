@@ -2,6 +2,7 @@
 
 import asyncio
 import queue
+import re
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
@@ -17,7 +18,7 @@ from msgspec.structs import replace
 from chaincode.existence.records import Received
 from identity import files
 from identity.credentials import ClientIdentity, MeterIdentity, load_roots
-from identity.parsing import parse
+from identity.device_certificates import parse_device
 from market.devices.broker import Broker
 from market.devices.settings import BrokerSettings
 from market.local_time import SlotCalendar, time_zone
@@ -152,7 +153,8 @@ class _MeterProcess:
         self._mistakes = set[str]()
         self._deliver_at_s = 0.0
         self._height = 0
-        self._name = name = parse(MeterIdentity.load(folder, password=password).certificate).common_name
+        serial = parse_device(MeterIdentity.load(folder, password=password).certificate).serial
+        self._name = name = re.sub(r"[/+#]", "-", serial)  # these characters are special in an MQTT topic
         own_topic = settings.reader.topic if settings.reader else ""
         self._broker = stack.enter_context(
             closing(Broker(settings.mqtt, folder, home=name, own_topic=own_topic))

@@ -20,6 +20,7 @@ from identity import files
 from identity.client import IdentityClient
 from identity.client import Refused as RefusedByService
 from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
+from identity.device_chains import valid_from_s
 from identity.parsing import parse
 from identity.wire import identity_pb2 as wire
 from market.meter import vouching
@@ -109,7 +110,7 @@ class RunningMeter:
                 return own
             with suppress(RefusedByService):  # for example, if the certificate has expired
                 new = service.renew(own, key=SigningKey.generate())
-        made_at_s = parse(self._identity.certificate).not_before_s
+        made_at_s = valid_from_s(self._identity.chain)
         new = new or service.enrol(self._identity, manufactured_at_s=made_at_s, key=SigningKey.generate())
         for file in (chain_file, key_file):  # after a crash in between, the meter enrols again
             file.unlink(missing_ok=True)

@@ -13,11 +13,13 @@ from msgspec.structs import replace
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity, SigningKey
+from identity.device_chains import claimed_manufacturer, valid_from_s, verify_device, verify_root
+from identity.digests import canonical_certificate
 from identity.errors import IdentityError
 from identity.parsing import parse
 from identity.service.folder import TLS, ServiceFolder, Settings, save_log_key
 from identity.tls import LOOPBACK, TlsAuthority
-from identity.verify import Meter, unsafe_organisation, verify_meter
+from identity.verify import Meter
 from market import inventory
 from market.households.household import Household
 from market.town.folder import KEY_DAYS, METER_RELAY, Town
@@ -98,13 +100,14 @@ def manufacturers_of(town: Town) -> dict[str, bytes]:
 def trust_manufacturer(town: Town, root: bytes) -> str:
     """Trust a manufacturer's root certificate (DER), and return its name. May raise `MeterRefused`."""
     try:
-        name = ServiceFolder.name_of(root)
+        name = verify_root(root)
     except IdentityError as error:
         raise MeterRefused(
             f"this is no manufacturer's root certificate; ask for its ca.pem; {error}"
         ) from None
     with files.lock(town.path / "keys.lock", wait=True):
-        if (known := manufacturers_of(town).get(name)) not in (None, root):
+        known = manufacturers_of(town).get(name)
+        if known is not None and canonical_certificate(known) != canonical_certificate(root):
             raise MeterRefused(f"another root certificate of {name} is trusted already")
         if not has_identity_service(town):
             _make_identity_folder(town)
@@ -128,16 +131,20 @@ def _make_identity_folder(town: Town) -> None:
     draft.rename(town.path / IDENTITY)
 
 
-def genuine_meter(chain: Sequence[bytes], manufacturers: Mapping[str, bytes]) -> Meter:
+def genuine_meter(
+    chain: Sequence[bytes], manufacturers: Mapping[str, bytes], *, enrols_at_s: int | None = None
+) -> Meter:
     """Check a meter's certificates back to a trusted manufacturer. May raise `MeterRefused`."""
     try:
-        name = unsafe_organisation(chain[0])
+        name = claimed_manufacturer(chain)
         if name not in manufacturers:
             raise MeterRefused(
                 f"the market does not trust the manufacturer {name}; "
                 "add its root certificate with `wattloom market trust-manufacturer`"
             )
-        return verify_meter(chain, manufacturers[name], manufactured_at_s=parse(chain[0]).not_before_s)
+        return verify_device(
+            chain, manufacturers[name], manufactured_at_s=valid_from_s(chain), enrols_at_s=enrols_at_s
+        )
     except IdentityError as error:
         raise MeterRefused(f"this is no genuine meter's certificate; use its meter.pem; {error}") from None
 
@@ -164,7 +171,7 @@ def enrol_meters(
                 raise MeterRefused(
                     f"the market has no home named {home[:80]}; choose one of the market's homes"
                 )
-            found = genuine_meter(chain, manufacturers)
+            found = genuine_meter(chain, manufacturers, enrols_at_s=now_s)
             meter_id = homes[home].meter
             before = known.get(found.lfdi)
             if before is not None and before.revoked_s is not None:

@@ -9,7 +9,7 @@ import typer
 
 from identity.client import IdentityClient
 from identity.credentials import ClientIdentity, MeterIdentity, SigningKey, load_roots
-from identity.parsing import parse
+from identity.device_chains import valid_from_s
 from market.commands.meter.offline import (
     DEFAULT_PROFILE,
     CounterFile,
@@ -60,7 +60,7 @@ def enrol(
 ) -> None:
     """Get the meter's operational certificate from the identity service."""
     meter = MeterIdentity.load(folder, password=password)
-    made_at_s = parse(meter.certificate).not_before_s
+    made_at_s = valid_from_s(meter.chain)
     ClientIdentity.require_room(folder)
     with _service(service, service_ca) as client:
         identity = client.enrol(meter, manufactured_at_s=made_at_s, key=SigningKey.generate())

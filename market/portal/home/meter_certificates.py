@@ -14,7 +14,7 @@ from chaincode.api import NotFound
 from chaincode.existence.errors import MeterRevoked
 from chaincode.existence.records import Epoch, EpochRef, Tally, TreeRequestRef, TreeRequestView
 from chaincode.registry.records import Meter
-from identity.parsing import parse
+from identity.device_certificates import parse_device
 from market.households.household import Household
 from market.meter.running import open_epochs
 from market.portal.context import Portal
@@ -33,7 +33,7 @@ class ChainLink(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MeterChain(msgspec.Struct, frozen=True, kw_only=True):
-    """A meter's certificates: its own, the factory's, and the manufacturer's root.
+    """A meter's certificates: its own, those of any factories, and the manufacturer's root.
 
     Fields
     ------
@@ -97,17 +97,19 @@ def chain_of(portal: Portal, household: Household, certified: Meter | None) -> M
         is_verified = genuine_meter(chain, manufacturers_of(portal.town)).lfdi == meter.lfdi
     except MeterRefused:
         is_verified = False
-    links = [
-        ChainLink(
-            name=each.common_name,
-            organisation=each.organisation,
-            not_before_s=each.not_before_s,
-            not_after_s=each.not_after_s,
-            fingerprint=sha256(each.der).hexdigest(),
-        )
-        for each in map(parse, chain)
-    ]
+    links = [_link(certificate) for certificate in chain]
     return MeterChain(links=links, is_verified=is_verified, revoked_s=meter.revoked_s)
+
+
+def _link(certificate: bytes) -> ChainLink:
+    parsed = parse_device(certificate)
+    return ChainLink(
+        name=parsed.common_name or parsed.serial,
+        organisation=parsed.organisation,
+        not_before_s=parsed.not_before_s,
+        not_after_s=parsed.not_after_s,
+        fingerprint=sha256(certificate).hexdigest(),
+    )
 
 
 def existence_of(client: Client, lfdi: str) -> Existence:

@@ -29,6 +29,7 @@ class Deliveries:
     Attributes
     ----------
     manufacturers : the DER roots that are trusted, by name
+    voted_out : the names of those that the ledger's members have removed
     outbox : the folder in which trees wait for the relay
     """
 
@@ -40,6 +41,7 @@ class Deliveries:
         self._registrar = registrar
         self._seconds = seconds
         self.manufacturers: dict[str, bytes] = {}
+        self.voted_out: list[str] = []
         self.outbox: Final = town.path / IDENTITY / "outbox"
         self._keys: dict[bytes, bytes] = {}
         self._epochs: dict[int, tuple[Epoch, set[str]]] = {}
@@ -78,7 +80,13 @@ class Deliveries:
             reading = decode(request.reading, SignedReading)
             now_s = int(self._seconds())
             lacking_s = await asyncio.to_thread(
-                take_signed, self._town, self._records, reading, self.manufacturers, now_s=now_s
+                take_signed,
+                self._town,
+                self._records,
+                reading,
+                self.manufacturers,
+                now_s=now_s,
+                voted_out=self.voted_out,
             )
         except MeterUnknown as error:
             raise errors.NotFound(what=str(error)) from None

@@ -7,12 +7,15 @@ from typing import Final
 
 from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.records import decode
+from chaincode.api.versions import ORDINARY_METER_CHAINS
 from chaincode.existence import keys as existence_keys
 from chaincode.existence.errors import EpochNotReady
 from chaincode.existence.records import Epoch, EpochRef
 from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
 from chaincode.registry.records import ClientId, Installation, Manufacturer, MeterCertificate
+from identity.device_chains import is_strict
+from identity.digests import canonical_certificate
 from market.town.clock import Clock
 from market.town.folder import METER_ADMIN, Town
 from market.town.meter_enrolment import homes_of_meters, late_officer
@@ -20,6 +23,7 @@ from market.town.proofs import read_lineage
 from market.town.records import Records
 from market.town.records.certified_meters import CertifiedMeter
 from network.client import AsyncClient, Refused, whole
+from network.identity_publishing import is_voted_out
 from wattloom.supervision import Supervisor
 
 AGAIN_S: Final = 3_600
@@ -53,6 +57,10 @@ class MeterRegistry:
         self._ended: set[str] = set()
         self._refused: dict[tuple[str, str], tuple[float, str]] = {}
 
+    async def voted_out(self, roots: Mapping[str, bytes]) -> list[str]:
+        """Return those of the market's manufacturers that the ledger's members have voted out."""
+        return [name for name in roots if await is_voted_out(self._market.utility, name)]
+
     async def add_manufacturers(self, roots: Mapping[str, bytes]) -> list[str]:
         """Add trusted manufacturers to the ledger, if the utility may decide that without a vote."""
         faults = []
@@ -64,8 +72,11 @@ class MeterRegistry:
     async def _add(self, name: str, root: bytes) -> str:
         market = self._market
         found = await self._values([("registry", keys.manufacturer(name))])
-        if any(decode(each.encode(), Manufacturer).root_certificate != root for each in found.values()):
+        known = [decode(value.encode(), Manufacturer).root_certificate for value in found.values()]
+        if known and canonical_certificate(known[0]) != canonical_certificate(root):
             return f"the ledger has another root certificate of the manufacturer {name}"
+        if not is_strict([root]) and (await market.utility.describe()).rules_version < ORDINARY_METER_CHAINS:
+            return f"the certificates of the manufacturer {name} need rules {ORDINARY_METER_CHAINS}"
         if market.town.has_issuing_authority():  # which cannot certify an administrator
             self._needs_vote.add(root)
         if not found and root not in self._needs_vote:

@@ -171,13 +171,23 @@ class MeterService:
             own.server.reload()
         if asks_ledger:
             extend_tls(own.folder.tls_path, now_s=int(time.time()))
-        faults = await self._registry.add_manufacturers(roots)
+        removed = await self._registry.voted_out(roots)
+        own.deliveries.voted_out = removed
+        trusted = {name: root for name, root in roots.items() if name not in removed}
+        faults = await self._registry.add_manufacturers(trusted)
         meters = await asyncio.to_thread(market.records.certified_meters)
         if own.simulated is not None and not faults:
-            valid = [each for each in meters if each.revoked_s is None]
+            valid = [
+                meter for meter in meters if meter.revoked_s is None and meter.manufacturer not in removed
+            ]
             faults += await asyncio.to_thread(own.simulated.enrol, valid, now_s=int(self._endpoint.clock()))
             with suppress(TimeoutError):
                 await asyncio.wait_for(own.server.outbox.drained(), ANNOUNCED_WITHIN_S)
+        faults += [
+            f"the manufacturer {name} was voted out; revoke its meters, "
+            "and delete its file in identity/manufacturers"
+            for name in removed
+        ]
         enrolled = await self._follow_revocations(own, meters, asks_ledger=asks_ledger)
         await self._registry.end_certificates(meters)
         if own.simulated is not None:

@@ -38,7 +38,13 @@ class MeterUnknown(MeterRefused):
 
 
 def take_signed(
-    town: Town, records: Records, reading: SignedReading, manufacturers: Mapping[str, bytes], *, now_s: int
+    town: Town,
+    records: Records,
+    reading: SignedReading,
+    manufacturers: Mapping[str, bytes],
+    *,
+    now_s: int,
+    voted_out: Sequence[str] = (),
 ) -> list[int]:
     """Verify and store a meter's signed day; return the starts of its earlier days that are missing.
 
@@ -62,6 +68,8 @@ def take_signed(
     # (1) of a meter that still counts, and leads to a manufacturer that is still trusted
     if meter.revoked_s is not None:
         raise refuse(FindingKind.REFUSED, "the meter is revoked")
+    if meter.manufacturer in voted_out:
+        raise refuse(FindingKind.REFUSED, f"the manufacturer {meter.manufacturer} was voted out")
     try:
         key = VerifyingKey(genuine_meter(chain, manufacturers).public_key)
     except MeterRefused as error:

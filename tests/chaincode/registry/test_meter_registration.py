@@ -1,16 +1,18 @@
 """A meter belongs to the organisation that it signed for last, whoever has copied its certificates."""
 
 import pytest
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
 from chaincode.api.records import encode
 from chaincode.registry import keys
-from chaincode.registry.errors import ClientRevoked, PartyBound
+from chaincode.registry.errors import CertificateRefused, ClientRevoked, PartyBound
 from chaincode.registry.records import (
     Announced,
     ClientId,
     ClientIds,
+    EnrolledMeters,
     Home,
     HomeId,
     Installation,
@@ -30,6 +32,7 @@ from tests.chaincode.registry.world import (
     enrolment,
     issue,
 )
+from tests.identity.openssl_chains import with_s
 
 SECOND, THIRD = (PLANT.issue_meter(f"m-{number}", manufactured_at_s=MADE_S) for number in (2, 3))
 
@@ -49,6 +52,25 @@ def maker():
     world = World()
     world.committed.apply({"registry": {keys.manufacturer("acme"): encode(ACME)}})
     return world
+
+
+def test_the_other_encoding_of_a_certificate_does_not_register_a_second_meter(maker):
+    assert maker.enrol(DESK, signed(with_s(METER, high=True))) == {}
+    assert maker.enrol(SOUTH_DESK, signed(organisation="south")) == {0: "ENROLMENT_OUTDATED"}
+
+
+def test_rules_4_accept_only_the_strict_profile():
+    world = World(NORTH, rules_version=4)
+    admin = caller("north.admin", "consortium-admin")
+    high = with_s(METER, high=True).chain
+    other_root = replace(ACME, root_certificate=high[-1])
+    refused(world, admin, "governance:add_manufacturer", other_root, CertificateRefused)
+    world.submit(admin, "governance:add_manufacturer", ACME)
+    request = MeterEnrolments(meters=[signed(), replace(signed(), chain=[high[0], *METER.chain[1:]])])
+    [refusal] = world.call(DESK, "registry:enrol_meters", request, EnrolledMeters).refused
+    assert refusal.details == {"reason": "CERTIFICATE_MALFORMED"}
+    request = MeterEnrolments(meters=[replace(signed(), chain=UNSET, certificates=list(METER.chain))])
+    assert refused(world, DESK, "registry:enrol_meters", request, InvalidArgument).details == {}
 
 
 class TestGenuine:

@@ -172,6 +172,9 @@ class Flaky:
     async def registration(self, lfdi):
         raise LedgerSilent(reason="away")
 
+    async def is_removed(self, manufacturer):
+        return False
+
     async def accepts(self, party_id, certificate_id):
         raise LedgerSilent(reason="away")
 

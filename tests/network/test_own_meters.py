@@ -1,0 +1,114 @@
+"""Meters with chains from OpenSSL, at an identity service with a ledger behind it."""
+
+import time
+from contextlib import ExitStack
+from itertools import cycle, islice
+
+import pytest
+
+from chaincode.governance.messages import CastVote, Propose, RemoveManufacturer
+from chaincode.registry.records import Manufacturer, Meter, MeterId
+from identity.certificates import Authority
+from identity.client import IdentityClient, Refused
+from identity.credentials import SigningKey
+from identity.service.folder import ServiceFolder, Settings
+from identity.tls import TlsIdentity
+from network.client import AsyncClient, Client
+from network.client import Refused as RefusedByLedger
+from network.gateway import GatewayThread
+from network.identity_publishing import LedgerPublisher
+from tests.identity.openssl_chains import MADE_S, PROFILES, make_meter, with_s
+from tests.identity.service.thread import IdentityThread
+from tests.network.community import CHAIN_ID, Community, running
+
+
+class Utility:
+    """An organisation with its ledger and its identity service."""
+
+    def __init__(self, path, stack):
+        self._path = path
+        self._stack = stack
+        start_s = int(time.time()) - 3_600
+        self._root = Authority.create("CA", organisation="hills", not_before_s=start_s, path_length=1)
+        self.community = Community(self._root)
+        self.registrar = self.community.member("office", "registrar")
+        ledger = self.community.create_ledger(path / "ledger")
+        self._tls = TlsIdentity.load(ledger.tls_path)
+        engine = stack.enter_context(running(ledger))
+        self._gateway = stack.enter_context(GatewayThread(engine, tls=self._tls))
+        self.admin = stack.enter_context(self.connect(self.community.member("admin", "consortium-admin")))
+
+    def connect(self, identity, kind=Client):
+        return kind([self._gateway.address], identity=identity, ca_certificate=self._tls.ca_pem)
+
+    def serve(self, serials):
+        """Make a fresh chain for each serial number, trust the roots, and start the identity service."""
+        meters = [make_meter(self._path / str(at), PROFILES[serial]) for at, serial in enumerate(serials)]
+        roots = [meter.chain[-1] for meter in meters]
+        settings = Settings(chain_id=CHAIN_ID, burst=1_000)
+        folder = ServiceFolder.create(self._path / "identity", self._root, roots, settings=settings)
+        for name, root in folder.manufacturers().items():
+            self.admin.submit(
+                "governance:add_manufacturer", Manufacturer(manufacturer=name, root_certificate=root)
+            )
+        thread = IdentityThread(folder, lambda: LedgerPublisher(self.connect(self.registrar, AsyncClient)))
+        self._thread = self._stack.enter_context(thread)
+        ca_pem = (folder.tls_path / "tls-ca.pem").read_bytes()
+        self.service = self._stack.enter_context(IdentityClient(thread.address, ca_certificate=ca_pem))
+        return meters
+
+    def enrol(self, meter):
+        return self.service.enrol(meter, manufactured_at_s=MADE_S, key=SigningKey.generate())
+
+    def read_meter(self, meter, reader=None):
+        self._thread.drain()
+        with self.connect(reader or self.registrar) as client:
+            return client.evaluate("registry:read_meter", MeterId(lfdi=meter.lfdi), Meter)
+
+
+@pytest.fixture
+def utility(tmp_path):
+    with ExitStack() as stack:
+        yield Utility(tmp_path, stack)
+
+
+@pytest.mark.parametrize("count", [len(PROFILES), pytest.param(100, marks=pytest.mark.soak)])
+def test_fresh_chains_of_every_profile_enrol_on_the_ledger(utility, count):
+    serials = list(islice(cycle(PROFILES), count))
+    meters = utility.serve(serials)
+    for meter in meters:
+        utility.enrol(meter)
+    assert [utility.read_meter(meter).serial for meter in meters] == serials
+
+
+def test_a_barred_meter_enrols_in_neither_encoding_until_the_bar_is_lifted(utility):
+    [meter] = utility.serve(["Z 17/3"])
+    lfdi = bytes.fromhex(meter.lfdi)
+    assert not utility.service.bar(utility.registrar, lfdi).has_enrolled
+    with pytest.raises(Refused, match="is barred"):
+        utility.enrol(meter)
+    with pytest.raises(Refused, match="the role registrar"):
+        utility.service.bar(utility.community.member("ann", "home"), lfdi, lift=True)
+    utility.service.bar(utility.registrar, lfdi, lift=True)
+    identity = utility.enrol(meter)
+
+    assert utility.service.bar(utility.registrar, lfdi).revoked_certificate_id.hex() == identity.client_id
+    assert not utility.service.bar(utility.registrar, lfdi).revoked_certificate_id
+    for high in (False, True):
+        with pytest.raises(Refused, match="is barred"):
+            utility.enrol(with_s(meter, high=high))
+    with pytest.raises(RefusedByLedger, match="revoked"):
+        utility.read_meter(meter, identity)
+    assert [record.barred for record in utility.service.list(utility.registrar)] == [True]
+
+
+def test_the_service_certifies_no_meter_of_a_manufacturer_that_was_voted_out(utility):
+    [meter] = utility.serve(["Z 17/3"])
+    identity = utility.enrol(meter)
+    action = RemoveManufacturer(manufacturer=utility.read_meter(meter).manufacturer)
+    utility.admin.submit("governance:propose", Propose(action=action))
+    utility.admin.submit("governance:vote", CastVote(number=1, approve=True))
+    with pytest.raises(Refused, match="have voted the manufacturer"):
+        utility.enrol(meter)
+    with pytest.raises(Refused, match="have voted the manufacturer"):
+        utility.service.renew(identity, key=SigningKey.generate())
