@@ -119,13 +119,14 @@ def _parse_chain(chain: Sequence[bytes]) -> list[DeviceCertificate]:
             f"chain: must have {MIN_CHAIN} to {MAX_CHAIN} certificates from meter to root, not {len(chain)}"
         )
         raise IdentityRejected(Code.CERTIFICATE_LIMIT, problem)
-    certificates = []
-    for place, certificate in enumerate(chain):
+    certificates: list[DeviceCertificate] = []
+    # From the root down, because a CA's key on another curve also spoils the signature below it.
+    for place in reversed(range(len(chain))):
         with _naming(_role(place, len(chain))):
-            certificates.append(parse_device(certificate))
+            certificates.insert(0, parse_device(chain[place]))
     if certificates[-1].issuer != certificates[-1].subject:
         problem = "chain: must begin with the meter's certificate, and end with the self-signed root"
-        raise IdentityRejected(Code.CERTIFICATE_UNTRUSTED, problem)
+        raise IdentityRejected(Code.CERTIFICATE_LIMIT, problem)
     return certificates
 
 

@@ -20,6 +20,7 @@ from chaincode.registry.records import (
     MeterEnrolments,
 )
 from chaincode.testing import caller
+from identity.certificates import Authority
 from tests.chaincode.registry.support import ACME, MADE_S, METER, PLANT, refused
 from tests.chaincode.registry.world import (
     AUDITOR,
@@ -34,6 +35,7 @@ from tests.chaincode.registry.world import (
 )
 from tests.identity.openssl_chains import with_s
 
+FOREIGN_ROOT = Authority.create("acme root", organisation="acme", not_before_s=MADE_S, path_length=1)
 SECOND, THIRD = (PLANT.issue_meter(f"m-{number}", manufactured_at_s=MADE_S) for number in (2, 3))
 
 
@@ -89,7 +91,7 @@ class TestGenuine:
             (METER.chain, MADE_S - 1),
             (METER.chain, MADE_S + 400 * DAY_S),
             ((METER.chain[0], METER.chain[2], METER.chain[2]), MADE_S),
-            ((METER.chain[0], METER.chain[1], NORTH.certificate), MADE_S),
+            ((METER.chain[0], METER.chain[1], FOREIGN_ROOT.certificate), MADE_S),
             ((b"\x30\x00", *METER.chain[1:]), MADE_S),
         ],
     )
