@@ -119,6 +119,8 @@ def _parse_chain(chain: Sequence[bytes]) -> list[DeviceCertificate]:
             f"chain: must have {MIN_CHAIN} to {MAX_CHAIN} certificates from meter to root, not {len(chain)}"
         )
         raise IdentityRejected(Code.CERTIFICATE_LIMIT, problem)
+    if len(set(chain)) < len(chain):
+        raise IdentityRejected(Code.CERTIFICATE_LIMIT, "chain: must hold each certificate only once")
     certificates: list[DeviceCertificate] = []
     # From the root down, because a CA's key on another curve also spoils the signature below it.
     for place in reversed(range(len(chain))):
