@@ -3,6 +3,8 @@
 import time
 from contextlib import ExitStack
 from itertools import cycle, islice
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -11,6 +13,7 @@ from chaincode.registry.records import Manufacturer, Meter, MeterId
 from identity.certificates import Authority
 from identity.client import IdentityClient, Refused
 from identity.credentials import SigningKey
+from identity.service.announcements import Announcement, Consent, Event, NotPublished
 from identity.service.folder import ServiceFolder, Settings
 from identity.tls import TlsIdentity
 from network.client import AsyncClient, Client
@@ -112,3 +115,15 @@ def test_the_service_certifies_no_meter_of_a_manufacturer_that_was_voted_out(uti
         utility.enrol(meter)
     with pytest.raises(Refused, match="have voted the manufacturer"):
         utility.service.renew(identity, key=SigningKey.generate())
+
+
+async def test_under_rules_4_an_ordinary_chain_waits_for_the_upgrade(tmp_path):
+    meter = make_meter(tmp_path / "meter", PROFILES["Z 17/3"])
+    client = AsyncMock(AsyncClient)
+    client.describe.return_value = SimpleNamespace(rules_version=4)
+    consent = Consent(None, "00" * 32, bytes(64))
+    announcement = Announcement(Event.ENROLLED, meter.lfdi, "meter", "00" * 32, meter.chain, MADE_S, consent)
+    with pytest.raises(NotPublished, match="need rules 5") as refusal:
+        await LedgerPublisher(client).publish(announcement)
+    assert not refusal.value.final
+    client.submit.assert_not_called()
