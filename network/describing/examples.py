@@ -35,6 +35,9 @@ NUMBERS: Final = (("_nano_per_wh", 200_000), ("_nano", 10**9), ("_wh", 1_000), (
 NEEDED: Final = {"OpenMasked": {"terms": {"metered": True}}}
 """Nested fields that are normally optional, but that the examples of these records must include."""
 
+ALTERNATIVES: Final = {"MeterEnrolment": "chain"}
+"""The field that an example shows, for records that need one of several optional fields."""
+
 TIME: Final = inspect.type_info(TimeS)
 
 
@@ -42,7 +45,8 @@ def example(record: type[msgspec.Struct], *, at_s: int) -> dict[str, Any]:
     """Return an example argument with all required fields; every time in it is `at_s`."""
     info = struct_of(record)
     tag = {} if info.tag_field is None else {info.tag_field: info.tag}
-    given = (field for field in info.fields if field.required)
+    alternative = ALTERNATIVES.get(record.__name__)
+    given = (field for field in info.fields if field.required or field.name == alternative)
     found = tag | {field.encode_name: value_of(field.name, field.type, at_s=at_s) for field in given}
     return found | {name: found[name] | more for name, more in NEEDED.get(record.__name__, {}).items()}
 
