@@ -78,7 +78,7 @@ async def test_a_device_of_ieee_2030_5_signs_a_billed_day_which_outlasts_its_man
             assert bill.amount_nano == wh * NANO_PER_WH_A_DAY
         statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
         checks = await audit(market.member("auditor"), statements)
-        assert [list(check.wrong) for check in checks] == [[]]
+        assert [list(check.wrong) for check in checks] == [[], []]
         assert "was voted out" in own.warnings()["meter_service"]
 
 
