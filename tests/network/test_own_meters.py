@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from chaincode.governance.messages import CastVote, Propose, RemoveManufacturer
+from chaincode.governance.messages import CastVote, Proposal, Propose, RemoveManufacturer
 from chaincode.registry.records import Manufacturer, Meter, MeterId
 from identity.certificates import Authority
 from identity.client import IdentityClient, Refused
@@ -18,6 +18,7 @@ from identity.service.folder import ServiceFolder, Settings
 from identity.tls import TlsIdentity
 from network.client import AsyncClient, Client
 from network.client import Refused as RefusedByLedger
+from network.consortium.governance import proposed_action
 from network.gateway import GatewayThread
 from network.identity_publishing import LedgerPublisher
 from tests.identity.openssl_chains import MADE_S, PROFILES, make_meter, with_s
@@ -109,7 +110,8 @@ def test_the_service_certifies_no_meter_of_a_manufacturer_that_was_voted_out(uti
     [meter] = utility.serve(["Z 17/3"])
     identity = utility.enrol(meter)
     action = RemoveManufacturer(manufacturer=utility.read_meter(meter).manufacturer)
-    utility.admin.submit("governance:propose", Propose(action=action))
+    proposal = utility.admin.submit("governance:propose", Propose(action=action), Proposal).result
+    assert proposed_action(utility.admin, proposal).action == action
     utility.admin.submit("governance:vote", CastVote(number=1, approve=True))
     with pytest.raises(Refused, match="have voted the manufacturer"):
         utility.enrol(meter)
