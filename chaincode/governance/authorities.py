@@ -11,6 +11,7 @@ from msgspec import Meta
 
 from chaincode.api import Context, InvalidArgument, Record
 from chaincode.api.records import HexDigest, Name, TimeS
+from chaincode.api.versions import CA_APPROVALS_BY_CERTIFICATE
 from chaincode.governance import keys, seats
 from chaincode.governance.errors import AuthorityNotSigned
 from chaincode.governance.messages import ProposalNumber
@@ -89,7 +90,7 @@ def approve_authority(ctx: Context, request: NewAuthority) -> AuthorityVotes:
     approval = Approval(certificate_id=client_id(request.ca_certificate), until_s=request.until_s)
     if others:
         ctx.state.put(keys.approval(name, ctx.caller.organisation), approval)
-    approvers = [each for each in others if ctx.state.find(keys.approval(name, each), Approval) == approval]
+    approvers = [member for member in others if _has_approved(ctx, member, name, approval)]
     votes = AuthorityVotes(
         organisation=name,
         certificate_id=approval.certificate_id,
@@ -102,6 +103,15 @@ def approve_authority(ctx: Context, request: NewAuthority) -> AuthorityVotes:
         organisations.replace_authority(ctx, new)
         _forget_votes(ctx, name)
     return votes
+
+
+def _has_approved(ctx: Context, member: str, organisation: str, approval: Approval) -> bool:
+    """Tell whether a member's stored approval counts together with `approval`."""
+    stored = ctx.state.find(keys.approval(organisation, member), Approval)
+    if stored is None or ctx.rules_version < CA_APPROVALS_BY_CERTIFICATE:
+        return stored == approval
+    has_expired = stored.until_s < ctx.block.machine_s(ctx.block_time_s)
+    return stored.certificate_id == approval.certificate_id and not has_expired
 
 
 def _require_signed(ctx: Context, request: NewAuthority) -> None:

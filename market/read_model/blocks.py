@@ -1,9 +1,9 @@
 """Read blocks for the ledger explorer, with each transaction's signer, result and events."""
 
 from collections import defaultdict
-from collections.abc import Callable, Generator, Iterable, Sequence
-from contextlib import closing
-from typing import Final, NamedTuple, Self, TypeVar, cast
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from typing import Final, NamedTuple, Self, cast
 
 from chaincode.api import ChaincodeError
 from chaincode.api.execution import INTERNAL, Refusal, Status
@@ -15,11 +15,9 @@ from identity.parsing import parse
 from market.endpoint import Endpoint
 from network import transactions
 from network.chain.block import Block
-from network.client import Client, Description, Event, LedgerBlock, Refused, TransactionResult
+from network.client import Client, Description, Event, LedgerBlock, NotAnswered, Refused, TransactionResult
 from network.transactions import LedgerRefusal, SignedTransaction, Signer
 from network.wire import cometbft_pb2
-
-T = TypeVar("T")
 
 NOT_KEPT: Final = "HEIGHT_NOT_KEPT"
 
@@ -115,13 +113,13 @@ class Reader:
         ------
         Refused : with the code `NOT_KEPT`, if every gateway has pruned one of them
         """
-        return self._from_any(lambda client: _read(client, ledger, first, last))
+        with _requiring_all_answers():
+            return _read(self.client, ledger, first, last)
 
     def events(self, first: int, last: int, *, contract: str, name: str) -> list[Event]:
         """Return the events of one kind in a range of blocks; raise as `blocks` does."""
-        return self._from_any(
-            lambda client: list(client.events(first, to_height=last, contract=contract, name=name))
-        )
+        with _requiring_all_answers():
+            return list(self.client.events(first, to_height=last, contract=contract, name=name))
 
     def oldest_kept(self, ledger: Description, *, pruned: int) -> int:
         """Find the oldest block that a gateway keeps, by bisection from a height that is pruned."""
@@ -138,19 +136,16 @@ class Reader:
                 kept = middle
         return kept
 
-    def _from_any(self, read: Callable[[Client], T]) -> T:
-        try:
-            return read(self.client)
-        except Refused as refusal:
-            if refusal.code != NOT_KEPT or len(self.addresses) == 1:
-                raise
-            for address in self.addresses:  # only some may be archives
-                with self.client_of([address]) as client:
-                    try:
-                        return read(client)
-                    except Refused:
-                        continue
-            raise
+
+@contextmanager
+def _requiring_all_answers() -> Iterator[None]:
+    """Raise `NotAnswered` in place of `NOT_KEPT` if a gateway is down, because it may be the archive."""
+    try:
+        yield
+    except Refused as refusal:
+        if isinstance(refusal.__cause__, NotAnswered):
+            raise refusal.__cause__ from None
+        raise
 
 
 def _read(client: Client, ledger: Description, first: int, last: int) -> list[ReadBlock]:

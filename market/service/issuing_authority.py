@@ -55,6 +55,9 @@ from wattloom import DAY_S
 OLD_FILES: Final = ("*.der", f"{PENDING}*.pem", PAIRING)
 """Files in a member's folder that belong to its old keys: browsers' certificates, and unfinished work."""
 
+TAKEN_BACK_NOTE: Final = "taken-back"
+"""A file in a home's folder while `recertify` takes its key back from a browser. It holds the old root."""
+
 LOOKS, NEXT_BLOCK_S = 10, 0.5
 
 
@@ -100,10 +103,15 @@ async def recertify(town: Town, endpoint: Endpoint, root: Authority) -> dict[str
     """
     async with aclosing(await _open_root(town, endpoint, root)) as renewal:
         replaced = await renewal.read(keys.replacement(town.settings.organisation), Replacement)
-        if replaced is None or parse(_root_of(town)).spki == root.public_key.spki:
+        if replaced is None:
             raise RenewalRefused(
                 "the members have not replaced this market's root CA, so its old keys would stay valid; "
                 "begin with `wattloom network replace-ca`"
+            )
+        if parse(_root_of(town)).spki == root.public_key.spki:
+            raise RenewalRefused(
+                "the market already has its keys from this root CA, so nothing is left to do; if these keys "
+                "are stolen too, begin again with `wattloom network replace-ca`"
             )
         homes = _homes(town)
         root = await _hand_over(town, renewal, homes)
@@ -120,6 +128,8 @@ async def recertify(town: Town, endpoint: Endpoint, root: Authority) -> dict[str
             for file in town.path.glob(f"{DEVICES}/*/{pattern}"):
                 file.unlink()
         renewal.keep_authority()  # last, because the old CA's files show that this is unfinished
+    for note in town.keys.glob(f"*/{TAKEN_BACK_NOTE}"):
+        note.unlink()
     return outcomes
 
 
@@ -196,7 +206,7 @@ async def _give_new_keys(town: Town, renewal: KeyRenewal, name: str, home: House
     stated = None if home else describe(_certificate_of(town, name)).membership
     new = renewal.certify_as(name, key, stated.role if stated else HOME, stated.attributes if stated else {})
     bound = await renewal.bound_to(name, new)
-    was_in_browser = (folder / f"{bound}.der").exists()
+    was_in_browser = _note_browser_key(town, folder, bound)
     # A thief may have bound a registered home to no certificate, too.
     has_left = (
         home is not None
@@ -216,6 +226,15 @@ async def _give_new_keys(town: Town, renewal: KeyRenewal, name: str, home: House
     if not await _give_new_agent(town, renewal.registrar.acting_as(new), home, hosted):
         return NewKeys.NO_MANDATE
     return NewKeys.TAKEN_BACK if was_in_browser else NewKeys.DONE
+
+
+def _note_browser_key(town: Town, folder: Path, bound: str | None) -> bool:
+    """Tell whether a member's key was in a browser, and store that fact for a repeated call."""
+    note = folder / TAKEN_BACK_NOTE
+    if (folder / f"{bound}.der").exists():
+        files.replace(note, _root_of(town), mode=files.PUBLIC)
+        files.sync_folder(folder)
+    return note.exists() and note.read_bytes() == _root_of(town)
 
 
 async def _give_new_agent(town: Town, client: AsyncClient, home: Household, hosted: SigningKey) -> bool:

@@ -18,13 +18,12 @@ from network.client._failover import (
     FOREIGN,
     OPTIONS,
     Failure,
-    RetryBudget,
     Route,
     failure_of,
 )
 from network.client._proofs import prove_state
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
-from network.client._streams import BlockCursor, Cursor, EventCursor, SubmissionStream, pause_after
+from network.client._streams import BlockCursor, Cursor, EventCursor, StreamRoute, SubmissionStream
 from network.client.errors import CommitUnknown
 from network.proofs import Lineage, StateProof
 from network.transactions import Signer
@@ -189,14 +188,13 @@ class AsyncClient:
         return found
 
     async def _follow(self, cursor: Cursor[T]) -> AsyncIterator[T]:
-        budget: RetryBudget | None = (
-            None  # the retry budget starts at the first failure, however long the stream was idle
-        )
+        route = StreamRoute(self._route, self._steps)
         call: Any = None
         try:
             while True:
                 reader = b"" if call else await self._run(self._steps.reader())
-                gateway = self._route.current
+                if call is None:
+                    gateway = route.gateway
                 try:
                     call = call or getattr(self._stubs[gateway], cursor.method)(
                         self._steps.to_follow(cursor.request(reader))
@@ -204,12 +202,12 @@ class AsyncClient:
                     message = await call.read()
                 except (*FOREIGN, asyncio.CancelledError) as error:
                     failure = self._steps.of_reading(self._failed(gateway, error))
-                    call, budget = None, self._steps.budget_after(failure, budget)
-                    await self._pause(pause_after(failure, budget))
+                    call = None
+                    await self._pause(route.pause_after(gateway, failure))
                     continue
                 if message is grpc.aio.EOF:
                     return
-                budget = None
+                route.note_message()
                 found = cursor.accept(message)
                 if found is not None:
                     yield found

@@ -1,14 +1,15 @@
 """Steps that gather a `StateProof` from a gateway; no proof is returned that does not verify."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 
 from network.chain.errors import ChainError
 from network.chain.header import Header
 from network.chain.validators import Commit, ValidatorSet
-from network.client._failover import Effect, Failure
-from network.client._steps import ClientSteps, Pause, Steps
-from network.client.errors import ProofRefused, Refused
+from network.client._failover import Effect, Failure, RetryBudget
+from network.client._steps import ARCHIVE_ATTEMPT_S, ClientSteps, Pause, Steps, ask_until_answered
+from network.client.errors import NotAnswered, ProofRefused, Refused
 from network.proofs import (
     Handover,
     Lineage,
@@ -102,11 +103,26 @@ def _lineage(steps: ClientSteps, last: Header, known: Lineage | None) -> Steps[L
 
 
 def _handover(steps: ClientSteps, validators: ValidatorSet, low: int, high: int) -> Steps[Handover]:
+    """Find the next change of validators; ask the other gateways if it is older than this node's blocks."""
+    try:
+        return (yield from _bisect(partial(_signers, steps), validators, low, high))
+    except Refused as refusal:
+        if refusal.code != UNAVAILABLE:
+            raise
+        for further in range(1, steps.budget().gateways):
+            with suppress(Refused, NotAnswered):
+                return (yield from _bisect(partial(_archived_signers, steps, further), validators, low, high))
+        raise
+
+
+def _bisect(
+    signers: Callable[[int], Steps[wire.SignersResponse]], validators: ValidatorSet, low: int, high: int
+) -> Steps[Handover]:
     """Find by bisection the block where `validators` were replaced; they sign `low` but not `high`."""
     while high - low > 1:
         middle = (low + high) // 2
         try:
-            found = yield from _signers(steps, middle)
+            found = yield from signers(middle)
         except Refused as refusal:
             if refusal.code != UNAVAILABLE:
                 raise
@@ -115,8 +131,8 @@ def _handover(steps: ClientSteps, validators: ValidatorSet, low: int, high: int)
             is_theirs = Header.decode(found.header).validators_hash == validators.hash
             low, high = (middle, high) if is_theirs else (low, middle)
     try:
-        before = yield from _signers(steps, low)
-        after = yield from _signers(steps, low + 1)
+        before = yield from signers(low)
+        after = yield from signers(low + 1)
     except Refused as refusal:
         if refusal.code != UNAVAILABLE:
             raise
@@ -132,6 +148,12 @@ def _signers(steps: ClientSteps, height: int) -> Steps[wire.SignersResponse]:
     return (
         yield from steps.read("Signers", partial(wire.SignersRequest, height=height), wire.SignersResponse)
     )
+
+
+def _archived_signers(steps: ClientSteps, further: int, height: int) -> Steps[wire.SignersResponse]:
+    request = wire.SignersRequest(height=height, reader=(yield from steps.reader()))
+    budget = RetryBudget(ARCHIVE_ATTEMPT_S, gateways=1)
+    return (yield from ask_until_answered("Signers", request, wire.SignersResponse, budget, further=further))
 
 
 def _signed(answer: wire.SignersResponse) -> SignedHeader:

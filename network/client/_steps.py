@@ -95,7 +95,13 @@ Steps: TypeAlias = Generator[Call | Pause, Any, T]
 
 
 def ask_until_answered(
-    method: str, request: Message, answer: type[M], budget: RetryBudget, *, wait_s: float = 0.0
+    method: str,
+    request: Message,
+    answer: type[M],
+    budget: RetryBudget,
+    *,
+    wait_s: float = 0.0,
+    further: int = 0,
 ) -> Steps[M]:
     """Retry a read-only call until a gateway answers; `wait_s` extends the timeout of each try.
 
@@ -106,7 +112,7 @@ def ask_until_answered(
     if isinstance(request, wire.EvaluateRequest | wire.DescribeRequest):
         request.unless_stalled = budget.gateways > 1
     while True:
-        found = yield Call(method, request, budget.attempt_s() + wait_s)
+        found = yield Call(method, request, budget.attempt_s() + wait_s, further)
         if isinstance(found, Failure) and found.code == BEHIND:
             found = yield from _ask_current(method, request, budget)
         if _lacks_dropped(found):

@@ -11,13 +11,24 @@ from google.rpc.status_pb2 import Status
 
 from network.client import _answers as records
 from network.client._answers import Event, LedgerBlock
-from network.client._failover import FOREIGN, Effect, Failure, RetryBudget, failure_of, failure_of_status
+from network.client._failover import (
+    FOREIGN,
+    Effect,
+    Failure,
+    RetryBudget,
+    Route,
+    failure_of,
+    failure_of_status,
+)
+from network.client._steps import ClientSteps
 from network.client.errors import NotAnswered, Refused
 from network.transactions import MAX_TRANSACTION_BYTES
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
 
 T_co = TypeVar("T_co", covariant=True)
+
+NOT_KEPT: Final = "HEIGHT_NOT_KEPT"
 
 
 class Cursor(Protocol[T_co]):
@@ -88,14 +99,63 @@ class BlockCursor:
         return block
 
 
-def pause_after(failure: Failure, budget: RetryBudget) -> float:
-    """Return the delay before resuming a stream; raise `Refused` or `NotAnswered` to end it."""
-    if failure.effect is Effect.REFUSED:
-        raise Refused(failure.code, failure.details, failure.sentence)
-    pause_s = budget.pause_s(failure) if failure.retryable else None
-    if pause_s is None:
-        raise NotAnswered(f"{failure.code}: {failure.sentence}")
-    return pause_s
+class StreamRoute:
+    """Decides where and when one stream resumes after a failure.
+
+    A stream uses the client's current gateway. If that node lacks a block, the stream alone moves on, so
+    that an archive does not get all other calls too. It stays there until it breaks.
+    """
+
+    def __init__(self, route: Route, steps: ClientSteps) -> None:
+        self._route = route
+        self._steps = steps
+        self._budget: RetryBudget | None = None  # starts at a failure, however long the stream was idle
+        self._archive: int | None = None
+        self._refusals: dict[int, Refused] = {}  # by gateway, since one has lacked the next block
+
+    @property
+    def gateway(self) -> int:
+        """The index of the gateway to read from."""
+        return self._route.current if self._archive is None else self._archive
+
+    def note_message(self) -> None:
+        """Forget earlier failures, because the stream has delivered a message."""
+        self._budget = None
+        self._refusals.clear()
+
+    def pause_after(self, gateway: int, failure: Failure) -> float:
+        """Return the delay before resuming the stream; raise `Refused` or `NotAnswered` to end it.
+
+        If no gateway gave a block and some did not answer, the refusal has a `NotAnswered` as its cause.
+        """
+        if failure.effect is Effect.REFUSED:
+            refusal = Refused(failure.code, failure.details, failure.sentence)
+            if failure.code != NOT_KEPT and not self._refusals:
+                raise refusal
+            self._refusals[gateway] = refusal
+            self._archive = self._next_candidate(gateway)
+            return 0.0
+        self._budget = self._steps.budget_after(failure, self._budget)
+        pause_s = self._budget.pause_s(failure) if failure.retryable else None
+        if pause_s is None:
+            unanswered = NotAnswered(f"{failure.code}: {failure.sentence}")
+            if self._refusals and failure.retryable:
+                raise self._first_refusal() from unanswered
+            raise unanswered
+        self._archive = self._next_candidate(gateway) if self._refusals else None
+        return pause_s
+
+    def _next_candidate(self, gateway: int) -> int:
+        """Return the next gateway that may have the block; raise `Refused` if all have refused."""
+        gateways = len(self._route.addresses)
+        for further in range(1, gateways + 1):
+            candidate = (gateway + further) % gateways
+            if candidate not in self._refusals:
+                return candidate
+        raise self._first_refusal()
+
+    def _first_refusal(self) -> Refused:
+        return next(iter(self._refusals.values()))
 
 
 LATE: Final = Failure(

@@ -12,10 +12,10 @@ import grpc
 from network.chain.validators import Commit, ValidatorSet
 from network.client import _answers
 from network.client._answers import Description, Event, LedgerBlock, ProvenValue, Receipt, TransactionStatus
-from network.client._failover import CLOSED, FOREIGN, OPTIONS, Failure, RetryBudget, Route, failure_of
+from network.client._failover import CLOSED, FOREIGN, OPTIONS, Failure, Route, failure_of
 from network.client._proofs import prove_state, read_commit, read_snapshot_headers
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
-from network.client._streams import BlockCursor, Cursor, EventCursor, pause_after
+from network.client._streams import BlockCursor, Cursor, EventCursor, StreamRoute
 from network.client._submitter import WHILE_BUSY, Submitter
 from network.client.errors import CommitUnknown
 from network.proofs import Lineage, StateProof
@@ -205,8 +205,8 @@ class Client:
         """Stream events, up to a height or indefinitely; height 0 starts after the first `next`.
 
         A ledger at rest makes the blocks up to `to_height`, about one a second. Without an end, it may rest.
-        A broken stream resumes where it stopped. Raises `Refused` if a height has been pruned, and
-        `NotAnswered` once no gateway has answered for `patience_s`.
+        A broken stream resumes where it stopped, and a node that lacks a block is passed over. Raises
+        `Refused` if no gateway gives a height, and `NotAnswered` once none has answered for `patience_s`.
         """
         from_height = from_height or self._run(self._steps.next_height())
         yield from self._follow(EventCursor(from_height, to_height=to_height, contract=contract, name=name))
@@ -246,14 +246,13 @@ class Client:
         return self._leave(gateway, answer) if isinstance(answer, Failure) else answer
 
     def _follow(self, cursor: Cursor[T]) -> Iterator[T]:
-        budget: RetryBudget | None = (
-            None  # patience begins with a failure, however long nothing was to be told
-        )
+        route = StreamRoute(self._route, self._steps)
         call: Any = None
         try:
             while True:
                 reader = b"" if call else self._run(self._steps.reader())
-                gateway = self._route.current
+                if call is None:
+                    gateway = route.gateway
                 try:
                     call = call or getattr(self._stubs[gateway], cursor.method)(
                         self._steps.to_follow(cursor.request(reader))
@@ -263,10 +262,10 @@ class Client:
                     return
                 except FOREIGN as error:
                     failure = self._steps.of_reading(self._failed(gateway, error))
-                    call, budget = None, self._steps.budget_after(failure, budget)
-                    self._closed.wait(pause_after(failure, budget))
+                    call = None
+                    self._closed.wait(route.pause_after(gateway, failure))
                     continue
-                budget = None
+                route.note_message()
                 found = cursor.accept(message)
                 if found is not None:
                     yield found

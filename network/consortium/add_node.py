@@ -18,6 +18,7 @@ from identity.tls import TlsAuthority
 from network.cometbft.rpc import RpcClient, RpcError
 from network.cometbft.snapshot_headers import HEADERS_AFTER, collect_headers
 from network.consortium import topology
+from network.consortium.addresses import other_nodes
 from network.consortium.create import ANYWHERE, sync_tree
 from network.consortium.errors import FolderError
 from network.consortium.layout import (
@@ -59,8 +60,11 @@ def add_observer(
     name: str | None = None,
     host: str | None = None,
     first_port: int | None = None,
+    from_genesis: bool = False,
 ) -> Added:
     """Make the folder of a new observer; its state comes from a snapshot where the others have one.
+
+    With `from_genesis` it is an archive node instead, which executes and keeps all blocks.
 
     Raises
     ------
@@ -71,17 +75,20 @@ def add_observer(
     keys = NodeKeys.generate()
     genesis = network.genesis()
     model = next((each for each in others if each.organisation == organisation), others[0])
+    peers = _peers(network, others)
+    if from_genesis:  # any other member's node may be the archive that has the first blocks
+        peers = tuple(dict.fromkeys([*peers, *(node.peer for node in other_nodes(network))]))
     settings = msgspec.structs.replace(
         model,
         node=name or _free_name(others, organisation),
         organisation=organisation,
         kind=NodeKind.OBSERVER,
-        archive=False,
+        archive=from_genesis,
         host=host or model.host,
         listen_host=LOOPBACK if (host or model.host) == LOOPBACK else ANYWHERE,
         ports=_ports(others, host or model.host, first_port),
-        peers=_peers(network, others),
-        state_sync=find_state_sync(network),
+        peers=peers,
+        state_sync=None if from_genesis else find_state_sync(network),
     )
     headers = None
     if settings.state_sync and settings.host != model.host and model.is_rpc_local:

@@ -52,6 +52,13 @@ def add_observer_command(
             "other nodes.",
         ),
     ] = None,
+    from_genesis: Annotated[
+        bool,
+        typer.Option(
+            "--from-genesis",
+            help="Make an archive node, which executes all blocks from the first. An audit needs this.",
+        ),
+    ] = False,
 ) -> None:
     """Create an observer: a node that follows the chain without voting.
 
@@ -61,7 +68,12 @@ def add_observer_command(
     from network.consortium import add_node
 
     added = add_node.add_observer(
-        NetworkFolder.open(network), organisation, name=name, host=host, first_port=first_port
+        NetworkFolder.open(network),
+        organisation,
+        name=name,
+        host=host,
+        first_port=first_port,
+        from_genesis=from_genesis,
     )
     settings = added.node.settings()
     begins = "a snapshot of the others" if settings.state_sync else "the chain's first block"

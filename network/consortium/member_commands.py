@@ -140,6 +140,7 @@ def join_command(
         begins = f"the snapshot of block {sync.trust_height}" if sync else "the first block"
         typer.echo(f"network {network.genesis().chain_id} in {folder}: {node.name} begins with {begins}")
     typer.echo(f"start it with: wattloom network up {quote(str(folder))}")
+    tell("before you run a market, the members must vote on your issuing limit (set_issuing_limit)")
 
 
 def use_snapshot_command(network: Network, node: NodeName) -> None:

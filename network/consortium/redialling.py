@@ -6,6 +6,7 @@ two minutes, then at intervals that triple, and after a day no more. Source: `p2
 """
 
 import asyncio
+import errno
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -30,6 +31,8 @@ LOOK_S: Final = 5.0
 CUT_OFF_S: Final = 100.0
 """The wait before a restart, s; about as long as CometBFT keeps redialling quickly by itself."""
 
+PERMANENT_ERRORS: Final = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.ENOPROTOOPT, errno.EOPNOTSUPP)
+
 
 class Redialling:
     """Runs CometBFT and repairs its links. Use it in the main thread, which the process is tied to.
@@ -50,7 +53,7 @@ class Redialling:
         self._settings = folder.settings()
         self._rpc = RpcClient(f"unix://{folder.rpc_socket}", timeout_s=LOOK_S)
         self._surveyor = Surveyor(self._rpc)
-        self._limits_silence = True
+        self._reaches_sockets = True
         self._forgotten = ForgottenLinks()
         self.peers = self._settings.peers
         self.survey = Survey()
@@ -125,24 +128,31 @@ class Redialling:
         return self._settings.is_rpc_local
 
     def _close_forgotten_links(self, survey: Survey) -> None:
-        if not self._limits_silence:  # the system does not let us reach the engine's sockets
+        if not self._reaches_sockets:
             return
         ports = {self._settings.ports.peer, *(int(peer.rpartition(":")[2]) for peer in self.peers)}
-        with suppress(ProcessLookupError, FileNotFoundError):
+        try:
             for host in self._forgotten.close(self._process.pid, peer_ports=ports, listed=survey.addresses):
                 log.warning("the engine has lost track of a connection, which is now made again", host=host)
+        except OSError as error:
+            self._handle_socket_error(error)
 
     def _limit_silence(self) -> None:
-        if not self._limits_silence:
+        if not self._reaches_sockets:
             return
         ports = self._settings.ports
         try:
             limit_silence(self._process.pid, except_ports=(ports.rpc, ports.engine_metrics))
-        except (ProcessLookupError, FileNotFoundError):  # the engine has ended, which stops the node
-            return
         except OSError as error:
-            self._limits_silence = False
+            self._handle_socket_error(error)
+
+    def _handle_socket_error(self, error: OSError) -> None:
+        """Give up the repair of sockets only if the system forbids it or does not support it."""
+        if error.errno in PERMANENT_ERRORS:
+            self._reaches_sockets = False
             log.warning(
                 "a dead connection to a peer can last 15 minutes: set the sysctl net.ipv4.tcp_retries2 to 7",
                 why=error.strerror,
             )
+        elif not isinstance(error, ProcessLookupError | FileNotFoundError):  # else the engine has ended
+            log.warning("the engine's connections could not be checked this time", why=error.strerror)

@@ -8,7 +8,7 @@ services:
     command: ["wattloom", "network", "node", "/node"]
     user: "{{ uid }}:{{ gid }}"
     network_mode: host
-    restart: on-failure
+    restart: unless-stopped
     stop_grace_period: {{ stop_s }}s
     healthcheck:
       test: ["CMD", "python", "-m", "wattloom.healthcheck", "{{ node.settings.ports.metrics }}"]

@@ -239,7 +239,22 @@ def test_a_member_without_a_validator_can_only_be_removed(four):
     assert four.agree(RemoveOrganisation(organisation="guest")).status == "executed"
 
 
-def test_approvals_of_different_requests_do_not_add_up(four):
+@pytest.mark.parametrize(("rules", "yes"), [(4, 1), (5, 3)])
+def test_approvals_of_one_ca_add_up_across_requests_from_rules_5(four, rules, yes):
+    four.rules_version = rules
+    new = new_ca()
+    approve(four, request_for(new), "east", "south")
+    assert approve(four, request_for(new, until_s=T0 + DAY_S + 60), "west").yes == yes
+
+
+def test_an_expired_approval_does_not_count(four):
+    new = new_ca()
+    approve(four, request_for(new, until_s=T0 + 60), "east")
+    four.advance_to(T0 + 61)
+    assert approve(four, request_for(new), "south", "west").approved_by == ["south", "west"]
+
+
+def test_approvals_of_different_cas_do_not_add_up(four):
     approve(four, request_for(new_ca()), "east", "south")
     assert approve(four, request_for(new_ca()), "west").yes == 1
 

@@ -221,7 +221,11 @@ async def test_new_keys_undo_a_thiefs_work_even_if_the_first_attempt_breaks_off(
             with pytest.raises(OSError, match="disk"):
                 await recertify(town, endpoint, new)
         outcomes = await recertify(town, endpoint, new)
-        assert set(outcomes.values()) <= {NewKeys.DONE, NewKeys.TAKEN_BACK}
+        assert outcomes.pop("bob") is NewKeys.TAKEN_BACK
+        assert outcomes.keys() >= {"ann", "cleo", "utility"}
+        assert set(outcomes.values()) == {NewKeys.DONE}
+        with pytest.raises(RenewalRefused, match="nothing is left to do"):
+            await recertify(town, endpoint, new)
         assert not private_keys(town) & (stolen | {new.key.to_pem()})
         async with connected(town, clock) as market:
             for home, key in (
@@ -234,8 +238,11 @@ async def test_new_keys_undo_a_thiefs_work_even_if_the_first_attempt_breaks_off(
                 assert await refusal_of(as_agent(market, "ann", key)) == "CLIENT_REVOKED"
 
 
-def lose_the_disk(*_):
-    raise OSError("the disk is gone")
+def lose_the_disk(key, folder, install=issuing_authority._install_agent):
+    """Fail for the last two homes, after their certificates have been replaced."""
+    if folder.name != "ann":
+        raise OSError("the disk is gone")
+    install(key, folder)
 
 
 async def test_homes_are_told_what_they_lost_and_one_that_a_thief_moved_out_comes_back(tmp_path):

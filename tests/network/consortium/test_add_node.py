@@ -89,6 +89,15 @@ def test_where_others_have_a_snapshot_a_new_node_takes_the_state_from_it(running
     assert sync.trust_hash == block_id["hash"]
 
 
+def test_an_observer_from_the_genesis_is_an_archive_and_ignores_snapshots(running):
+    until(running, lambda _: find_state_sync(running))
+    node = add_observer(running, "auditor", from_genesis=True).node
+    settings = node.settings()
+    node.path.rename(running.path / "auditor")
+    assert settings.archive
+    assert settings.state_sync is None
+
+
 def carry_by_vote(network, action):
     """Let the members vote for an action."""
     with administrator_client(network, "a") as client:

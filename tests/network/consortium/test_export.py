@@ -19,6 +19,7 @@ def test_a_compose_file_has_one_hardened_service_per_node_on_its_own_folder(made
         assert service["command"] == ["wattloom", "network", "node", "/node"]
         assert service["cap_drop"] == ["ALL"]
         assert service["read_only"] is True
+        assert service["restart"] == "unless-stopped"  # Docker ignores `on-failure` after a reboot
         port = made.node(name).settings().ports.metrics
         assert service["healthcheck"]["test"] == ["CMD", "python", "-m", "wattloom.healthcheck", str(port)]
 

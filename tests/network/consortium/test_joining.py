@@ -12,10 +12,13 @@ from msgspec.structs import replace
 from identity.certificates import Authority
 from identity.credentials import ClientIdentity, load_pem, to_pem
 from market.town.membership import membership
+from network.client import Client, Refused
 from network.cometbft.rpc import RpcClient
 from network.consortium import processes, status
 from network.consortium.addresses import address_of
 from network.consortium.expiry import end_of
+from network.consortium.gateways import gateway_addresses, gateway_roots
+from network.consortium.governance import administrator, administrator_client
 from network.consortium.layout import NetworkFolder
 from tests.network.consortium.conftest import until
 from tests.network.consortium.shell import assert_mistake, run
@@ -154,7 +157,10 @@ def test_a_newcomer_starts_from_a_snapshot_renews_its_certificates_and_becomes_a
         assert (len(place.gateways), place.gateway_ca.count(b"BEGIN")) == (3, 3)
 
     check_renewal_after_expiry(hill)
+    with administrator_client(north, "north") as client:  # the next snapshot is newer than hill's seat
+        next(client.blocks(client.describe().height + 13))
     check_a_node_whose_peer_lacks_the_first_block(valley, monkeypatch)
+    check_history_comes_from_an_archive(valley)
 
     processes.stop(east.nodes())
     found = until(north, lambda found: "2 of 3 sign; a block needs 3; missing: east-1" in found.alarms)
@@ -238,3 +244,15 @@ def check_a_node_whose_peer_lacks_the_first_block(valley, monkeypatch):
     until(hill, lambda found: found.nodes[1].agrees)
     done("stop", hill.path, "hill-2")
     shutil.rmtree(second.path)
+
+
+def check_history_comes_from_an_archive(valley):
+    """East has started from a snapshot after hill took its seat, so only north has all blocks."""
+    east = valley.folder("east")
+    gateways = gateway_addresses(east, "east")
+    options = {"ca_certificate": gateway_roots(east), "identity": administrator(east, "east")}
+    with Client(gateways[:1], **options) as alone, pytest.raises(Refused, match="ask an archive"):
+        alone.prove_state([])
+    with Client(gateways, **options) as client:
+        assert next(client.blocks(1)).height == 1
+        assert len(client.prove_state([]).lineage.handovers) == 1

@@ -1,6 +1,7 @@
 """An engine that has given up on its peers."""
 
 import asyncio
+import errno
 import subprocess
 import sys
 import tomllib
@@ -72,6 +73,36 @@ def test_a_check_of_the_peers_that_fails_does_not_stop_the_node(made, monkeypatc
 
     assert asyncio.run(watch_two_checks()), "the watch has ended, which stops the node"
     start.return_value.stop.assert_not_called()
+
+
+@pytest.mark.parametrize(
+    ("error", "goes_on"), [(errno.EMFILE, True), (errno.EPERM, False), (errno.ENOSYS, False)]
+)
+async def test_a_node_closes_forgotten_links_unless_the_system_forbids_it(made, monkeypatch, error, goes_on):
+    surveyor = Mock()
+    surveyor.survey.return_value = Survey(addresses=frozenset({"127.0.0.2"}))
+    forgotten = Mock()
+    forgotten.close.return_value = []
+    limit_silence = Mock(side_effect=OSError(error, "the call failed"))
+    monkeypatch.setattr(redialling, "LOOK_S", 0.01)
+    monkeypatch.setattr(redialling, "RpcClient", Mock())
+    monkeypatch.setattr(redialling, "Surveyor", lambda _: surveyor)
+    monkeypatch.setattr(redialling, "ForgottenLinks", lambda: forgotten)
+    monkeypatch.setattr(redialling, "read_seats", lambda _: [])
+    monkeypatch.setattr(redialling, "limit_silence", limit_silence)
+    engine = Mock()
+    links = redialling.Redialling(lambda: engine, made.node("a-1"), Mock(time_s=lambda: 0), Mock())
+
+    watching = asyncio.create_task(links.watch())
+    await asyncio.to_thread(wait_for, lambda: surveyor.survey.call_count >= 2, "the second check")
+    watching.cancel()
+
+    assert (limit_silence.call_count > 1) == goes_on
+    if goes_on:
+        ports = {node.settings().ports.peer for node in made.nodes()}
+        forgotten.close.assert_called_with(engine.pid, peer_ports=ports, listed={"127.0.0.2"})
+    else:
+        forgotten.close.assert_not_called()
 
 
 def test_only_an_rpc_on_loopback_lets_its_callers_dial(made):
