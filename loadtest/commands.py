@@ -9,16 +9,19 @@ from typing import Annotated, NoReturn
 import typer
 from msgspec.structs import asdict, replace
 
+from identity.passphrases import PassphraseFile
 from loadtest.generator.arrivals import Arrivals, Pattern, check_rate
 from loadtest.generator.traffic import AT_HOME_PERCENT, VIEWS_A_DAY, Traffic
 from loadtest.report import sizing, tables
 from loadtest.report.checks import AGAINST, TOLERANCE_PERCENT, check_targets, check_town_targets, compare_runs
 from loadtest.report.records import Check, Report, Setup, TownRun, read_report
 from loadtest.report.town_sizing import check_town, find_limits, fit_town, size_town
+from wattloom.ports import LOOPBACK
 from wattloom.terminal import (
     AsJson,
     Commands,
     fail,
+    host_and_port,
     require_file,
     show_checks,
     show_json,
@@ -38,6 +41,9 @@ MAX_ARRIVALS = 5_000_000
 SECONDS = 4
 TOWN_HOMES = 100
 PAGE = Path("loadtest.html")
+MASTER_PORT = 5557
+EXISTING = "An existing ledger"
+WORKERS = "Locust workers, for an existing ledger"
 
 Seconds = Annotated[
     int,
@@ -140,16 +146,95 @@ def run(
             "--own-calls", help="Make a gRPC call for each transaction, as a client that is seldom busy does."
         ),
     ] = False,
+    network: Annotated[
+        Path | None,
+        typer.Option(
+            rich_help_panel=EXISTING,
+            help="Your folder of a staging network to load, such as north. Default: start new servers.",
+        ),
+    ] = None,
+    gateway: Annotated[
+        list[str] | None,
+        typer.Option(
+            rich_help_panel=EXISTING,
+            parser=host_and_port,
+            metavar="HOST:PORT",
+            help="Gateway to load, such as staging.example.org:7500; repeat it for several. Default: all "
+            "gateways of --network.",
+        ),
+    ] = None,
+    gateway_ca: Annotated[
+        Path | None,
+        typer.Option(
+            rich_help_panel=EXISTING,
+            help="TLS roots (PEM) of the gateways, such as gateways.pem. Default: those of --network.",
+        ),
+    ] = None,
+    authority: Annotated[
+        Path | None,
+        typer.Option(
+            rich_help_panel=EXISTING,
+            help="Folder of a member's CA, which certifies the test's homes, such as ca/north. Default: "
+            "the only CA in --network.",
+        ),
+    ] = None,
+    chain_id: Annotated[
+        str | None,
+        typer.Option(
+            rich_help_panel=EXISTING,
+            help="Chain id of the ledger, such as staging. It confirms that the test may issue money "
+            "there. Default: none, so an existing ledger is refused.",
+        ),
+    ] = None,
+    passphrase_file: PassphraseFile = None,
+    expect_workers: Annotated[
+        int,
+        typer.Option(
+            rich_help_panel=WORKERS,
+            min=0,
+            help="Number of `locust --worker` processes to wait for; with 0, one process runs all users.",
+        ),
+    ] = 0,
+    master_bind_host: Annotated[
+        str,
+        typer.Option(
+            rich_help_panel=WORKERS,
+            help="IP address on which to listen for workers. Use one in a private network, because Locust "
+            "does not authenticate them.",
+        ),
+    ] = LOOPBACK,
+    master_bind_port: Annotated[
+        int,
+        typer.Option(rich_help_panel=WORKERS, min=1, max=65_535, help="Port on which to listen for workers."),
+    ] = MASTER_PORT,
 ) -> None:
-    """Start test servers, load them, and write a report.
+    """Load new test servers or an existing staging ledger, and write a report.
 
     A town gets the load of its homes; all other scenarios go up to the servers' limit. This takes a minute
-    or two, and touches no running market. The exit code is 1 if a request fails or a target is missed.
+    or two. The exit code is 1 if a request fails or a target is missed.
     """
+    from loadtest.generator.process import Master
     from loadtest.runs.matrix import make_report
     from loadtest.runs.scenario import TOWN, run_scenario, setup_of
+    from loadtest.testbed.staging import target_of
 
     setup = setup_of(scenario, validators, users=users, small=small, own_calls=own_calls)
+    target = None
+    if network or gateway:
+        _check_existing(setup, expect_workers)
+        target = target_of(
+            chain_id=chain_id,
+            network=network,
+            gateways=gateway,
+            gateway_ca=gateway_ca,
+            authority=authority,
+            passphrase_file=passphrase_file,
+        )
+    elif gateway_ca or authority or chain_id or expect_workers:
+        fail("--gateway-ca, --authority, --chain-id and --expect-workers need --network or --gateway")
+    master = Master(expect_workers, master_bind_host, master_bind_port) if expect_workers else None
+    if master is None and (master_bind_host, master_bind_port) != (LOOPBACK, MASTER_PORT):
+        fail("--master-bind-host and --master-bind-port: also give --expect-workers")
     due = Arrivals.of(arrivals, day)
     traffic = _traffic(homes or TOWN_HOMES, at_home_percent, views_a_day)
     if scenario == TOWN:
@@ -168,16 +253,40 @@ def run(
         fail("--max-p95-ms: also give --rate, the load in actions per second at which the target applies")
     earlier = _prepare(out, against)
     began_s = time.time()
+    if target:
+        setup = replace(
+            setup, validators=target.count_validators(), chain_id=target.chain_id, workers=expect_workers
+        )
     if earlier and setup not in [each.setup for each in earlier.runs]:
         fail(f"--against {against}: has no run of {setup} with {setup.users} users; use the same options")
+    if master:
+        host = "THIS_MACHINE" if master.host in ("*", "0.0.0.0") else master.host  # noqa: S104 - only compared
+        tell(
+            f"start each worker with: locust -f - --worker --master-host {host} --master-port {master.port} "
+            "--ledger NETWORK_FOLDER --organisation CA_FOLDER"
+        )
     with show_progress() as shown:
-        found = run_scenario(setup, due, seconds=seconds, per_s=rate, tell=shown.begin)
+        found = run_scenario(
+            setup, due, seconds=seconds, per_s=rate, tell=shown.begin, target=target, master=master
+        )
     show_table(*tables.steps(found))
     for step in found.steps:
         if step.generator_limit:
             typer.echo(f"  * {step.name}: {step.generator_limit}")
     checks = check_targets(found, min_rate=min_rate, max_p95_ms=max_p95_ms)
     _finish(make_report(began_s, [found], checks), earlier, tolerance, out)
+
+
+@app.command()
+def locustfile(
+    scenario: Annotated[str, typer.Argument(help="Name of a scenario, such as orders.")],
+) -> None:
+    """Print the path of a scenario's Locust file, to give to `locust -f` or to copy."""
+    from loadtest.runs.scenario import USERS, locustfile_of
+
+    if scenario not in USERS:
+        fail(f"{scenario}: choose one of {', '.join(USERS)}")
+    typer.echo(locustfile_of(scenario))
 
 
 @app.command()
@@ -280,6 +389,8 @@ def size(
     """
     reports = {path: read_report(path) for path in report or ()}
     for path, each in reports.items():
+        if any(run.setup.chain_id for run in each.runs):
+            fail(f"--report {path}: lacks the nodes' CPU time; run the test without --network and --gateway")
         if not (each.towns or any(run.quarter_hour for run in each.runs)):
             fail(f"--report {path}: has no town and no orders; make one with `wattloom loadtest run town`")
     costs = sizing.costs_of(list(reports.values()))
@@ -308,6 +419,16 @@ def size(
         f"The costs are from machines that verify a signature in {costs.town.verification_us:.0f} µs (town) "
         f"and {costs.verification_us:.0f} µs (orders)."
     )
+
+
+def _check_existing(setup: Setup, workers: int) -> None:
+    """Refuse the options that cannot apply to an existing ledger."""
+    if setup.scenario in ("town", "portal"):
+        fail(f"{setup.scenario}: needs servers of its own; leave out --network and --gateway")
+    if setup.validators > 1 or setup.small:
+        fail("--validators and --small: do not apply to an existing ledger; leave them out")
+    if setup.users < workers:
+        fail(f"--users {setup.users}: each of the {workers} workers needs a user")
 
 
 def _traffic(homes: int, at_home_percent: float, views_a_day: float) -> Traffic:

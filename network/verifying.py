@@ -71,5 +71,8 @@ def _choose(network: NetworkFolder, name: str | None) -> NodeFolder:
         return network.node(name)
     archives = [node for node in network.nodes() if node.settings().archive]
     if not archives:
-        raise NodeUnreadable(f"{network.path} has no archive node, which alone keeps the whole chain")
+        raise NodeUnreadable(
+            f"{network.path} has no archive node, which alone keeps the whole chain; "
+            "make one with `wattloom network add-observer --from-genesis`"
+        )
     return archives[0]

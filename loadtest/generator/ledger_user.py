@@ -1,6 +1,5 @@
 """The base of users who call a ledger, and the options that tell Locust where the ledger is."""
 
-import sys
 from argparse import ArgumentParser
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -8,24 +7,22 @@ from typing import Any, ClassVar, TypeVar, overload
 
 from locust import events
 from locust.env import Environment
-from locust.runners import MasterRunner
+from locust.runners import LocalRunner, MasterRunner
 
 from chaincode.api.records import Record
 from identity.certificates import Authority
-from identity.credentials import load_pem, to_pem
-from identity.errors import KeyFileError
+from identity.passphrases import read_passphrase
 from loadtest.generator.measured_user import MeasuredUser
 from loadtest.generator.waiters import init_grpc
+from loadtest.generator.workers import abort, options_with
 from loadtest.testbed.community import Community, Member
-from network.client import ClientError, connect
+from loadtest.testbed.staging import check_gateways, read_roots
+from wattloom.errors import WattloomError
 
 T = TypeVar("T")
 
 CALL = "ledger"
 """Locust's request type."""
-
-ANSWER_S = 10.0
-"""How long the first answer of a gateway may take."""
 
 
 class LedgerUser(MeasuredUser):
@@ -64,8 +61,14 @@ class LedgerUser(MeasuredUser):
 
 def _add_options(parser: ArgumentParser) -> None:
     ours = parser.add_argument_group("Wattloom's ledger; --host names its gateways, with commas between")
-    ours.add_argument("--ledger", help="Folder of the ledger or network with tls/tls-ca.pem, such as valley.")
+    ours.add_argument(
+        "--ledger", help="Folder of the ledger or network, such as valley, or a PEM file of its TLS roots."
+    )
     ours.add_argument("--organisation", help="Folder of the CA that certifies new homes, such as ca/north.")
+    ours.add_argument(
+        "--ca-passphrase-file", help="File with the passphrase of that CA's key, if it has one."
+    )
+    ours.add_argument("--chain-id", help="Refuse to load a ledger with another chain id, such as staging.")
     ours.add_argument(
         "--own-calls",
         action="store_true",
@@ -75,14 +78,16 @@ def _add_options(parser: ArgumentParser) -> None:
 
 
 def _check_settings(environment: Environment, **_: object) -> None:
-    """Make gRPC work with gevent, and exit with a message if a folder or a gateway is unusable."""
+    """Make gRPC work with gevent, and check the settings early if they are meant for this machine.
+
+    A worker gets its settings only when a test starts, and a master needs no folder.
+    """
     init_grpc()  # here and not on import: Locust forks its workers in between, and gRPC does not survive it
-    ca_pem, _authority = _read_folders(environment)
-    for address in str(environment.host).split(","):
-        try:
-            connect([address], ca_certificate=ca_pem, patience_s=ANSWER_S).close()
-        except ClientError as error:
-            sys.exit(f"loadtest: no gateway answers at {address}, start it or set --host: {error}")
+    has_forked = isinstance(environment.runner, MasterRunner) and getattr(
+        environment.parsed_options, "processes", None
+    )
+    if has_forked or isinstance(environment.runner, LocalRunner):
+        _read_settings(environment)
 
 
 def _prepare(environment: Environment, **_: object) -> None:
@@ -91,25 +96,30 @@ def _prepare(environment: Environment, **_: object) -> None:
         return
     if hasattr(LedgerUser, "community"):  # of the test before, on Locust's page
         LedgerUser.community.close()
-    ca_pem, authority = _read_folders(environment)
-    addresses = str(environment.host).split(",")
+    addresses, ca_pem, authority = _read_settings(environment)
     own_calls = getattr(environment.parsed_options, "own_calls", False)
     try:
         LedgerUser.community = Community(addresses, ca_pem=ca_pem, authority=authority, own_calls=own_calls)
-    except ClientError as error:
-        sys.exit(f"loadtest: the ledger at {environment.host} takes no new community: {error}")
+    except WattloomError as error:
+        abort(environment, f"the ledger at {environment.host} takes no new community: {error}")
 
 
-def _read_folders(environment: Environment) -> tuple[bytes, Authority]:
-    """Return the gateways' TLS root certificate, and the CA of the users' organisation."""
-    options = environment.parsed_options
-    if options is None or options.ledger is None or options.organisation is None:
-        sys.exit("loadtest: name the ledger's folder with --ledger and a CA's with --organisation")
+def _read_settings(environment: Environment) -> tuple[list[str], bytes, Authority]:
+    """Return the gateways, their TLS roots and the users' CA; exit if one of them is unusable."""
+    ledger = options_with(environment, "ledger").ledger
+    chain_id = options_with(environment, "chain_id").chain_id
+    options = options_with(environment, "organisation")
+    if not ledger or not options.organisation:
+        abort(environment, "name the ledger's folder with --ledger and a CA's with --organisation")
+    addresses = str(environment.host).split(",")
+    passphrase_file = Path(options.ca_passphrase_file) if options.ca_passphrase_file else None
     try:
-        ca_pem = to_pem(load_pem(Path(options.ledger, "tls", "tls-ca.pem")))
-        return ca_pem, Authority.load(Path(options.organisation))
-    except KeyFileError as error:
-        sys.exit(f"loadtest: {error}")
+        ca_pem = read_roots(Path(ledger))
+        authority = Authority.load(Path(options.organisation), password=read_passphrase(passphrase_file))
+        check_gateways(addresses, ca_pem, chain_id=chain_id, option="--host")
+    except WattloomError as error:
+        abort(environment, str(error))
+    return addresses, ca_pem, authority
 
 
 events.init_command_line_parser.add_listener(_add_options)

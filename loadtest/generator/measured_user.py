@@ -1,6 +1,5 @@
 """The base class of our Locust users, which act on a schedule and time each action from its due time."""
 
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -12,6 +11,7 @@ from locust.exception import RescheduleTask
 from chaincode.api.execution import INTERNAL
 from loadtest.generator.plugin import pace, tally
 from loadtest.generator.tally import ACTION
+from loadtest.generator.workers import abort
 from loadtest.testbed.community import PATIENCE_S
 from network.client import ClientError, CommitUnknown, Refused
 
@@ -40,7 +40,7 @@ class MeasuredUser(User):
         try:
             self.prepare()
         except Exception as error:  # noqa: BLE001 - Locust would go on with fewer users
-            sys.exit(f"loadtest: a {type(self).__name__} cannot begin: {type(error).__name__}: {error}")
+            abort(self.environment, f"a {type(self).__name__} cannot begin: {type(error).__name__}: {error}")
         if pace.is_on:
             self.wait_time = self._wait_for_arrival  # type: ignore[method-assign]
             User.wait(self)

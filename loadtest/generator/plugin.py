@@ -10,33 +10,34 @@ from pathlib import Path
 from typing import Any
 
 import gevent
+from gevent.event import Event
 from gevent.pool import Group
 from locust import events
 from locust.env import Environment
 from locust.rpc.protocol import Message
-from locust.runners import MasterRunner, Runner, WorkerRunner
+from locust.runners import MasterRunner, WorkerRunner
 
 from loadtest.generator.arrivals import Arrivals, LoadError, Pattern, check_rate
 from loadtest.generator.pace import Pace
+from loadtest.generator.player import LEAD_S, Player
 from loadtest.generator.tally import ACTION, Tally
+from loadtest.generator.workers import FAILED, options_with, worker_ids
 from loadtest.testbed.community import PATIENCE_S
 from wattloom.errors import WattloomError
 
-LEAD_S = 0.05
-"""Delay before the schedule starts, s, so that users can fetch their first due times."""
+INIT_S = 10.0
 
 tally = Tally()
 pace = Pace(tally)
 script: deque[str] = deque()
 """The entries of `Load.script` that no user has performed yet."""
+player = Player(pace, tally, script)
+worker_failures: list[str] = []
+"""On a master: the reasons for which workers have exited."""
+_initialised = Event()
+_started = Event()
 log = logging.getLogger("loadtest")
 console = logging.getLogger("locust.stats_logger")
-
-
-def wait_for_users(runner: Runner) -> None:
-    """Return once each user of this process is ready for its first action."""
-    while pace.users < runner.user_count:
-        gevent.sleep(0.05)
 
 
 class Plugin:
@@ -51,12 +52,9 @@ class Plugin:
         self._workers = 1
         self._cores: list[float] = []
         self._playing = Group()
-        try:
-            self._arrivals()
-        except WattloomError as error:
-            sys.exit(f"loadtest: {error}")
         self._runner.register_message("share", self._take_share)
-        events.test_start.add_listener(self._start)
+        self._runner.register_message(FAILED, self._note_failure)
+        events.test_start.add_listener(lambda **_: self._cores.clear())
         events.spawning_complete.add_listener(self._spawned)
         events.test_stopping.add_listener(self._stop)
         events.reset_stats.add_listener(tally.clear)
@@ -64,8 +62,15 @@ class Plugin:
         events.worker_report.add_listener(self._add_worker)
         if isinstance(self._runner, WorkerRunner):
             events.test_stop.add_listener(self._get_ready)
+            player.follow(self._runner)
         else:
             events.quit.add_listener(self._print)
+            events.quit.add_listener(self._require_requests)
+            try:
+                self._arrivals()
+            except WattloomError as error:
+                sys.exit(f"loadtest: {error}")
+        _initialised.set()
 
     def _arrivals(self) -> Arrivals:
         options = self._options
@@ -75,29 +80,32 @@ class Plugin:
             raise LoadError(f"--arrivals {options.arrivals}: also give --rate, in actions per second")
         if not 1 <= options.period <= 86_400:
             raise LoadError(f"--period {options.period:g}: choose from 1 to 86,400 seconds")
-        return Arrivals.of(Pattern(options.arrivals), Path(options.day) if options.day else None)
+        day = options_with(self._runner.environment, "day").day
+        return Arrivals.of(Pattern(options.arrivals), Path(day) if day else None)
 
-    def _start(self, **_: object) -> None:
-        tally.clear()
-        self._cores.clear()
-        pace.is_on = bool(self._options.rate)
-        if isinstance(self._runner, MasterRunner):
-            workers = self._runner.clients.ready
-            for place, worker in enumerate(workers):
-                self._runner.send_message("share", {"place": place, "workers": len(workers)}, worker.id)
+    def _note_failure(self, msg: Message, **_: object) -> None:
+        reason = msg.data["reason"]
+        if reason not in worker_failures:
+            worker_failures.append(reason)
+            log.error("%s", reason)
+            self._runner.stats.log_error("settings", "worker", reason)
 
     def _take_share(self, msg: Message, **_: object) -> None:
         self._place, self._workers = msg.data["place"], msg.data["workers"]
 
     def _spawned(self, user_count: int, **_: object) -> None:
-        """Start the arrival schedule, or restart it if the test was edited in Locust's web UI."""
+        """Start the arrival schedule, or restart it if the test was edited or its workers have changed."""
         self._playing.kill()
         self._playing.spawn(self._watch_cpu)
         if not self._options.rate:
             return
         if not isinstance(self._runner, MasterRunner):
             self._playing.spawn(self._play)
-        elif user_count < self._runner.worker_count:
+            return
+        workers = worker_ids(self._runner)
+        for place, worker in enumerate(workers):  # Locust tells them of the end of spawning after this
+            self._runner.send_message("share", {"place": place, "workers": len(workers)}, worker)
+        if user_count < self._runner.worker_count:
             self._refuse(LoadError(f"--users {user_count}: with --rate, each worker needs a user"))
 
     def _refuse(self, error: WattloomError) -> None:
@@ -112,7 +120,7 @@ class Plugin:
             self._refuse(error)
             pace.stop()
             return
-        wait_for_users(self._runner)
+        player.wait_for_users(self._runner)
         start_s = time.perf_counter() + LEAD_S
         pace.play(start_s + each for each in islice(times_s, self._place, None, self._workers))
 
@@ -135,6 +143,12 @@ class Plugin:
     def _add_worker(self, data: dict[str, Any], **_: object) -> None:
         tally.add(data["tally"])
 
+    def _require_requests(self, exit_code: int, **_: object) -> None:
+        """Fail a test without requests. This is checked last, when the workers' final reports are in."""
+        was_due = _started.is_set() or self._options.headless
+        if was_due and exit_code == 0 and not self._runner.stats.num_requests:
+            sys.exit("loadtest: no request was made; check the workers' logs, or allow a longer --run-time")
+
     def _print(self, **_: object) -> None:
         counts = tally.counts()
         console.info(
@@ -146,6 +160,14 @@ class Plugin:
                 console.info(f"{name:<40}{each.count:>10}{times}")
         if limit := counts.generator_limit(max(self._cores, default=0.0)):
             console.info(f"The generator may have been the limit: {limit}. Try more --users or --processes.")
+
+
+def _start(environment: Environment, **_: object) -> None:
+    _initialised.wait(INIT_S)  # a worker that joins a running test may get here before the event `init`
+    _started.set()
+    tally.clear()
+    options = environment.parsed_options
+    pace.is_on = bool(getattr(options, "rate", 0) or getattr(options, "steered", False))
 
 
 def _add_options(parser: ArgumentParser) -> None:
@@ -175,3 +197,5 @@ def _add_options(parser: ArgumentParser) -> None:
 
 events.init_command_line_parser.add_listener(_add_options)
 events.init.add_listener(Plugin)
+events.test_start.add_listener(_start)
+events.user_error.add_listener(lambda exception, **_: tally.fail(repr(exception)))

@@ -5,13 +5,14 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 import msgspec
 
 from loadtest.generator.tally import Counts
+from loadtest.report.records import ProcessUsage
 from network.consortium.processes import last_lines
 from wattloom.errors import WattloomError
 from wattloom.processes import tied_to_this_thread
@@ -22,6 +23,10 @@ SOCKET = "WATTLOOM_LOADTEST_SOCKET"
 STEERED = Path(__file__).with_name("steered.py")
 SILENCE_S = 600.0
 """Timeout for Locust to prepare its users, or to answer after a load should have ended, s."""
+
+WORKERS_S = 300
+QUITTING_S = 10.0
+"""How long a master waits for its workers to connect, and how long it may take to dismiss them, s."""
 
 
 class RunFailed(WattloomError):
@@ -45,6 +50,45 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     script: Sequence[str] = ()
     goes_on: bool = False
 
+    def divide(self, users_of_workers: Sequence[int]) -> list["Load"]:
+        """Return a part for each worker. The workers that get users take the due times in turn."""
+        shares: list[int] = []
+        for users in users_of_workers:
+            shares.append(min(users, self.users - sum(shares)))
+        parts = [Load(users=users, seconds=self.seconds) for users in shares]
+        if self.due_s is not None:
+            active = [place for place, users in enumerate(shares) if users]
+            for turn, place in enumerate(active):
+                parts[place] = msgspec.structs.replace(parts[place], due_s=self.due_s[turn :: len(active)])
+        return parts
+
+
+class Answer(msgspec.Struct, frozen=True, kw_only=True):
+    """The counts of a load and what each worker has used, or the reason why the run cannot go on."""
+
+    counts: Counts
+    workers: Sequence[ProcessUsage] = ()
+    failure: str = ""
+
+
+class Master(NamedTuple):
+    """How many workers Locust waits for, and where it listens for them."""
+
+    workers: int
+    host: str
+    port: int
+
+    @property
+    def options(self) -> list[str]:
+        """The same as Locust's options."""
+        return [
+            "--master",
+            f"--expect-workers={self.workers}",
+            f"--expect-workers-max-wait={WORKERS_S}",
+            f"--master-bind-host={self.host}",
+            f"--master-bind-port={self.port}",
+        ]
+
 
 class Residents(msgspec.Struct, frozen=True, kw_only=True):
     """What Locust needs to simulate a town: the portal URL, and the homes' agent key files and cookies."""
@@ -55,33 +99,44 @@ class Residents(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Generator:
-    """A running Locust whose users are ready; raises `RunFailed`."""
+    """A running Locust whose users are ready; raises `RunFailed`.
+
+    Attributes
+    ----------
+    workers : what each worker has used during the last load; empty without workers
+    """
 
     def __init__(self, pid: int, link: socket.socket, lines: BinaryIO, log: Path) -> None:
         self.pid = pid
         self._link = link
         self._lines = lines
         self._log = log
-        self._ask(b"", 0.0)
+        self.workers: Sequence[ProcessUsage] = ()
+        self.play(Load(users=0, seconds=0))  # is answered once the users are ready
 
     def play(self, load: Load) -> Counts:
         """Run a load, and return its counts once the last action has ended."""
-        return self._ask(msgspec.json.encode(load) + b"\n", load.seconds)
-
-    def _ask(self, line: bytes, seconds: float) -> Counts:
-        self._link.settimeout(seconds + SILENCE_S)
+        self._link.settimeout(load.seconds + SILENCE_S)
         try:
-            self._link.sendall(line)
-            return msgspec.json.decode(self._lines.readline(), type=Counts)
+            self._link.sendall(msgspec.json.encode(load) + b"\n")
+            answer = msgspec.json.decode(self._lines.readline(), type=Answer)
         except (OSError, msgspec.DecodeError) as error:
             raise RunFailed(f"Locust has stopped: {' '.join(last_lines(self._log, 1)) or error}") from error
+        if answer.failure:
+            raise RunFailed(answer.failure)
+        self.workers = answer.workers
+        return answer.counts
 
 
 @contextmanager
-def running_locust(locustfile: Path, options: Sequence[str], *, users: int, log: Path) -> Iterator[Generator]:
+def running_locust(
+    locustfile: Path, options: Sequence[str], *, users: int, log: Path, master: Master | None = None
+) -> Iterator[Generator]:
     """Run Locust with the users of a file until the context ends; tasks with the tag `check` are left out."""
     command = ["-m", "locust", "-f", f"{locustfile},{STEERED}", "--headless", "--only-summary"]
     command += [f"--users={users}", f"--spawn-rate={users}", "--exclude-tags=check", *options]
+    if master:
+        command += master.options
     ours, theirs = socket.socketpair()
     with theirs, log.open("wb") as output:
         process = subprocess.Popen(
@@ -96,4 +151,8 @@ def running_locust(locustfile: Path, options: Sequence[str], *, users: int, log:
         try:
             yield Generator(process.pid, ours, lines, log)
         finally:
+            if master:  # it must tell its workers to quit
+                process.terminate()
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(QUITTING_S)
             process.kill()

@@ -53,7 +53,10 @@ def write_report(report: Report, page: Path) -> None:
         towns=towns,
         median_ms=MEDIAN_MS,
         window_s=sizing.WINDOW_S,
-        plots=[_plots(run, _latency, _cpu) for run in report.runs],
+        plots=[
+            _plots(run, _latency) if run.setup.chain_id else _plots(run, _latency, _cpu)
+            for run in report.runs
+        ],
         paper_plots=_plots(transfers, _rates, _confirmations) if len(transfers) > 1 else [],
     )
     page.write_text(text, encoding="utf-8")

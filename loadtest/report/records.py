@@ -116,7 +116,8 @@ class Step(Struct, frozen=True, kw_only=True):
     @property
     def generator_limit(self) -> str:
         """How the generator limited this step; empty if it did not."""
-        return self.counts.generator_limit(self.usage.cores(Kind.GENERATOR))
+        used_s = [process.cpu_s for process in self.usage.processes if process.kind is Kind.GENERATOR]
+        return self.counts.generator_limit(max(used_s, default=0.0) / self.usage.seconds)
 
     @property
     def chain_bytes_each(self) -> float | None:
@@ -139,6 +140,8 @@ class Setup(Struct, frozen=True, kw_only=True):
     ----------
     small : each validator is kept within a quarter of a core and 1 GB
     own_calls : users make a gRPC call for each transaction, and open no stream
+    chain_id : of an existing ledger, whose CPU, memory, disks and peers' traffic were not measured
+    workers : the number of Locust workers; 0 if a single process ran all users
     """
 
     scenario: str
@@ -146,12 +149,15 @@ class Setup(Struct, frozen=True, kw_only=True):
     users: int
     small: bool = False
     own_calls: bool = False
+    chain_id: str = ""
+    workers: int = 0
 
     @property
     def ledger(self) -> str:
         """A short description of the ledger, such as `solo` or `4 validators`."""
         small = "small " * self.small
-        return f"{small}solo" if self.validators == 1 else f"{self.validators} {small}validators"
+        size = f"{small}solo" if self.validators == 1 else f"{self.validators} {small}validators"
+        return f"{self.chain_id} ({size})" if self.chain_id else size
 
     def __str__(self) -> str:
         return f"{self.scenario} on {self.ledger}{', a call each' * self.own_calls}"
@@ -242,11 +248,15 @@ class Run(Struct, frozen=True, kw_only=True):
     def doubts(self) -> list[str]:
         """Reasons to read the figures with care."""
         limit = self.full.generator_limit
-        found = {
+        found: dict[str, object] = {
             f"at full load {limit}, so the servers may carry more": limit,
             "the rate at full load did not become steady": not self.is_steady,
-            **_doubts_of_machine(self.steps),
         }
+        if self.setup.chain_id:
+            found["other clients used the ledger too, and its bytes include theirs"] = self.idle.transactions
+        else:
+            found |= _doubts_of_machine(self.steps)
+        found |= _doubts_of_refusals(self.steps)
         if self.asked:
             found[f"at the stated rate {self.asked.generator_limit}"] = self.asked.generator_limit
         return [doubt for doubt, holds in found.items() if holds]
@@ -300,7 +310,7 @@ class TownRun(Struct, frozen=True, kw_only=True):
     @property
     def doubts(self) -> list[str]:
         """Reasons to read the figures with care."""
-        found = _doubts_of_machine(self.steps)
+        found = _doubts_of_machine(self.steps) | _doubts_of_refusals(self.steps)
         for step in (self.session, self.busiest):
             found[f"{step.name}: {step.generator_limit}"] = step.generator_limit
         cores = self.session.usage.cores(Kind.AGENTS)
@@ -316,15 +326,18 @@ class TownRun(Struct, frozen=True, kw_only=True):
 def _doubts_of_machine(steps: Sequence[Step]) -> dict[str, object]:
     used = [step.usage for step in steps]
     others = sum(each.other_cpu_s for each in used) / sum(each.seconds for each in used)
-    refused = sum(sum(step.counts.refusals.values()) for step in steps)
     units_us = sorted(step.verification_us for step in steps)
     return {
         f"the machine's speed varied: a verification took {units_us[0]:.0f} to {units_us[-1]:.0f} µs": (
             units_us[-1] > EVEN_SPEED * units_us[0]
         ),
         f"other work took {others:.1f} cores of the machine": others > QUIET_CORES,
-        f"the rules refused {refused} requests, which count for no rate or time": refused,
     }
+
+
+def _doubts_of_refusals(steps: Sequence[Step]) -> dict[str, object]:
+    refused = sum(sum(step.counts.refusals.values()) for step in steps)
+    return {f"the rules refused {refused} requests, which count for no rate or time": refused}
 
 
 class Check(Struct, frozen=True, kw_only=True):

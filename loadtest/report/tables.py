@@ -46,8 +46,9 @@ def overview(runs: Sequence[Run]) -> Table:
             "one user, p50 ms": run.lone.counts.actions.p50_ms,
             "full load, actions/s": run.full.per_s,
             "p95 ms": run.full.counts.actions.p95_ms,
-            "CPU, verifications": run.verifications(),
-            "memory, MB": run.full.usage.memory_mb(),
+            **_if_local(
+                run, {"CPU, verifications": run.verifications(), "memory, MB": run.full.usage.memory_mb()}
+            ),
             "chain, bytes": run.full.chain_bytes_each,
         }
         for run in runs
@@ -66,11 +67,16 @@ def steps(run: Run) -> Table:
             "p99 ms": step.counts.actions.p99_ms,
             "refused": sum(step.counts.refusals.values()),
             "failed": sum(step.counts.failures.values()),
-            "node, cores": step.usage.cores(),
+            **_if_local(run, {"node, cores": step.usage.cores()}),
             "Locust, cores": step.usage.cores(Kind.GENERATOR),
         }
         for step in run.steps
     )
+
+
+def _if_local(run: Run, cells: dict[str, Cell]) -> dict[str, Cell]:
+    """Return cells about the servers' processes, unless the run saw the ledger only from outside."""
+    return {} if run.setup.chain_id else cells
 
 
 def requests(run: Run) -> Table:
@@ -96,7 +102,7 @@ def processes(run: Run) -> Table:
 
 def paper_runs(runs: Sequence[Run]) -> list[Run]:
     """Return the runs that are compared with the paper: transfers, preferably without `own_calls`."""
-    transfers = [run for run in runs if run.setup.scenario == "transfers"]
+    transfers = [run for run in runs if run.setup.scenario == "transfers" and not run.setup.chain_id]
     return [run for run in transfers if not run.setup.own_calls] or transfers
 
 

@@ -1,21 +1,24 @@
-"""Run one load scenario on new servers: at full load, idle, with one user, and then at rising rates."""
+"""Run one load scenario: at full load, idle, with one user, and then at rising rates."""
 
 import math
 import time
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from loadtest.generator.arrivals import Arrivals, LoadError
-from loadtest.generator.process import Generator, Load, RunFailed, running_locust
+from loadtest.generator.process import Generator, Load, Master, RunFailed, running_locust
 from loadtest.report.records import MEDIAN_MS, Kind, RateAtMedian, Run, Setup, Step, Usage, median_round
 from loadtest.report.validator_cpu import derive_validator_cpu
 from loadtest.runs.quarter_hour import trade_quarter_hour
 from loadtest.testbed.quota import within_quota
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
+from loadtest.testbed.staging import Staging, Target
 from loadtest.testbed.usage import UsageMeter
 from network.consortium.layout import SAFE_VALIDATORS
 
@@ -68,24 +71,45 @@ def setup_of(
     )
 
 
-def run_scenario(setup: Setup, arrivals: Arrivals, *, seconds: float, per_s: float | None, tell: Tell) -> Run:
-    """Start servers and Locust, and measure steps of `seconds` each; `per_s` adds a step at that rate.
+def locustfile_of(scenario: str) -> Path:
+    """Return the Locust file of one of our scenarios, or else the file that `scenario` names."""
+    return Path(__file__).parents[1] / "users" / f"{scenario}.py" if scenario in USERS else Path(scenario)
+
+
+def run_scenario(
+    setup: Setup,
+    arrivals: Arrivals,
+    *,
+    seconds: float,
+    per_s: float | None,
+    tell: Tell,
+    target: Target | None = None,
+    master: Master | None = None,
+) -> Run:
+    """Start Locust, and measure steps of `seconds` each; `per_s` adds a step at that rate.
+
+    Without a `target`, new servers are started on this machine.
 
     Raises
     ------
     RunFailed, NodeFailed, ClientError : a process does not start, or ends
     """
     with ExitStack() as stack:
-        tell("servers start")
-        servers = stack.enter_context(Servers())
-        _start(servers, setup)
-        tell(f"{setup.users} users get ready")
-        ours = Path(__file__).parents[1] / "users" / f"{setup.scenario}.py"
-        file = ours if setup.scenario in USERS else Path(setup.scenario)
+        servers: Servers | Staging
+        if target:
+            servers = stack.enter_context(target.connect())
+        else:
+            tell("servers start")
+            servers = stack.enter_context(_started(setup))
+        connecting = "the workers connect, and " if master else ""
+        tell(f"{connecting}{setup.users} users get ready")
+        file = locustfile_of(setup.scenario)
         log = servers.path / "locust.log"
         options = [*servers.locust_options, *["--own-calls"] * setup.own_calls]
-        generator = stack.enter_context(running_locust(file, options, users=setup.users, log=log))
-        if setup.small:
+        generator = stack.enter_context(
+            running_locust(file, options, users=setup.users, log=log, master=master)
+        )
+        if setup.small and isinstance(servers, Servers):
             stack.enter_context(within_quota(_validator_pids(servers)))
         steps = Steps(servers, generator, arrivals, setup.users, seconds, tell)
         rounds = steps.until_steady()
@@ -96,7 +120,7 @@ def run_scenario(setup: Setup, arrivals: Arrivals, *, seconds: float, per_s: flo
         ladder = steps.climb(full_per_s, knee_ms(lone), *reachable_ms)
         asked = steps.arriving("stated rate", per_s) if per_s else None
         quarter_hour = None
-        if setup.scenario == "orders":
+        if setup.scenario == "orders" and isinstance(servers, Servers):
             homes = HOMES_PER_USER * setup.users
             tell(f"{homes} homes trade a quarter hour")
             quarter_hour = trade_quarter_hour(servers, homes, per_s=full_per_s / 4)
@@ -105,6 +129,7 @@ def run_scenario(setup: Setup, arrivals: Arrivals, *, seconds: float, per_s: flo
         found = find_rate(ladder, limit_ms)
         return found and min(found, round(full_per_s, 1))  # a short step can hide an overload
 
+    has_validator_cpu = setup.scenario == "transfers" and target is None
     return Run(
         setup=setup,
         arrivals=arrivals.pattern,
@@ -117,7 +142,7 @@ def run_scenario(setup: Setup, arrivals: Arrivals, *, seconds: float, per_s: flo
         asked=asked,
         quarter_hour=quarter_hour,
         at_median=RateAtMedian(median_ms=MEDIAN_MS, per_s=rate_within(MEDIAN_MS)),
-        validator_cpu=derive_validator_cpu(idle, lone, rounds) if setup.scenario == "transfers" else None,
+        validator_cpu=derive_validator_cpu(idle, lone, rounds) if has_validator_cpu else None,
     )
 
 
@@ -160,7 +185,7 @@ def _is_good(step: Step, limit_ms: float) -> bool:
 class Steps:
     """Runs load steps against running servers, and measures each step."""
 
-    servers: Servers
+    servers: Servers | Staging
     generator: Generator
     arrivals: Arrivals
     users: int
@@ -221,22 +246,30 @@ class Steps:
         until_s = time.perf_counter() + load.seconds
         counts, unit_us = with_verification_us(lambda: self.generator.play(load))
         time.sleep(max(0.0, until_s - time.perf_counter()))  # the last arrival may come well before the end
+        usage = meter.read()
+        if self.generator.workers:
+            usage = replace(usage, processes=list(self.generator.workers))
         return Step(
             name=name,
             due_per_s=None if load.due_s is None else round(len(load.due_s) / load.seconds, 2),
             counts=counts,
-            usage=meter.read(),
+            usage=usage,
             verification_us=unit_us,
         )
 
 
-def _start(servers: Servers, setup: Setup) -> None:
-    if setup.scenario == "portal":
-        servers.start_portal()
-        return
-    servers.start_ledger(setup.validators, speed=READINGS_SPEED if setup.scenario == "readings" else 1)
-    if setup.scenario == "holds":
-        servers.start_hold_nodes()
+@contextmanager
+def _started(setup: Setup) -> Iterator[Servers]:
+    with Servers() as servers:
+        if setup.scenario == "portal":
+            servers.start_portal()
+        else:
+            servers.start_ledger(
+                setup.validators, speed=READINGS_SPEED if setup.scenario == "readings" else 1
+            )
+        if setup.scenario == "holds":
+            servers.start_hold_nodes()
+        yield servers
 
 
 def _validator_pids(servers: Servers) -> list[list[int]]:

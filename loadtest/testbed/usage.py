@@ -11,6 +11,7 @@ from loadtest.generator.process import RunFailed
 from loadtest.report.records import Kind, ProcessUsage, Usage
 from loadtest.testbed.quota import cpu_s
 from loadtest.testbed.servers import Servers
+from loadtest.testbed.staging import Staging
 from network.block_records import TABLES
 from network.chain.block import Block
 from network.solo.folder import LedgerFolder
@@ -26,10 +27,11 @@ class UsageMeter:
     """
 
     def __init__(
-        self, servers: Servers, generator_pid: int | None = None, *, has_agents: bool = False
+        self, servers: Servers | Staging, generator_pid: int | None = None, *, has_agents: bool = False
     ) -> None:
         self._servers = servers
-        self._processes = {**servers.processes, ("load", Kind.GENERATOR): psutil.Process(generator_pid)}
+        local = servers.processes if isinstance(servers, Servers) else {}
+        self._processes = {**local, ("load", Kind.GENERATOR): psutil.Process(generator_pid)}
         if has_agents:
             self._processes["load", Kind.AGENTS] = psutil.Process()
         self._peer_bytes = _peer_bytes(servers)
@@ -101,9 +103,9 @@ def _machine_s() -> float:
     return times.user + times.nice + times.system + getattr(times, "steal", 0.0)
 
 
-def _peer_bytes(servers: Servers) -> int:
+def _peer_bytes(servers: Servers | Staging) -> int:
     """Return the bytes of the messages that the first validator has sent to its peers."""
-    if not servers.nodes:
+    if isinstance(servers, Staging) or not servers.nodes:
         return 0
     with closing(HTTPConnection("127.0.0.1", servers.nodes[0].settings().ports.engine_metrics, 60)) as engine:
         engine.request("GET", "/metrics")
@@ -111,12 +113,12 @@ def _peer_bytes(servers: Servers) -> int:
     return round(sum(float(line.split()[-1]) for line in lines if line.startswith(SENT)))
 
 
-def _disk_bytes(servers: Servers) -> int:
+def _disk_bytes(servers: Servers | Staging) -> int:
     """Return the size of the first validator's permanent data: blocks, results and their indexes.
 
     The state and the engine's log stay bounded; in a short run they would be most of the growth.
     """
-    if not servers.gateways:  # a portal alone
+    if isinstance(servers, Staging) or not servers.gateways:  # no ledger on this machine
         return 0
     node = servers.nodes[0] if servers.nodes else None
     path = node.state_path if node else LedgerFolder(servers.ledger_path).data_path

@@ -14,6 +14,7 @@ from loadtest.generator.process import Load, RunFailed, running_locust
 from loadtest.testbed.servers import Servers
 from network.chain.block import Block
 from network.transactions import decode
+from wattloom.ports import free_address
 
 USERS = Path(__file__).parents[2] / "loadtest" / "users"
 LOCUSTFILE = f"{USERS / 'transfers.py'},{USERS / 'orders.py'}"
@@ -30,7 +31,19 @@ def servers():
 
 
 def locust(servers, locustfile, *options):
-    return [sys.executable, "-m", "locust", "-f", locustfile, "--headless", *servers.locust_options, *options]
+    port = free_address().rpartition(":")[2]
+    link = ["--master-bind-host=127.0.0.1", f"--master-bind-port={port}", f"--master-port={port}"]
+    return [
+        sys.executable,
+        "-m",
+        "locust",
+        "-f",
+        locustfile,
+        "--headless",
+        *link,
+        *servers.locust_options,
+        *options,
+    ]
 
 
 def count_executed(servers):
@@ -88,15 +101,18 @@ def test_refusals_stand_apart_from_failures_which_end_a_run_with_an_error(server
     [
         (["--arrivals", "gate"], "loadtest: --arrivals gate: also give --rate"),
         (["--ledger", "nowhere"], "loadtest: nowhere/tls/tls-ca.pem: cannot be read"),
-        (["--host", "127.0.0.1:1"], "loadtest: no gateway answers at 127.0.0.1:1, start it or set --host"),
+        (["--chain-id", "valley"], "loadtest: --chain-id valley: the gateway at"),
+        (["--host", "{closed}"], "loadtest: no gateway answers at {closed}, start it or set --host"),
     ],
 )
 def test_a_wrong_setting_ends_in_one_sentence(servers, mistake, sentence):
-    ended = subprocess.run(locust(servers, LOCUSTFILE, *mistake), capture_output=True, text=True)
+    closed = free_address()
+    options = [word.format(closed=closed) for word in mistake]
+    ended = subprocess.run(locust(servers, LOCUSTFILE, *options), capture_output=True, text=True)
     said = [line for line in ended.stderr.splitlines() if "Starting Locust" not in line]
     assert ended.returncode == 1
     assert len(said) == 1
-    assert said[0].startswith(sentence)
+    assert said[0].startswith(sentence.format(closed=closed))
 
 
 def test_latency_counts_from_when_an_action_was_due_though_no_user_was_free(tmp_path):

@@ -1,0 +1,53 @@
+"""Which options a Locust worker uses, and how its master learns that it has failed."""
+
+import sys
+from argparse import Namespace
+from functools import cache
+from typing import NoReturn
+
+import gevent
+from locust.argument_parser import get_parser
+from locust.env import Environment
+from locust.runners import MasterRunner, WorkerRunner
+
+FAILED = "wattloom_failed"
+"""The type of the message in which a worker says why it exits."""
+
+SENDING_S = 0.5
+"""The time for a last message to leave the process, s. Locust's master allows the same."""
+
+
+def options_with(environment: Environment, name: str) -> Namespace:
+    """Return a worker's own options if they set `name`, and otherwise those of the test.
+
+    Locust replaces a worker's custom options by the master's, whose paths may not exist on this machine.
+    """
+    if isinstance(environment.runner, WorkerRunner):
+        own = _own_options()
+        if own.worker and getattr(own, name):  # a worker of `--processes` has the master's command line
+            return own
+    options: Namespace | None = environment.parsed_options
+    assert options is not None
+    return options
+
+
+@cache
+def _own_options() -> Namespace:
+    options: Namespace = get_parser().parse_known_args()[0]
+    return options
+
+
+def worker_ids(master: MasterRunner) -> list[str]:
+    """Return the sorted IDs of the workers that can take part in the test."""
+    workers = master.clients
+    return sorted(worker.id for worker in (*workers.ready, *workers.spawning, *workers.running))
+
+
+def abort(environment: Environment, reason: str) -> NoReturn:
+    """Exit with a message. A worker first tells its master, so that the whole test fails."""
+    runner = environment.runner
+    if isinstance(runner, WorkerRunner):
+        runner.send_message(FAILED, {"reason": f"worker {runner.client_id}: {reason}"})
+        runner.send_message("quit")
+        gevent.sleep(SENDING_S)
+    sys.exit(f"loadtest: {reason}")

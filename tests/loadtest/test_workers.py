@@ -1,0 +1,142 @@
+"""Load tests with Locust workers, and on a network that was founded in separate folders."""
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from loadtest.commands import app
+from loadtest.generator.process import Load
+from loadtest.report.records import Kind, read_report
+from network.consortium import processes
+from network.consortium.governance import administrator_client
+from network.consortium.layout import NetworkFolder
+from tests.network.consortium.shell import assert_mistake, run
+from tests.network.waiting import PATIENCE_S
+from wattloom.ports import free_address, reserve_hundred
+
+MEMBERS = ("north", "east")
+SPIED = Path(__file__).with_name("spied.py")
+
+
+@pytest.fixture(scope="module")
+def staging(engine_program, tmp_path_factory):
+    """The parent of the members' folders, whose nodes run."""
+    path = tmp_path_factory.mktemp("staging")
+    spec = path / "consortium.yaml"
+    founding = path / "founding.json"
+    spec.write_text(
+        json.dumps({"chain_id": "staging", "organisations": MEMBERS, "base_port": reserve_hundred()[10]})
+    )
+    for name in MEMBERS:
+        run("prepare", path / name, "--spec", spec, "--organisation", name)
+    genesis_hash = run("assemble", *path.glob("*/*.part.json"), "--out", founding).stdout.split()[-1]
+    for name in MEMBERS:
+        assert run("confirm", path / name, founding, "--genesis-hash", genesis_hash).exit_code == 0
+    nodes = [NetworkFolder(path / name).node(f"{name}-1") for name in MEMBERS]
+    try:
+        processes.start(nodes, ready_s=PATIENCE_S)
+        yield path
+    finally:
+        processes.stop(nodes)
+
+
+@pytest.fixture
+def start(tmp_path, monkeypatch):
+    """Start a Python module as a master or a worker; all that a test starts meet at one port."""
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    port = free_address().rpartition(":")[2]
+    with ExitStack() as stack:
+
+        def start(words, *more):
+            link = f"--master-port={port}" if "--worker" in words else f"--master-bind-port={port}"
+            command = [sys.executable, "-m", *words.split(), *more, link]
+            process = subprocess.Popen(
+                command,
+                cwd=tmp_path,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+            )
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            return process
+
+        yield start
+
+
+def output_of(process, *, code):
+    output = process.communicate()[0]
+    assert process.returncode == code, output
+    assert "Traceback" not in output
+    return output
+
+
+def next_interval(worker):
+    return next(line.split()[1] for line in worker.stdout if line.startswith("interval"))
+
+
+def test_workers_get_every_due_time_once_and_no_more_users_than_they_have():
+    parts = Load(users=3, seconds=1, due_s=[0.1, 0.2, 0.3]).divide([1, 0, 2])
+    assert [(part.users, part.due_s) for part in parts] == [(1, [0.1, 0.3]), (0, None), (2, [0.2])]
+    assert [part.users for part in Load(users=1, seconds=1).divide([2, 2])] == [1, 0]
+
+
+def test_two_workers_produce_a_report_on_a_founded_network(staging, start, tmp_path):
+    master = start(
+        "wattloom loadtest run transfers --chain-id staging --expect-workers 2 --users 4 --seconds 1",
+        f"--network={staging}/north",
+    )
+    file = CliRunner().invoke(app, ["locustfile", "transfers"]).stdout.strip()
+    east = [f"--ledger={staging}/east", f"--organisation={staging}/east/organisations/east"]
+    workers = [start("locust --worker -f -"), start("locust --worker -f", file, *east)]
+    output = output_of(master, code=0)
+    for worker in workers:
+        output_of(worker, code=0)
+
+    [measured] = read_report(tmp_path / "loadtest.json").runs
+    for step in measured.steps:
+        assert step.counts.actions.count == step.usage.transactions > 0
+    assert [process.kind for process in measured.full.usage.processes] == [Kind.GENERATOR] * 2
+    for text in (output, (tmp_path / "loadtest.html").read_text()):
+        assert "transfers on staging (2 validators) sustained" in text
+        assert "memory, MB" not in text
+    with administrator_client(NetworkFolder(staging / "north"), "north") as client:
+        issuers = client.evaluate("accounts:list_issuers", {}, dict)["items"]
+    issued = {issuer["organisation"]: issuer["liable_nano"] for issuer in issuers}
+    assert issued == dict.fromkeys(MEMBERS, 2 * 10**11)  # each worker's two homes, with its own CA
+
+
+def test_a_ledger_with_another_chain_id_is_refused(staging, tmp_path):
+    options = [f"--network={staging}/north", "--chain-id=valley", f"--out={tmp_path}/report.html"]
+    assert_mistake(CliRunner().invoke(app, ["run", "transfers", *options]), "serves the ledger staging")
+
+
+def test_a_worker_that_cannot_begin_ends_the_run_with_its_reason(staging, start):
+    master = start(
+        "wattloom loadtest run transfers --chain-id staging --expect-workers 1", f"--network={staging}/north"
+    )
+    start("locust --worker -f - --organisation nowhere")
+    assert "nowhere/ca." in output_of(master, code=1)
+
+
+@pytest.mark.long
+def test_a_late_worker_halves_the_rate_of_the_first_and_a_run_without_requests_fails(start):
+    master = start(
+        "locust --master --master-bind-host 127.0.0.1 --headless --only-summary -u 2 -r 2",
+        "--rate=10",
+        "--arrivals=constant",
+        f"--locustfile={SPIED}",
+    )
+    first = start("locust --worker -f", SPIED)
+    assert next_interval(first) == "0.1"
+    second = start("locust --worker -f", SPIED)
+    assert next_interval(second) == "0.2"
+    assert next_interval(first) == "0.2"
+    master.terminate()
+    assert "no request was made" in output_of(master, code=1)
