@@ -199,7 +199,7 @@ def run(
         str,
         typer.Option(
             rich_help_panel=WORKERS,
-            help="IP address on which to listen for workers. Use one in a private network, because Locust "
+            help="IPv4 address on which to listen for workers. Use one in a private network, because Locust "
             "does not authenticate them.",
         ),
     ] = LOOPBACK,
@@ -217,6 +217,7 @@ def run(
     from loadtest.runs.matrix import make_report
     from loadtest.runs.scenario import TOWN, run_scenario, setup_of
     from loadtest.testbed.staging import target_of
+    from network.consortium.create import ANYWHERE
 
     setup = setup_of(scenario, validators, users=users, small=small, own_calls=own_calls)
     target = None
@@ -260,7 +261,8 @@ def run(
     if earlier and setup not in [each.setup for each in earlier.runs]:
         fail(f"--against {against}: has no run of {setup} with {setup.users} users; use the same options")
     if master:
-        host = "THIS_MACHINE" if master.host in ("*", "0.0.0.0") else master.host  # noqa: S104 - only compared
+        master.check_address()
+        host = "THIS_MACHINE" if master.host == ANYWHERE else master.host
         tell(
             f"start each worker with: locust -f - --worker --master-host {host} --master-port {master.port} "
             "--ledger NETWORK_FOLDER --organisation CA_FOLDER"

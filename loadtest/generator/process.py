@@ -6,11 +6,13 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 import msgspec
 
+from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Counts
 from loadtest.report.records import ProcessUsage
 from network.consortium.processes import last_lines
@@ -77,6 +79,16 @@ class Master(NamedTuple):
     workers: int
     host: str
     port: int
+
+    def check_address(self) -> None:
+        """Raise `LoadError` unless Locust can listen at this address."""
+        try:
+            socket.create_server((str(IPv4Address(self.host)), self.port)).close()
+        except (OSError, ValueError) as error:
+            raise LoadError(
+                f"cannot listen for workers at {self.host}:{self.port} ({error}); give an IPv4 address of "
+                "this machine as --master-bind-host, and a free port as --master-bind-port"
+            ) from error
 
     @property
     def options(self) -> list[str]:

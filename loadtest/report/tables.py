@@ -32,7 +32,8 @@ def verdict(run: Run) -> str:
     subject = f"The scenario {run.setup} sustained"
     if (step := run.sustained) is None:
         return f"{subject} none of the tested rates with half of its actions done within {MEDIAN_MS:g} ms."
-    rate = f"{run.sustained_per_s:,} actions" if run.sustained_per_s else "less than one action"
+    per_s = run.sustained_per_s or 0
+    rate = {0: "less than one action", 1: "one action"}.get(per_s, f"{per_s:,} actions")
     half_ms = math.ceil(step.counts.actions.p50_ms)
     return f"{subject} {rate} a second, half of them done within {half_ms} ms, so plan for no more."
 

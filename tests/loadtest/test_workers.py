@@ -1,6 +1,7 @@
 """Load tests with Locust workers, and on a network that was founded in separate folders."""
 
 import json
+import socket
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -10,7 +11,8 @@ import pytest
 from typer.testing import CliRunner
 
 from loadtest.commands import app
-from loadtest.generator.process import Load
+from loadtest.generator.arrivals import LoadError
+from loadtest.generator.process import Load, Master
 from loadtest.report.records import Kind, read_report
 from network.consortium import processes
 from network.consortium.governance import administrator_client
@@ -85,6 +87,11 @@ def test_workers_get_every_due_time_once_and_no_more_users_than_they_have():
     parts = Load(users=3, seconds=1, due_s=[0.1, 0.2, 0.3]).divide([1, 0, 2])
     assert [(part.users, part.due_s) for part in parts] == [(1, [0.1, 0.3]), (0, None), (2, [0.2])]
     assert [part.users for part in Load(users=1, seconds=1).divide([2, 2])] == [1, 0]
+
+
+def test_a_master_port_that_is_in_use_is_named():
+    with socket.create_server(("127.0.0.1", 0)) as taken, pytest.raises(LoadError, match="a free port"):
+        Master(2, *taken.getsockname()).check_address()
 
 
 def test_two_workers_produce_a_report_on_a_founded_network(staging, start, tmp_path):
