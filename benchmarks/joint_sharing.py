@@ -16,7 +16,7 @@ import typer
 from msgspec.structs import asdict, replace
 
 from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
-from chaincode.metering.joint_sharing import Rest, joint_sums, match, owed_nano, rest_wh
+from chaincode.metering.joint_sharing import Rest, joint_sums, match, rest_wh, totals_of
 from chaincode.metering.records import Period
 from market.billing.bills.inputs import alone
 from market.billing.bills.key import SharingKey, make_period
@@ -59,8 +59,8 @@ def savings(
         rests = {name: Rest(periods[name], rest_wh(sums[name])) for name in groups}
         flows = match(rests, energy_nano_per_wh=ENERGY_NANO_PER_WH)
         for flow in flows:
-            owes_nano[flow.buyer] += owed_nano(flow)
-            owes_nano[flow.seller] -= owed_nano(flow)
+            owes_nano[flow.buyer] += totals_of(flow).owed_nano
+            owes_nano[flow.seller] -= totals_of(flow).owed_nano
         for name, own in groups.items():
             matched = replace(sums[name], joint=joint_sums(flows, name, sums[name]))
             for saved, billing in (

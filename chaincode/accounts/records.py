@@ -124,6 +124,8 @@ class Debt(Record, frozen=True, kw_only=True):
 
 PAYMENTS, ENERGY, MISSED, PAID, CONFIRMED = "payments", "energy", "missed", "paid", "confirmed"
 SHARED, CORRECTED = "shared", "corrected"
+CORRECTED_ENERGY = "corrected-energy"
+COMPENSATION = "compensation"
 
 
 class DebtLine(Record, frozen=True, kw_only=True):
@@ -134,8 +136,9 @@ class DebtLine(Record, frozen=True, kw_only=True):
     contract : the contract whose call or timer changed the debt
     kind : `payments` between parties, `energy` at the members' price, `missed` sales; by bank
         `paid` for a statement, or `confirmed` without one; in a joint community, `shared` energy at its
-        producers' price, and what `corrected` sums have changed
-    energy_wh : for `energy`, `missed` and `shared`, with the amount's sign
+        producers' price, and what `corrected` sums have changed; from rules 5 on, `corrected` changes only
+        `shared`, `corrected-energy` changes `energy`, and `compensation` pays for the partner's rebates
+    energy_wh : the energy that is paid for, if any; it has the amount's sign unless its price is negative
     amount_nano : the increase of the debt; a negative amount is a decrease
     """
 

@@ -3,12 +3,20 @@
 A charter is named by the hash of its terms, so members can only sign the same terms. To change the terms or
 to admit a member, they sign a new charter. On each day, a utility belongs to the founded charter with the
 latest first day up to then.
+
+The members of a day never change once it is planned, because its session and its match rely on them. All
+versions of the rules therefore read the state alike in `in_force`, and differ only in what they write.
 """
 
 from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, NotFound, Page
 from chaincode.api.records import decode
+from chaincode.api.versions import (
+    ABANDONED_CHARTERS_IGNORED,
+    PLANNED_DAYS_KEEP_CHARTER,
+    REMOVED_MEMBERS_LEAVE_CHARTERS,
+)
 from chaincode.governance.rules import market_rules
 from chaincode.metering import keys
 from chaincode.metering.errors import PeriodHasBegun, PriceTooHigh
@@ -21,6 +29,7 @@ from chaincode.metering.joint_records import (
     SignedCharter,
 )
 from chaincode.metering.records import PeriodRef
+from chaincode.registry import keys as registry_keys
 from chaincode.registry.organisations import require_member
 
 
@@ -30,7 +39,8 @@ def sign_charter(ctx: Context, request: Charter) -> SignedCharter:
     Raises
     ------
     Forbidden : the charter does not name the caller's organisation
-    InvalidArgument : the members are not sorted, or one is named twice
+    InvalidArgument : the members are not sorted, one is named twice, or (rules 5) a member's current
+        community has planned the first day
     NotFound : a member is no organisation of this ledger
     PriceTooHigh : the price of energy exceeds the market's highest price
     PeriodHasBegun : the first day has begun
@@ -55,20 +65,42 @@ def sign_charter(ctx: Context, request: Charter) -> SignedCharter:
         raise AlreadyExists(key=f"metering:{key}")
     if request.start_s <= ctx.block_time_s:
         raise PeriodHasBegun(slot_start_s=request.start_s, block_time_s=ctx.block_time_s)
+    if ctx.rules_version >= PLANNED_DAYS_KEEP_CHARTER:
+        _require_unplanned(ctx, request)
     # WRITE
     signed: SignedCharter = replace(before, signed=sorted([*before.signed, own]))
     ctx.state.put(key, signed)
     if signed.is_founded:
         for name in names:
-            ctx.state.put(keys.chartered(name, request.start_s), CharterRef(charter_id=request.charter_id))
+            _bind(ctx, name, request)
     ctx.emit("charter_signed", signed)
+    review_charters(ctx, own)
     return signed
+
+
+def _require_unplanned(ctx: Context, charter: Charter) -> None:
+    for name in charter.organisations:
+        current = in_force(ctx, name, charter.start_s)
+        if current is not None and current.charter.has_planned(charter.start_s, at_s=ctx.block_time_s):
+            raise InvalidArgument(
+                reason=f"the community of {name} has planned the first day: choose a later start_s"
+            )
+
+
+def _bind(ctx: Context, organisation: str, charter: Charter) -> None:
+    """Make a founded charter hold for a member, and remember the one that had the same first day."""
+    key = keys.chartered(organisation, charter.start_s)
+    displaced = ctx.state.find(key, CharterRef)
+    if displaced is not None and ctx.rules_version >= ABANDONED_CHARTERS_IGNORED:
+        ctx.state.put(keys.displaced(charter.charter_id, organisation), displaced)
+    ctx.state.put(key, CharterRef(charter_id=charter.charter_id))
 
 
 def leave_charter(ctx: Context, request: LeaveCharter) -> SignedCharter:
     """Leave a joint community from a day that is not planned yet, or withdraw a signature from a proposal.
 
-    The other members need not agree. A proposal is deleted with its last signature.
+    The other members need not agree. A proposal is deleted with its last signature. Under rules 5, a
+    charter that all members leave before its first day is planned does not replace their earlier ones.
 
     Raises
     ------
@@ -99,7 +131,80 @@ def leave_charter(ctx: Context, request: LeaveCharter) -> SignedCharter:
     else:
         ctx.state.delete(key)
     ctx.emit("charter_left", after)
+    _cancel_if_abandoned(ctx, after)
     return after
+
+
+def review_charters(ctx: Context, organisation: str) -> None:
+    """Take removed members out of a utility's current and coming charters, and cancel abandoned charters.
+
+    This runs whenever the utility opens a period, which a market does daily, or signs a charter. It thus
+    also covers what happened under rules 4.
+    """
+    if ctx.rules_version < REMOVED_MEMBERS_LEAVE_CHARTERS:
+        return
+    now = keys.chartered(organisation, ctx.block_time_s)
+    bound = list(ctx.state.range(CharterRef, "chartered", organisation))
+    begun = [ref for key, ref in bound if key <= now]
+    coming = [ref for key, ref in bound if key > now]
+    for ref in [*begun[-1:], *coming]:
+        signed = _dismiss_removed(ctx, _load(ctx, ref.charter_id))
+        _cancel_if_abandoned(ctx, signed)
+
+
+def is_removed(ctx: Context, organisation: str) -> bool:
+    """Tell whether a charter's member was voted out of the ledger. Rules 4 take no notice of that."""
+    if ctx.rules_version < REMOVED_MEMBERS_LEAVE_CHARTERS:
+        return False
+    return not ctx.within("registry").state.exists(registry_keys.organisation(organisation))
+
+
+def _dismiss_removed(ctx: Context, signed: SignedCharter) -> SignedCharter:
+    """Let the members that were voted out leave a charter from the first day that is not planned."""
+    from_s = ctx.block_time_s + signed.charter.planning.lead_s + 1
+    leaving = {
+        name: from_s for name in signed.signed if signed.includes(name, from_s) and is_removed(ctx, name)
+    }
+    if leaving:
+        signed = replace(signed, left_s=signed.left_s | leaving)
+        ctx.state.put(keys.charter(signed.charter.charter_id), signed)
+        ctx.emit("charter_left", signed)
+    return signed
+
+
+def _cancel_if_abandoned(ctx: Context, signed: SignedCharter) -> None:
+    """Return the members of an abandoned charter to their earlier ones, unless that changes a planned day."""
+    # READ
+    start_s = signed.charter.start_s
+    charter_id = signed.charter.charter_id
+    if (
+        ctx.rules_version < ABANDONED_CHARTERS_IGNORED
+        or not signed.is_abandoned
+        or start_s <= ctx.block_time_s
+    ):
+        return
+    bound = [name for name in signed.signed if _latest_charter_id(ctx, name, start_s) == charter_id]
+    displaced = {name: _displaced_charter_id(ctx, name, charter_id) for name in bound}
+    # CHECK
+    for name in bound:
+        earlier_id = displaced[name] or _latest_charter_id(ctx, name, start_s - 1)
+        if earlier_id and _load(ctx, earlier_id).charter.has_planned(start_s, at_s=ctx.block_time_s):
+            return
+    # WRITE
+    for name, displaced_id in displaced.items():
+        if displaced_id is None:
+            ctx.state.delete(keys.chartered(name, start_s))
+        else:
+            ctx.state.put(keys.chartered(name, start_s), CharterRef(charter_id=displaced_id))
+
+
+def _displaced_charter_id(ctx: Context, organisation: str, charter_id: str) -> str | None:
+    """Return the last charter with the same first day that a charter replaced, skipping abandoned ones."""
+    while displaced := ctx.state.find(keys.displaced(charter_id, organisation), CharterRef):
+        charter_id = displaced.charter_id
+        if not _load(ctx, charter_id).is_abandoned:
+            return charter_id
+    return None
 
 
 def list_charters(ctx: Context, request: PageOfCharters) -> Page[SignedCharter]:
@@ -126,16 +231,20 @@ def in_force(ctx: Context, organisation: str, slot_start_s: int) -> Community | 
     charter_id = _latest_charter_id(metering, organisation, slot_start_s)
     if charter_id is None:
         return None
-    signed = metering.state.get(keys.charter(charter_id), SignedCharter)
+    signed = _load(metering, charter_id)
     members = [
         name
         for name in signed.charter.organisations
-        if (name not in signed.left_s or slot_start_s < signed.left_s[name])
+        if signed.includes(name, slot_start_s)
         and _latest_charter_id(metering, name, slot_start_s) == charter_id
     ]
     if organisation not in members or members == [organisation]:
         return None
     return Community(charter_id=charter_id, charter=signed.charter, members=members)
+
+
+def _load(ctx: Context, charter_id: str) -> SignedCharter:
+    return ctx.state.get(keys.charter(charter_id), SignedCharter)
 
 
 def _latest_charter_id(ctx: Context, organisation: str, slot_start_s: int) -> str | None:

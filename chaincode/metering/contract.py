@@ -16,6 +16,7 @@ from chaincode.metering import (
     charters,
     firm_trades,
     gain_caps,
+    joint_debts,
     keys,
     late_periods,
     matching,
@@ -277,3 +278,4 @@ metering.query(roles=[UTILITY, AUDITOR], since=3)(official_split.list_split_bill
 metering.query(since=JOINT_COMMUNITIES)(charters.list_charters)
 metering.query(since=JOINT_COMMUNITIES)(charters.read_community)
 metering.query(since=JOINT_COMMUNITIES)(matching.read_match)
+metering.query(since=joint_debts.SHARED_ENERGY_ITEMISED)(joint_debts.read_joint_entries)

@@ -4,6 +4,7 @@ from hashlib import sha256
 from typing import Annotated
 
 from msgspec import Meta, field
+from msgspec.structs import asdict
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.keys import MAX_KEY_BYTES
@@ -89,6 +90,10 @@ class Charter(Record, frozen=True, kw_only=True):
         """The names of the members."""
         return [each.organisation for each in self.members]
 
+    def has_planned(self, slot_start_s: int, *, at_s: int) -> bool:
+        """Tell whether the session of the day that begins at `slot_start_s` has opened by `at_s`."""
+        return slot_start_s <= at_s + self.planning.lead_s
+
 
 class SignedCharter(Record, frozen=True, kw_only=True):
     """A charter with its signatures.
@@ -107,6 +112,15 @@ class SignedCharter(Record, frozen=True, kw_only=True):
     def is_founded(self) -> bool:
         """Whether all members have signed."""
         return self.signed == self.charter.organisations
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether all members have left it from its first day on."""
+        return not any(self.includes(name, self.charter.start_s) for name in self.charter.organisations)
+
+    def includes(self, organisation: str, slot_start_s: int) -> bool:
+        """Tell whether a member has not left by the day that begins at `slot_start_s`."""
+        return organisation not in self.left_s or slot_start_s < self.left_s[organisation]
 
 
 class CharterRef(Record, frozen=True, kw_only=True):
@@ -186,6 +200,39 @@ class JointFlow(Record, frozen=True, kw_only=True):
     lowest_nano_per_wh: Int64Array
     highest_nano_per_wh: Int64Array
     energy_nano_per_wh: int
+
+
+class FlowTotals(Record, frozen=True, kw_only=True):
+    """A flow's energy and debts, summed over its slots.
+
+    Fields
+    ------
+    given_wh, taken_wh, shared_wh : what the seller's sums show, what the buyer's show, and what both show
+    sale_nano : `shared_wh` at the producers' price, which the buyer owes
+    procurement_nano : `shared_wh` at the charter's price, which the seller owes
+    compensation_nano : the rebates on energy that only one side shows; positive if the buyer owes them
+    """
+
+    given_wh: int
+    taken_wh: int
+    shared_wh: int
+    sale_nano: int
+    procurement_nano: int
+    compensation_nano: int
+
+    @property
+    def owed_nano(self) -> int:
+        """What the buyer's utility owes the seller's in all."""
+        return self.sale_nano - self.procurement_nano + self.compensation_nano
+
+    def __add__(self, other: "FlowTotals") -> "FlowTotals":
+        """Add field by field."""
+        added = asdict(other)
+        return FlowTotals(**{name: value + added[name] for name, value in asdict(self).items()})
+
+    def __sub__(self, other: "FlowTotals") -> "FlowTotals":
+        """Subtract field by field."""
+        return self + FlowTotals(**{name: -value for name, value in asdict(other).items()})
 
 
 class JointMatch(Record, frozen=True, kw_only=True):

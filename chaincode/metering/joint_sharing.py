@@ -21,7 +21,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array
-from chaincode.metering.joint_records import JointFlow
+from chaincode.metering.joint_records import FlowTotals, JointFlow
 from chaincode.metering.prices import Prices, community_price, prices_of
 from chaincode.metering.records import JointSums, Period, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH, sold_nano_kwh
@@ -165,21 +165,28 @@ def rebates_nano(flow: JointFlow, organisation: str) -> list[int]:
     return list(map(mul, flow.given_wh, map(sub, flow.price_nano_per_wh, flow.lowest_nano_per_wh)))
 
 
-def owed_nano(flow: JointFlow) -> int:
-    """Return what the buyer's utility owes the seller's for a flow, in all.
+def totals_of(flow: JointFlow) -> FlowTotals:
+    """Return a flow's energy, and what its two utilities owe each other for it.
 
-    For energy that both sides still show, that is the producers' price less the charter's price of energy.
+    For energy that both sides still show, the buyer owes the producers' price, and the seller the charter's.
     For energy that only one side still shows, the other utility pays the rebate that was granted on it.
     """
-    rows = flow.given_wh, flow.taken_wh, flow.price_nano_per_wh
-    total_nano = 0
-    for given_wh, taken_wh, price, lowest, highest in zip(
-        *rows, flow.lowest_nano_per_wh, flow.highest_nano_per_wh, strict=True
-    ):
-        both_wh = min(given_wh, taken_wh)
-        total_nano += both_wh * (price - flow.energy_nano_per_wh)
-        total_nano += (given_wh - both_wh) * (price - lowest) - (taken_wh - both_wh) * (highest - price)
-    return total_nano
+    shared_wh = [min(slot) for slot in zip(flow.given_wh, flow.taken_wh, strict=True)]
+    one_sided = replace(
+        flow,
+        given_wh=Int64Array(map(sub, flow.given_wh, shared_wh)),
+        taken_wh=Int64Array(map(sub, flow.taken_wh, shared_wh)),
+    )
+    producers_nano = sum(rebates_nano(one_sided, flow.seller))
+    consumers_nano = sum(rebates_nano(one_sided, flow.buyer))
+    return FlowTotals(
+        given_wh=sum(flow.given_wh),
+        taken_wh=sum(flow.taken_wh),
+        shared_wh=sum(shared_wh),
+        sale_nano=sum(map(mul, shared_wh, flow.price_nano_per_wh)),
+        procurement_nano=sum(shared_wh) * flow.energy_nano_per_wh,
+        compensation_nano=producers_nano - consumers_nano,
+    )
 
 
 class JointAllocation:

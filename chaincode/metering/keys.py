@@ -133,6 +133,11 @@ def chartered(organisation: str, start_s: int) -> str:
     return keys.join("chartered", organisation, keys.number(start_s))
 
 
+def displaced(charter_id: str, organisation: str) -> str:
+    """`displaced/<charter>/<organisation>`: the charter with the same first day that this one replaced."""
+    return keys.join("displaced", charter_id, organisation)
+
+
 def offer(organisation: str, slot_start_s: int) -> str:
     """`offer/<organisation>/<start>`."""
     return keys.join("offer", organisation, keys.number(slot_start_s))
@@ -141,3 +146,8 @@ def offer(organisation: str, slot_start_s: int) -> str:
 def flow(slot_start_s: int, seller: str, buyer: str) -> str:
     """`flow/<start>/<seller>/<buyer>`."""
     return keys.join("flow", keys.number(slot_start_s), seller, buyer)
+
+
+def joint_entries(organisation: str, partner: str, day: int) -> str:
+    """`joint_entries/<first>/<second>/<day>`, with the two organisations in alphabetical order."""
+    return keys.join("joint_entries", *sorted((organisation, partner)), keys.number(day))

@@ -8,16 +8,13 @@ A correction never repeats the match. It changes only the correcting utility's b
 utility's fault cannot change the bills of another's homes. `joint_sharing` has the arithmetic.
 """
 
-from operator import mul
 from typing import Final
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from chaincode.accounts import issuing
-from chaincode.accounts.records import CORRECTED, SHARED
 from chaincode.api import AlreadyExists, Context, InvalidArgument
-from chaincode.metering import charters, joint_sharing, keys
+from chaincode.metering import charters, joint_debts, joint_sharing, keys
 from chaincode.metering.errors import WindowClosed
 from chaincode.metering.joint_records import Charter, JointFlow, JointMatch, RestOffer
 from chaincode.metering.joint_sharing import Rest
@@ -77,7 +74,8 @@ def offer_rest(ctx: Context, request: PeriodRef) -> RestOffer:
     # WRITE
     offer = RestOffer(organisation=own.organisation, slot_start_s=own.slot_start_s, end_s=period.end_s)
     ctx.state.put(key, offer)
-    is_last = len(_open_offers(ctx, offer, community.members)) == len(community.members)
+    awaited = [name for name in community.members if not charters.is_removed(ctx, name)]
+    is_last = len(_open_offers(ctx, offer, awaited)) == len(awaited)
     ctx.schedule(ctx.block_time_s - 1 if is_last else last_s, "match_rests", own)
     ctx.schedule(max(closes_s(ctx, period), last_s) + KEPT_S, "drop_offer", own)
     return offer
@@ -116,11 +114,7 @@ def match_rests(ctx: Context, due: PeriodRef) -> None:
     flows = joint_sharing.match(rests, energy_nano_per_wh=charter.energy_nano_per_wh)
     for flow in flows:
         ctx.state.put(keys.flow(own.slot_start_s, flow.seller, flow.buyer), flow)
-        energy_wh = sum(flow.matched_wh)
-        paid_nano = sum(map(mul, flow.matched_wh, flow.price_nano_per_wh))
-        issuing.owe_for_energy(ctx, flow.buyer, flow.seller, paid_nano, energy_wh=energy_wh, kind=SHARED)
-        worth_nano = energy_wh * flow.energy_nano_per_wh
-        issuing.owe_for_energy(ctx, flow.seller, flow.buyer, worth_nano, energy_wh=energy_wh)
+        joint_debts.record_match(ctx, own.slot_start_s, flow)
     for offer in offers:
         name = offer.organisation
         partners = {each.buyer for each in flows if each.seller == name}
@@ -153,8 +147,7 @@ def correct_flows(ctx: Context, period: Period, sums: Sums) -> None:
     for flow in joint_sharing.corrected(flows, period.organisation, sums) if flows else ():
         if flow != (old := before[flow.seller, flow.buyer]):
             ctx.state.put(keys.flow(period.slot_start_s, flow.seller, flow.buyer), flow)
-            change_nano = joint_sharing.owed_nano(flow) - joint_sharing.owed_nano(old)
-            issuing.owe_for_energy(ctx, flow.buyer, flow.seller, change_nano, energy_wh=0, kind=CORRECTED)
+            joint_debts.record_correction(ctx, period.slot_start_s, old, flow)
 
 
 def _flow_keys(offer: RestOffer) -> list[str]:

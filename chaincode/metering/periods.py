@@ -10,7 +10,7 @@ from chaincode.api import Context, Forbidden, Int64Array, InvalidArgument
 from chaincode.api.records import organisation_of, require_per_slot
 from chaincode.api.versions import TRADES_BILLED_BY_METER
 from chaincode.governance.rules import market_rules, require_within_horizon
-from chaincode.metering import gain_caps, keys
+from chaincode.metering import charters, gain_caps, keys
 from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PricesFinal, PriceTooHigh, SessionBound
 from chaincode.metering.kept import load_period
 from chaincode.metering.prices import prices_of
@@ -47,6 +47,7 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
     ctx.state.put(keys.latest(organisation), Latest(end_s=period.end_s))
     gain_caps.record(ctx, period, request.gain_cap or None)
     ctx.emit("period_opened", period)
+    charters.review_charters(ctx, organisation)
     return period
 
 

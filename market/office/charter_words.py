@@ -1,7 +1,8 @@
 """A charter's terms in words, and the warnings that a utility should read before it signs."""
 
 from collections.abc import Iterator, Sequence
-from datetime import date, timedelta
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Final, Protocol
 
@@ -10,15 +11,19 @@ import msgspec
 from chaincode.metering.joint_records import Charter, JointPlanning
 from chaincode.metering.matching import OFFER_WITHIN_S
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
+from market.local_time import local_time, time_zone
 from market.office.charters import CharterError, CharterState, OwnCharter, require_fit
-from market.tariffs.tariff import NoPrice
+from market.tariffs.errors import NoPrice, TariffError
 from market.town.agenda import moment_s
 from market.town.folder import Town
 from market.town.records import Records
+from market.town.settings import MarketSettings
 from market.units import NANO, WH_PER_KWH
 
 FEWEST_HOMES, FEWEST_PRODUCERS = 5, 3
 """A utility's sums hide a single home only if it has this many homes, and no producers or this many."""
+
+SPOT_PRICES_KNOWN: Final = time(14)
 
 RECENT_DAYS: Final = 7
 """Number of billed days in which producers are looked for."""
@@ -50,9 +55,18 @@ class CharterWords(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def charter_words(
-    town: Town, records: Records, charter: Charter, today: date, gettext: Gettext = in_english
+    town: Town,
+    records: Records,
+    charter: Charter,
+    today: date,
+    gettext: Gettext = in_english,
+    *,
+    others: Sequence[OwnCharter] = (),
 ) -> CharterWords:
-    """Put a charter into words for this utility, with figures from its tariff of `today`."""
+    """Put a charter into words for this utility, with figures from its tariff of `today`.
+
+    `others` are the utility's charters on the ledger, of which a later one may replace this one.
+    """
     try:
         require_fit(town, charter)
         misfit = ""
@@ -61,7 +75,9 @@ def charter_words(
     return CharterWords(
         terms=list(_terms(town, charter, gettext)),
         warnings=[
+            *_later_charters(charter, others, gettext),
             *_margin(town, charter, today, gettext),
+            *_early_session(town, charter, today, gettext),
             *_small_group(town, records, today, gettext),
             *_late_estimates(town, today, gettext),
         ],
@@ -88,6 +104,8 @@ def state_in_words(charter: OwnCharter, gettext: Gettext = in_english) -> str:
         gettext("%(name)s takes no part from %(day)s on.", name=name, day=day)
         for name, day in sorted(charter.left_on.items())
     ]
+    if charter.awaits_cancelling:
+        leavers.append(gettext("Leave it too, or it will end your earlier community on its first day."))
     return " ".join([states[charter.state], *leavers])
 
 
@@ -107,6 +125,15 @@ def _terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[str]:
         "The producers' utility still receives that energy, and the consumers' utility still procures it. "
         "So the first owes the second %(price)s cents per kWh, in the monthly statement.",
         price=_cents(charter.energy_nano_per_wh),
+    )
+    yield gettext(
+        "A utility's homes share nothing in a slot in which its own supply price, less the grid fee, is not "
+        "above its feed-in price. With a spot tariff and a fixed feed-in price, that is common at noon."
+    )
+    yield gettext(
+        "If a utility corrects a matched day to less energy, it pays the rebates that its partners have "
+        "granted on the difference. This includes estimates that real readings replace, and changes of "
+        "supplier that are reported late. A correction to more energy than was matched earns nothing."
     )
     limits = (
         f"{each.organisation} {each.most_wh * 3_600 / charter.slot_s / WH_PER_KWH:.0f} kW"
@@ -149,6 +176,16 @@ def _session(planning: JointPlanning, gettext: Gettext) -> Iterator[str]:
 
 def _margin(town: Town, charter: Charter, today: date, gettext: Gettext) -> Iterator[str]:
     yield gettext("Your homes' saving comes out of your margin.")
+    if _follows_spot(town, charter, today):
+        yield gettext(
+            "Your tariff follows spot prices, but the charter's price is fixed, so you can lose far more "
+            "than your margin. For each kWh that your homes give, you pay %(price)s cents and can sell it "
+            "only at the spot price: at -15 cents, you lose %(loss)s cents. For each kWh that they take, "
+            "you get %(price)s cents, however high the spot price is.",
+            price=_cents(charter.energy_nano_per_wh),
+            loss=_cents(charter.energy_nano_per_wh + 15 * NANO_PER_WH_OF_CENT),
+        )
+        return  # one day's prices would say little about the others
     try:
         prices = town.tariff().prices(town.settings.slots_of(today))
     except NoPrice:
@@ -161,6 +198,54 @@ def _margin(town: Town, charter: Charter, today: date, gettext: Gettext) -> Iter
         taken=_span((prices.utility - prices.neighbours - worth).tolist(), gettext),
         given=_span((worth - prices.feed_in).tolist(), gettext),
     )
+
+
+def _follows_spot(town: Town, charter: Charter, today: date) -> bool:
+    """Tell whether the tariff in force, or the one for days to come, has spot prices under a charter."""
+    first = max(today, town.settings.calendar.day(charter.start_s)).toordinal()
+    tariffs = [town.tariff()]
+    with suppress(TariffError):  # the market keeps the tariff in force, and reports the faulty file itself
+        tariffs.append(town.stated_tariff())
+    return any(
+        tariff.follows_spot(date.fromordinal(max(day, first)))
+        for tariff in tariffs
+        for day in tariff.changes()
+    )
+
+
+def spot_session_time(settings: MarketSettings, day: date) -> str:
+    """Return the local time of day by which the next day's spot prices have usually arrived.
+
+    Europe's exchanges publish together at about 13:00 Central European Time. Elsewhere, we assume local time.
+    """
+    zone = time_zone("Europe/Brussels") if settings.time_zone.startswith("Europe/") else settings.zone
+    known = datetime.combine(day, SPOT_PRICES_KNOWN, zone)
+    return f"{known.astimezone(settings.zone):%H:%M}"
+
+
+def _early_session(town: Town, charter: Charter, today: date, gettext: Gettext) -> Iterator[str]:
+    settings = town.settings
+    opens = f"{local_time(charter.start_s - charter.planning.lead_s, settings.zone):%H:%M}"
+    advised = spot_session_time(settings, today)
+    if opens < advised and _follows_spot(town, charter, today):
+        yield gettext(
+            "The joint session opens at %(opens)s, when your spot prices may not be known yet. Your homes "
+            "then plan alone, although they still share. To avoid that, the proposer sets session to "
+            "%(advised)s or later in market.toml, and proposes a new charter.",
+            opens=opens,
+            advised=advised,
+        )
+
+
+def _later_charters(charter: Charter, others: Sequence[OwnCharter], gettext: Gettext) -> Iterator[str]:
+    for other in others:
+        if other.terms.start_s > charter.start_s and not other.unsigned and not other.is_cancelled:
+            yield gettext(
+                "You have also signed the charter %(id)s, which begins later. It ends your part in this one "
+                "on %(day)s.",
+                id=other.short_id,
+                day=other.first_day,
+            )
 
 
 def _small_group(town: Town, records: Records, today: date, gettext: Gettext) -> Iterator[str]:

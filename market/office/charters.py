@@ -12,9 +12,9 @@ from typing import Final
 
 import msgspec
 
-from chaincode.api import AlreadyExists, NotFound
+from chaincode.api import AlreadyExists, InvalidArgument, NotFound
 from chaincode.api.records import MalformedRecord, decode, encode
-from chaincode.api.versions import JOINT_COMMUNITIES
+from chaincode.api.versions import ABANDONED_CHARTERS_IGNORED, JOINT_COMMUNITIES
 from chaincode.governance.messages import Parameters
 from chaincode.metering.joint_records import (
     MAX_MEMBERS,
@@ -78,6 +78,8 @@ class OwnCharter(msgspec.Struct, frozen=True, kw_only=True):
     ------
     signed : the members that have signed
     left_on : for each member that leaves, its first day without the community
+    awaits_cancelling : whether all others have left it before its first day, so that leaving cancels it
+    is_cancelled : whether all members have left it before its first day, and the ledger has rules 5
     """
 
     charter_id: str
@@ -86,6 +88,8 @@ class OwnCharter(msgspec.Struct, frozen=True, kw_only=True):
     terms: Charter
     signed: list[str]
     left_on: dict[str, date]
+    awaits_cancelling: bool = False
+    is_cancelled: bool = False
 
     @property
     def short_id(self) -> str:
@@ -100,26 +104,40 @@ class OwnCharter(msgspec.Struct, frozen=True, kw_only=True):
     def can_be_left_by(self, organisation: str) -> bool:
         """Tell whether an organisation can still leave, or withdraw its signature."""
         is_open = self.state in (CharterState.WAITING, CharterState.FOUNDED, CharterState.IN_FORCE)
-        return is_open and organisation not in self.left_on
+        return (is_open or self.awaits_cancelling) and organisation not in self.left_on
 
 
 def read_charters(client: Client, town: Town) -> list[OwnCharter]:
     """Return the charters that name this utility, the latest first. May raise `ClientError`."""
     now_s = _ledger_time_s(client)
     calendar = town.settings.calendar
+    today_s = day_start_s(calendar.day(now_s), town.settings.zone)
+    can_cancel = client.describe().rules_version >= ABANDONED_CHARTERS_IGNORED
     every = list(list_all(client, "metering:list_charters", PageOfCharters(), whole(SignedCharter)))
     own = [each for each in every if town.settings.organisation in each.charter.organisations]
     return [
         OwnCharter(
             charter_id=each.charter.charter_id,
-            state=_state(client, town.settings.organisation, each, now_s),
+            state=_state(client, town.settings.organisation, each, now_s=now_s, today_s=today_s),
             first_day=calendar.day(each.charter.start_s),
             terms=each.charter,
             signed=each.signed,
-            left_on={name: calendar.day(left_s) for name, left_s in each.left_s.items()},
+            left_on={
+                name: calendar.day(left_s - 1) + timedelta(days=1) for name, left_s in each.left_s.items()
+            },
+            is_cancelled=can_cancel and each.is_abandoned,
+            awaits_cancelling=can_cancel and _is_left_alone(town.settings.organisation, each, now_s),
         )
         for each in sorted(own, key=lambda each: -each.charter.start_s)
     ]
+
+
+def _is_left_alone(organisation: str, signed: SignedCharter, now_s: int) -> bool:
+    """Tell whether all other members have left a charter whose first day is not planned yet."""
+    charter = signed.charter
+    remaining = [name for name in charter.organisations if signed.includes(name, charter.start_s)]
+    is_planned = charter.has_planned(charter.start_s, at_s=now_s + LEAVING_MARGIN_S)
+    return remaining == [organisation] and not is_planned
 
 
 def _ledger_time_s(client: Client) -> int:
@@ -131,23 +149,30 @@ def _ledger_time_s(client: Client) -> int:
     return ledger.block_time_s
 
 
-def _state(client: Client, organisation: str, signed: SignedCharter, now_s: int) -> CharterState:
+def _state(
+    client: Client, organisation: str, signed: SignedCharter, *, now_s: int, today_s: int
+) -> CharterState:
     has_begun = signed.charter.start_s <= now_s
     if not signed.is_founded:
         is_signed = organisation in signed.signed
         return (
             CharterState.EXPIRED if has_begun else CharterState.WAITING if is_signed else CharterState.TO_SIGN
         )
-    asked = PeriodRef(organisation=organisation, slot_start_s=max(now_s, signed.charter.start_s))
+    if _charter_in_force(client, organisation, max(today_s, signed.charter.start_s)) != signed.charter:
+        return CharterState.ENDED
+    return CharterState.IN_FORCE if has_begun else CharterState.FOUNDED
+
+
+def _charter_in_force(client: Client, organisation: str, slot_start_s: int) -> Charter | None:
+    """Return the charter of an organisation's community on the day that begins at `slot_start_s`, if any."""
+    asked = PeriodRef(organisation=organisation, slot_start_s=slot_start_s)
     try:
-        holds = client.evaluate("metering:read_community", asked, whole(Community)).charter == signed.charter
+        community: Community = client.evaluate("metering:read_community", asked, whole(Community))
     except Refused as refusal:
         if refusal.code != NotFound.code:
             raise
-        holds = False
-    if not holds:
-        return CharterState.ENDED
-    return CharterState.IN_FORCE if has_begun else CharterState.FOUNDED
+        return None
+    return community.charter
 
 
 def find_charter(charters: Sequence[OwnCharter], typed: str) -> OwnCharter:
@@ -269,6 +294,14 @@ def require_fit(town: Town, charter: Charter) -> None:
         )
     if town.sharing_key().rounds[-1] is not Rule.USE:
         raise CharterError("the last round of your sharing key must be `use`; add that round to the key")
+    require_same_units(town, charter)
+    if settings.calendar.slots_of(settings.calendar.day(charter.start_s)).start != charter.start_s:
+        raise CharterError("the charter does not begin at midnight; ask for a new charter")
+
+
+def require_same_units(town: Town, charter: Charter) -> None:
+    """Raise `CharterError` unless this market has a charter's slots, time zone and currency."""
+    settings = town.settings
     compared = (
         ("slot_minutes", settings.slot_s // 60, charter.slot_s // 60),
         ("time_zone", settings.time_zone, charter.time_zone),
@@ -277,15 +310,21 @@ def require_fit(town: Town, charter: Charter) -> None:
     for name, own, common in compared:
         if own != common:
             raise CharterError(f"the charter's {name} is {common} and yours is {own}; they must be the same")
-    if settings.calendar.slots_of(settings.calendar.day(charter.start_s)).start != charter.start_s:
-        raise CharterError("the charter does not begin at midnight; ask for a new charter")
 
 
 def require_signable(client: Client, town: Town, charter: Charter) -> None:
-    """Raise `CharterError` unless this market fits a charter, and its first day is still to come."""
+    """Raise `CharterError` unless this market fits a charter, and its first day can still be changed."""
     require_fit(town, charter)
-    if charter.start_s <= _ledger_time_s(client):
+    now_s = _ledger_time_s(client)
+    if charter.start_s <= now_s:
         raise CharterError("the charter's first day has begun; propose it again with a later first day")
+    for name in charter.organisations:
+        current = _charter_in_force(client, name, charter.start_s)
+        if current is not None and current != charter and current.has_planned(charter.start_s, at_s=now_s):
+            raise CharterError(
+                f"the community of {name} has already planned the charter's first day; "
+                "propose it again with a later first day"
+            )
 
 
 def sign_charter(utility: Client, town: Town, charter: Charter) -> bool:
@@ -300,6 +339,8 @@ def sign_charter(utility: Client, town: Town, charter: Charter) -> bool:
         if refusal.code == NotFound.code:
             unknown = str(refusal.details["key"]).rpartition("/")[2]
             raise CharterError(f"{unknown} is no member of this ledger; check the member's name") from refusal
+        if refusal.code == InvalidArgument.code:  # the first day may have been planned just now
+            require_signable(utility, town, charter)
         if refusal.code != AlreadyExists.code:
             raise
         return False

@@ -8,19 +8,21 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.errors import IssuingLimitReached, LessOwed
-from chaincode.accounts.records import Debt, DebtLine, PageOfOrganisations
+from chaincode.accounts.records import CORRECTED, SHARED, Debt, DebtLine, PageOfOrganisations
 from chaincode.api import AlreadyExists
 from chaincode.api.versions import DEBTS_ITEMISED
 from market import typed_numbers
+from market.office.shared_energy import EPOCH, SharedEnergy, SharedMonth
+from market.town.folder import Town
 from market.units import NANO, money
 from network.client import Client, Refused, list_all, whole
 from wattloom.errors import WattloomError
 
 CENT_NANO: Final = NANO // 100
-EPOCH: Final = date(1970, 1, 1)
 
 LINES: Final = {
     ("auction", "payments"): ("Orders: paid by their homes", "Orders: paid by our homes"),
@@ -42,6 +44,18 @@ LINES: Final = {
         "Shared energy: received by us and procured by their utility",
     ),
     ("metering", "corrected"): ("Shared energy: corrected readings", "Shared energy: corrected readings"),
+    ("metering", "corrected-sale"): (
+        "Corrections: less bought or more sold by our homes",
+        "Corrections: less sold or more bought by our homes",
+    ),
+    ("metering", "corrected-energy"): (
+        "Corrections: less received or more procured by us",
+        "Corrections: less procured or more received by us",
+    ),
+    ("metering", "compensation"): (
+        "Corrections: compensation for rebates, owed to us",
+        "Corrections: compensation for rebates, owed by us",
+    ),
     ("services", "payments"): ("Grid services: bought by them", "Grid services: bought by us"),
     ("accounts", "payments"): ("Transfers from their accounts", "Transfers from our accounts"),
     ("accounts", "paid"): ("Our payment by bank", "Their payment by bank"),
@@ -67,6 +81,7 @@ class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
     booked_cents, booked_month : the booked payment of this statement, or of a later one that includes it
     is_carried_over : whether the opening debt is from before rules 3, and so has no lines in any month
     provision_nano : the part of the lines that is not exact: the ledger rounds private energy up, for privacy
+    shared : the energy of a joint community by delivery day; None if there is none
     """
 
     partner: str
@@ -80,6 +95,7 @@ class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
     booked_month: str | None
     is_carried_over: bool
     provision_nano: int = 0
+    shared: SharedEnergy | None = None
 
     @property
     def exact_lines(self) -> list[DebtLine]:
@@ -121,6 +137,7 @@ class UtilitiesMonth(msgspec.Struct, frozen=True, kw_only=True):
     is_final: bool
     statements: list[PartnerStatement]
     problem: str = ""
+    currency: str = ""
 
 
 def parse_month(text: str) -> date:
@@ -158,6 +175,18 @@ def read_month(client: Client, organisation: str, month: date | None = None) -> 
         is_final=month_after(first) <= today,
         statements=[_statement(client, organisation, each, first) for each in partners],
     )
+
+
+def read_itemised_month(client: Client, town: Town, month: date | None = None) -> UtilitiesMonth:
+    """Return `read_month` with the market's currency, and with the shared energy by delivery day."""
+    found = read_month(client, town.settings.organisation, month)
+    first = parse_month(found.month)
+    shared = SharedMonth(client, town.settings, first, month_after(first))
+    statements = [
+        replace(statement, shared=shared.with_partner(statement.partner, statement.lines))
+        for statement in found.statements
+    ]
+    return replace(found, statements=statements, currency=town.tariff().currency)
 
 
 def book_payment(bank: Client, organisation: str, month: date, partner: str, cents: int) -> None:
@@ -240,5 +269,9 @@ def line_cents(nano: int) -> int:
 
 def name_line(line: DebtLine) -> str:
     """Return a statement line's English label; for a plug-in contract, its name and the line's kind."""
-    names = LINES.get((line.contract, line.kind))
-    return names[line.amount_nano < 0] if names else f"{line.contract}: {line.kind}"
+    # Before rules 5, `corrected` was the net amount of a correction, without energy.
+    kind = "corrected-sale" if line.kind == CORRECTED and line.energy_wh else line.kind
+    names = LINES.get((line.contract, kind))
+    # The producers' price can be negative, so only the energy tells who has sold.
+    direction = line.energy_wh if kind in (SHARED, "corrected-sale") else line.amount_nano
+    return names[direction < 0] if names else f"{line.contract}: {line.kind}"

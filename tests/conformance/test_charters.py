@@ -3,6 +3,7 @@
 import time
 
 from chaincode.api import Page
+from chaincode.metering.joint_debts import JointEntries, JointMonth
 from chaincode.metering.joint_records import Community, LeaveCharter, PageOfCharters, SignedCharter
 from chaincode.metering.records import PeriodRef
 from tests.chaincode.metering.valley import charter_of
@@ -22,3 +23,7 @@ def test_a_community_exists_from_the_last_signature_until_a_member_leaves(town):
     assert north.query("metering:read_community", first_day, Community).members == ["east", "north"]
     east.submit("metering:leave_charter", LeaveCharter(charter_id=charter.charter_id, from_s=start_s))
     assert north.refusal("metering:read_community", first_day, query=True).code == "NOT_FOUND"
+    month = JointMonth(
+        organisation="north", partner="east", from_day=0, until_day=31, from_s=0, until_s=DAY_S
+    )
+    assert north.query("metering:read_joint_entries", month, JointEntries).entries == []

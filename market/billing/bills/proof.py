@@ -121,12 +121,16 @@ class BillProof(Record, frozen=True, kw_only=True):
 
 
 class ProvenBill(Record, frozen=True, kw_only=True):
-    """A proven bill of the period that begins on `day`; `tx_id` is None under rules version 1."""
+    """A proven bill of the period that begins on `day`; `tx_id` is None under rules version 1.
+
+    `is_joint` is set if the bill includes a joint community's match, for which each day is billed again.
+    """
 
     day: date
     version: int
     quality: Quality
     tx_id: str | None
+    is_joint: bool | UnsetType = UNSET
 
 
 class ProofResult(Record, frozen=True, kw_only=True):
@@ -402,7 +406,13 @@ class _Findings:
         self.tariffs.append(tariff)
         self.spot |= spot
         self.bills.append(
-            ProvenBill(day=day, version=bill.version, quality=bill.quality, tx_id=bill.tx_id or None)
+            ProvenBill(
+                day=day,
+                version=bill.version,
+                quality=bill.quality,
+                tx_id=bill.tx_id or None,
+                is_joint=True if billed.sums.joint else UNSET,
+            )
         )
 
     def month(self, first: date, last: date) -> HomeMonth:

@@ -8,7 +8,7 @@ a wrong bill to anybody: the hash binds the utility to the readings in it.
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
@@ -36,6 +36,8 @@ from market.endpoint import LedgerClient
 from network.client import Refused, whole
 
 Salt = Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){16,32}\Z", description="16 to 32 bytes, hexadecimal")]
+
+LACKS_MATCH: Final = "the bills lack the energy shared with other utilities' homes; settle the period again"
 
 
 class Statement(Record, frozen=True, kw_only=True):
@@ -253,7 +255,7 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[B
 def _why_sums_differ(period: Period, homes: Sequence[HomeEnergy], stated: Sums, recomputed: Sums) -> str:
     own = replace(stated, joint=UNSET)
     if own == replace(recomputed, joint=UNSET):
-        return "the bills lack the energy shared with other utilities' homes; settle the period again"
+        return LACKS_MATCH
     if stated.across and own == sums_of(period, homes, counted_as_missed(stated)):
         return "the sums do not count what other organisations have missed; settle the period again"
     reason = "the community's sums do not follow from its readings"

@@ -2,17 +2,19 @@
 
 from contextlib import closing
 from dataclasses import replace
-from datetime import timedelta
+from datetime import date, timedelta
 from functools import partial
 from pathlib import Path
 
 import typer
 
-from market.billing.bills.statement import audit
+from chaincode.metering.matching import OFFER_WITHIN_S
+from market.billing.bills.statement import LACKS_MATCH, audit
 from market.billing.invoicing.months import name_days
 from market.commands.tariff import days_of
 from market.town.folder import Town
 from network.ledger_options import LedgerOptions
+from wattloom import DAY_S
 from wattloom.terminal import fail, warn
 
 
@@ -28,10 +30,20 @@ def audit_market(folder: Path, period: str, ledger: LedgerOptions) -> None:
             if not (statements := records.statements(start_s, start_s + 1)):
                 unbilled.append(day)
                 continue
-            wrong = [each for each in ledger.run(partial(audit, statements=statements)) if each.wrong]
+            checks = ledger.run(partial(audit, statements=statements))
+            is_pending = any(LACKS_MATCH in check.wrong for check in checks) and not _is_overdue(
+                town, day, ledger
+            )
+            wrong = [check for check in checks if check.wrong]
+            if is_pending:
+                wrong = [check for check in wrong if check.wrong != [LACKS_MATCH]]
             typer.echo(f"{day}: {len(statements) - len(wrong)} of {len(statements)} bills are right")
-            for each in wrong:
-                typer.echo(f"  {each.party_id}: {'; '.join(each.wrong)}")
+            if is_pending:
+                typer.echo(
+                    "  the further rebate of the joint community is pending; the next morning bills it"
+                )
+            for check in wrong:
+                typer.echo(f"  {check.party_id}: {'; '.join(check.wrong)}")
             is_wrong |= bool(wrong)
     if len(unbilled) == count:
         fail(f"{folder}: has no daily bills in {period}; see wattloom market bills {folder}")
@@ -39,3 +51,9 @@ def audit_market(folder: Path, period: str, ledger: LedgerOptions) -> None:
         warn(f"not audited, because the market has no statements: {', '.join(name_days(unbilled))}")
     if is_wrong:
         raise typer.Exit(1)
+
+
+def _is_overdue(town: Town, day: date, ledger: LedgerOptions) -> bool:
+    """Tell whether a morning has passed since the latest time at which a day can have been matched."""
+    now_s = ledger.run(lambda client: client.describe()).block_time_s
+    return now_s > town.settings.slots_of(day).stop + OFFER_WITHIN_S + DAY_S

@@ -10,6 +10,7 @@ from chaincode.api.records import encode
 from identity import files
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.billing.bills.split_proof import SplitProof, SplitVerdict, check_split_proof
+from market.billing.invoicing.months import name_days
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
 from network.chain.errors import ChainError
@@ -110,8 +111,10 @@ def _lines(verdict: ProofResult) -> list[tuple[str, str]]:
         ("ledger", f"{verdict.chain_id}, after block {verdict.height}, signed {signed:%Y-%m-%d %H:%M} UTC"),
         ("bills", str(first) if first == last else f"{len(bills)} from {first} to {last}"),
     ]
-    if corrected := [f"{each.day} (version {each.version})" for each in bills if each.version > 1]:
-        lines.append(("corrected", ", ".join(corrected)))
+    if joint := [bill.day for bill in bills if bill.is_joint]:
+        lines.append(("joint rebate", ", ".join(name_days(joint))))
+    if corrected := [bill for bill in bills if bill.version > (2 if bill.is_joint else 1)]:
+        lines.append(("corrected", ", ".join(f"{bill.day} (version {bill.version})" for bill in corrected)))
     if by_meter := [str(each.day) for each in bills if each.quality == "signed"]:
         lines.append(("meter signed", ", ".join(by_meter)))
     if len(bills) == 1 and bills[0].tx_id:

@@ -12,7 +12,7 @@ from chaincode.metering.joint_records import Charter
 from market.office import charters as office
 from market.office.change_log import command_user, log_charter
 from market.office.charter_words import charter_words, state_in_words
-from market.office.charters import DEFAULT_MOST_KW, SHORT_ID, CharterState
+from market.office.charters import DEFAULT_MOST_KW, SHORT_ID, CharterState, OwnCharter
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from market.town.records import Records
@@ -64,7 +64,7 @@ def charters(folder: Folder, as_json: AsJson = False) -> None:
         for each in found:
             typer.echo(f"{each.short_id}  {each.terms.name}: {state_in_words(each)}")
             if each.state not in (CharterState.EXPIRED, CharterState.ENDED):
-                _show_terms(desk, each.terms)
+                _show_terms(desk, each.terms, found)
 
 
 def propose_charter(
@@ -77,7 +77,9 @@ def propose_charter(
     first_day: Annotated[
         str,
         typer.Option(
-            metavar="YYYY-MM-DD", help="First day, such as 2027-03-01. All must sign before it begins."
+            metavar="YYYY-MM-DD",
+            help="First day, such as 2027-03-01. All must sign before it begins, "
+            "and before a current community plans it.",
         ),
     ],
     energy_price: Annotated[
@@ -153,6 +155,8 @@ def leave_charter(
         typer.echo("your signature is withdrawn" if write else "this would withdraw your signature")
     else:
         typer.echo(f"your homes {'take' if write else 'would take'} no part from {day} on")
+    if day == found.first_day:
+        tell("under rules 5, any earlier charter continues once all members have left this one")
     if not write:
         tell("nothing has changed yet; add --write")
 
@@ -160,7 +164,7 @@ def leave_charter(
 def _sign(desk: _Desk, charter: Charter, *, write: bool) -> None:
     short_id = charter.charter_id[:SHORT_ID]
     typer.echo(f"{short_id}  {charter.name}")
-    _show_terms(desk, charter)
+    _show_terms(desk, charter, office.read_charters(desk.utility, desk.town))
     office.require_signable(desk.utility, desk.town, charter)
     if not write:
         tell("nothing is signed yet; add --write")
@@ -173,9 +177,9 @@ def _sign(desk: _Desk, charter: Charter, *, write: bool) -> None:
         tell(f"the others sign in their consoles, or with `wattloom market sign-charter FOLDER {short_id}`")
 
 
-def _show_terms(desk: _Desk, charter: Charter) -> None:
+def _show_terms(desk: _Desk, charter: Charter, others: list[OwnCharter]) -> None:
     today = desk.town.settings.calendar.day(desk.utility.describe().block_time_s)
-    words = charter_words(desk.town, desk.records, charter, today)
+    words = charter_words(desk.town, desk.records, charter, today, others=others)
     for mark, sentences in (("-", words.terms), ("!", [*words.warnings, words.misfit])):
         for each in filter(None, sentences):
             typer.echo(textwrap.fill(each, LINE_WIDTH, initial_indent=f"  {mark} ", subsequent_indent="    "))

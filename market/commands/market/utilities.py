@@ -6,7 +6,10 @@ from typing import Annotated
 
 import typer
 
+from market.billing.invoicing.months import name_days
 from market.office.change_log import command_user, log_statement
+from market.office.shared_energy import SharedEnergy, SharedEntry
+from market.office.shared_energy_tables import reconciliation, shared_csv
 from market.office.utilities import (
     PartnerStatement,
     UtilitiesMonth,
@@ -16,14 +19,14 @@ from market.office.utilities import (
     name_line,
     parse_cents,
     parse_month,
-    read_month,
+    read_itemised_month,
 )
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
 from market.units import WH_PER_KWH, money
 from network.client import ClientError
 from wattloom.aliases import note_new_name
-from wattloom.terminal import AsJson, fail, show_json, show_table, tell
+from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 PATIENCE_S = 20.0
 
@@ -49,6 +52,12 @@ def utilities(
         bool, typer.Option("--write", help="Book the payment. Default: only show the statements.")
     ] = False,
     as_json: AsJson = False,
+    as_csv: Annotated[
+        bool,
+        typer.Option(
+            "--csv", help="Print the shared energy by delivery day and partner as CSV. Default: tables."
+        ),
+    ] = False,
 ) -> None:
     """Show what you and other utilities on the ledger owe each other for a month, or book a payment.
 
@@ -61,6 +70,8 @@ def utilities(
         paid_by, write = book, True
     if (write or paid_by is not None or amount is not None) and None in (month, paid_by, amount):
         fail("to book a payment, give --month, --paid-by, --amount and --write")
+    if as_json and as_csv:
+        fail("give only one of --json and --csv")
     town = Town(folder)
     first = None if month is None else parse_month(month)
     cents = None if amount is None else parse_cents(amount)
@@ -74,10 +85,17 @@ def utilities(
                     records.require_writable()
                     book_payment(client, own, first, paid_by, cents)
                     log_statement(records, command_user(), first, paid_by, cents)
-            found = read_month(client, own, first)
+            found = read_itemised_month(client, town, first)
     except ClientError as error:
         fail(f"the ledger fails: {error}; try again once it runs, nothing is booked twice", exit_code=1)
-    (show_json if as_json else _show)(found)
+    if as_csv:
+        typer.echo(shared_csv(found), nl=False)
+    else:
+        (show_json if as_json else _show)(found)
+    for statement in found.statements:
+        if statement.shared and statement.shared.archived_days:
+            days = ", ".join(name_days(statement.shared.archived_days))
+            warn(f"the list for {statement.partner} may lack {days}; only an archive node has these days")
     if paid_by is not None and not write:
         tell("nothing is booked yet; add --write")
 
@@ -101,12 +119,48 @@ def _show(found: UtilitiesMonth) -> None:
             ("On the ledger now", 0, balance_cents(each.ledger_nano)),
         ]
         show_table(
-            ("for", "kWh", "amount"),
-            [(name, f"{abs(wh) / WH_PER_KWH:.3f}" if wh else "", money(cents)) for name, wh, cents in rows],
+            ("for", "kWh", f"amount ({found.currency})"),
+            [(name, _kwh(abs(wh)) if wh else "", money(cents)) for name, wh, cents in rows],
         )
         if each.provisions:
             typer.echo("a provision is rounded up to steps of 10 kWh for privacy, and is owed in full")
+        if each.shared:
+            _show_shared(each.shared, found.currency)
         typer.echo(_next_step(found, each))
+
+
+def _show_shared(shared: SharedEnergy, currency: str) -> None:
+    typer.echo(f"shared energy by delivery day, in {currency}; --csv has the exact amounts and their parts")
+    rows = [
+        (
+            entry.delivery_day,
+            entry.seller,
+            _kwh(entry.shared_wh),
+            money(line_cents(entry.amount_nano)),
+            entry.recorded_on or "",
+            _describe_correction(entry),
+        )
+        for entry in shared.entries
+    ]
+    show_table(("delivered", "seller", "kWh", "amount", "recorded", "correction"), rows)
+    typer.echo(
+        f"in this month, our homes gave {_kwh(shared.given_wh)} kWh and took {_kwh(shared.taken_wh)} kWh"
+    )
+    show_table(
+        ("for", f"amount ({currency})"), [(label, money(cents)) for label, cents in reconciliation(shared)]
+    )
+
+
+def _describe_correction(entry: SharedEntry) -> str:
+    if not entry.corrected_by:
+        return ""
+    compensation = money(line_cents(entry.compensation_nano))
+    energy = f"given {_kwh(entry.given_wh)}, taken {_kwh(entry.taken_wh)}"
+    return f"by {' and '.join(entry.corrected_by)}: {energy}, compensation {compensation}"
+
+
+def _kwh(energy_wh: int) -> str:
+    return f"{energy_wh / WH_PER_KWH:.3f}"
 
 
 def _provision_rows(each: PartnerStatement) -> list[tuple[str, int, int]]:

@@ -93,7 +93,10 @@ def _propose(utility: Client) -> ResponseReturnValue:
     )
     if form.get("previewed") == charter.charter_id:
         return _sign(utility, charter)
-    return render_template("charters.html", figures=_read(), draft=charter, draft_words=_words(charter))
+    office.require_signable(utility, the_portal().town, charter)
+    page = _read()
+    words = _words(charter, [shown.charter for shown in page.charters])
+    return render_template("charters.html", figures=page, draft=charter, draft_words=words)
 
 
 def _sign(utility: Client, charter: Charter) -> ResponseReturnValue:
@@ -108,9 +111,9 @@ def _leave(utility: Client, charter: OwnCharter) -> ResponseReturnValue:
     return redirect(url_for(".show", done="left"), 303)
 
 
-def _words(charter: Charter) -> CharterWords:
+def _words(charter: Charter, others: list[OwnCharter]) -> CharterWords:
     portal = the_portal()
-    return charter_words(portal.town, portal.records, charter, portal.today(), gettext)
+    return charter_words(portal.town, portal.records, charter, portal.today(), gettext, others=others)
 
 
 def _read() -> ChartersPage:
@@ -126,7 +129,7 @@ def _read() -> ChartersPage:
         ShownCharter(
             charter=each,
             state_text=state_in_words(each, gettext),
-            words=None if each.state in over else _words(each.terms),
+            words=None if each.state in over else _words(each.terms, found),
         )
         for each in found
     ]

@@ -1,18 +1,21 @@
 """Statements between utilities: what the members owe each other for a month, and the booking of a payment."""
 
 from datetime import timedelta
+from functools import partial
 
-from flask import Blueprint, redirect, render_template, request, url_for
+from flask import Blueprint, Response, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office import utilities as office
 from market.office.change_log import log_statement
+from market.office.shared_energy_tables import reconciliation, shared_csv
 from market.office.utilities import UtilitiesError, UtilitiesMonth
 from market.portal import signing
-from market.portal.answers import PageResponse, show
+from market.portal.answers import PageResponse, download, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
+from market.portal.language import gettext
 from market.portal.people.access import guests_too
 from network.client import ClientError
 from wattloom.logs import log
@@ -26,6 +29,13 @@ def utilities() -> PageResponse[UtilitiesMonth]:
     """Show the statements of a `month`, such as 2026-06; by default of the running one."""
     found = _read(request.args.get("month", ""))
     return show("utilities.html", found, **_words(found))
+
+
+@bp.get("/console/utilities.csv")
+def as_csv() -> Response:
+    """Download the shared energy of a `month`, by delivery day and partner."""
+    found = _read_from_ledger(request.args.get("month", ""))
+    return download(shared_csv(found).encode(), f"shared-energy-{found.month}.csv", "text/csv")
 
 
 @bp.post("/console/utilities")
@@ -52,12 +62,17 @@ def _read(month: str) -> UtilitiesMonth:
     portal = the_portal()
     own = portal.town.settings.organisation
     try:
-        first = office.parse_month(month) if month else None
-        with read_ledger() as reader:
-            return office.read_month(reader.client, own, first)
+        return _read_from_ledger(month)
     except ClientError as error:
         month = month or f"{portal.today():%Y-%m}"
         return UtilitiesMonth(own=own, month=month, is_final=False, statements=[], problem=unanswered(error))
+
+
+def _read_from_ledger(month: str) -> UtilitiesMonth:
+    try:
+        first = office.parse_month(month) if month else None
+        with read_ledger() as reader:
+            return office.read_itemised_month(reader.client, the_portal().town, first)
     except UtilitiesError as error:
         raise ConsoleError(str(error)) from error
 
@@ -66,4 +81,9 @@ def _words(found: UtilitiesMonth) -> dict[str, object]:
     first = office.parse_month(found.month)
     before = first - timedelta(days=1)
     after = office.month_after(first)
-    return {"before": f"{before:%Y-%m}", "after": f"{after:%Y-%m}", "office": office}
+    return {
+        "before": f"{before:%Y-%m}",
+        "after": f"{after:%Y-%m}",
+        "office": office,
+        "reconciliation": partial(reconciliation, gettext=gettext),
+    }

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import date
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -25,18 +24,17 @@ from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.households.consent import Purpose
 from market.local_time import local_time
+from market.office.charter_words import spot_session_time
+from market.office.charters import CharterError, require_same_units
 from market.service.duties.firm_session import SessionAwaited
 from market.service.duties.masked_session import answer_for_hosted, describe, first_terms, passing_deadlines
-from market.service.health.work import ABSENT
+from market.service.health.work import MISSED
 from market.service.market import Market
 from market.town.agenda import JOINT_SESSION_WAITS
 from market.transactive.hosted_plan import Beginning, begin_joint
 from market.transactive.sessions import circle_seats, enter_joint, read_joint
 from market.transactive.waiting import read_circle, until_ended
 from network.client import ClientError, Refused, whole
-
-MISSED: Final = f"{ABSENT} the joint session"
-"""The start of a journal note that makes the health check of sessions warn."""
 
 
 class PlansAlone(Exception):
@@ -120,18 +118,30 @@ async def plan_jointly(
 async def _require_can_enter(market: Market, period: Period, community: Community, homes: list[str]) -> None:
     """Raise `PlansAlone` for the usual reasons of a refusal, before the costly solve of the hosted homes."""
     window = entry_window(community.charter.planning, period.slot_start_s, pace=market.clock.pace)
+    try:
+        require_same_units(market.town, community.charter)
+    except CharterError as error:
+        raise PlansAlone(f"{MISSED}, because {error}") from error
     if not homes:
         raise PlansAlone("no home can take part in the joint session")
     if market.clock.seconds() > window.closes_s:
         opens, closes = (_time_of_day(market, each) for each in (window.opens_s, window.closes_s))
-        advice = (
-            "" if market.settings.day.session <= opens else f', so set session = "{opens}" in market.toml'
-        )
+        advice = _advice(market, market.day(period.slot_start_s), opens)
         raise PlansAlone(f"{MISSED}, which was open from {opens} to {closes}{advice}")
     slots = market.slots_of(market.day(period.slot_start_s))
     limits = await read_limits(market.utility, market.settings.organisation, slots)
     if congestion.among([each.limits for each in limits.groups], homes):
         raise PlansAlone("the homes plan without the other utilities, because the grid has limits that day")
+
+
+def _advice(market: Market, day: date, opens: str) -> str:
+    """Return the remedy for a missed session, if the tariff or the settings explain why it was missed."""
+    advised = spot_session_time(market.settings, day)
+    if opens < advised and market.town.tariff().follows_spot(day):
+        return f", so agree on a new charter with a session from {advised} on, when spot prices are known"
+    if opens < market.settings.day.session:
+        return f', so set session = "{opens}" in market.toml'
+    return ""
 
 
 async def _enter(market: Market, start: Beginning, homes: list[str], agents: list[str]) -> str:

@@ -6,10 +6,11 @@ from typing import Final
 
 from chaincode.api import NotFound
 from chaincode.api.errors import UnknownFunction
-from chaincode.metering.joint_records import Community, PageOfCharters, SignedCharter
+from chaincode.metering.joint_records import Charter, Community, PageOfCharters, SignedCharter
 from chaincode.metering.matching import OFFER_WITHIN_S
 from chaincode.metering.records import PeriodRef
 from market.billing.bills.statement import read_match
+from market.office.charters import CharterError, require_same_units
 from market.service.duties.bills import bills_on_ledger, name_some
 from market.service.market import Market, submit_once
 from market.town.agenda import INCOMPLETE, DutyResult
@@ -35,27 +36,30 @@ async def offer_complete_days(market: Market, yesterday: date) -> list[DutyResul
     oldest = yesterday - timedelta(days=RECENT_DAYS - 1)
     for day in await _days_under_charters(market, yesterday, RECENT_DAYS):
         ref = _period_of(market, day)
-        if await read_match(market.utility, ref) is not None or not await _is_member(market, ref):
+        if await read_match(market.utility, ref) is not None:
+            continue
+        if (community := await _read_community(market, ref)) is None:
             continue
         if not (homes := {each.home for each in market.records.households() if each.takes_part(day)}):
             continue
         if market.clock.seconds() <= market.slots_of(day).stop + OFFER_WITHIN_S:
-            results.append(await _offer(market, day, homes))
+            results.append(await _offer(market, day, homes, community.charter))
         elif day == oldest:  # so that the journal says it once
             note = f"{day}: not shared with other utilities, because its bills were not complete in time"
             results.append(DutyResult(note, INCOMPLETE))
     return results
 
 
-async def _offer(market: Market, day: date, homes: Collection[str]) -> DutyResult:
+async def _offer(market: Market, day: date, homes: Collection[str], charter: Charter) -> DutyResult:
     bills = await bills_on_ledger(market, day)
     # A rest that lacks a home would be corrected at this utility's expense, so it is better not offered.
     if unbilled := sorted(home for home in homes if market.town.party(home) not in bills):
         whose = f" of {name_some(unbilled)}" if bills else ""
         return DutyResult(f"{day}: sharing with other utilities waits for the bills{whose}")
     try:
+        require_same_units(market.town, charter)  # the market may have changed since it signed
         await submit_once(market.utility, "metering:offer_rest", _period_of(market, day))
-    except Refused as refusal:
+    except (CharterError, Refused) as refusal:
         return DutyResult(f"{day}: not shared with other utilities: {refusal}", INCOMPLETE)
     return DutyResult()
 
@@ -64,14 +68,13 @@ def _period_of(market: Market, day: date) -> PeriodRef:
     return PeriodRef(organisation=market.settings.organisation, slot_start_s=market.slots_of(day).start)
 
 
-async def _is_member(market: Market, ref: PeriodRef) -> bool:
+async def _read_community(market: Market, ref: PeriodRef) -> Community | None:
     try:
-        await market.utility.evaluate("metering:read_community", ref, Community)
+        return await market.utility.evaluate("metering:read_community", ref, Community)
     except Refused as refusal:
         if refusal.code != NotFound.code:
             raise
-        return False
-    return True
+        return None
 
 
 async def _days_under_charters(market: Market, last: date, most: int) -> Sequence[date]:

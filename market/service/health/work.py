@@ -86,8 +86,18 @@ SESSION: Final = Concern(
     "Ask the families of silent or kept-out agents to check them. The console's overview lists all, by day.",
 )
 
+JOINT_SESSION: Final = Concern(
+    Part.MARKET,
+    "session",
+    "Your homes have planned without the other utilities' homes.",
+    "Compare the charter with your settings and your tariff. `wattloom market charters` shows its terms.",
+)
+
 FELL_OUT, KEPT_OUT, ABSENT = "fell out", "kept out", "did not join"
 """Prefixes of the parts of a session's journal note that name the agents which were left out."""
+
+MISSED: Final = f"{ABSENT} the joint session"
+"""Prefix of the part of that note which says that the whole utility was left out."""
 
 
 class FailingDuty(NamedTuple):
@@ -132,7 +142,8 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
     if (entry := records.last_of(Duty.SESSION)) is not None:
         faults = [each for each in entry.note.split("; ") if each.startswith((FELL_OUT, KEPT_OUT, ABSENT))]
         if faults:
-            yield SESSION.warning(
+            concern = JOINT_SESSION if all(fault.startswith(MISSED) for fault in faults) else SESSION
+            yield concern.warning(
                 f"for {moment.day(entry.subject_s)}: {'; '.join(faults)}", since_s=entry.at_s
             )
     if (entry := records.last_of(Duty.INVOICES)) is not None:

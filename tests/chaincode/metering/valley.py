@@ -4,8 +4,9 @@ from msgspec.structs import replace
 
 from chaincode.accounts.contract import accounts
 from chaincode.accounts.records import Amount, Debt, PageOfOrganisations, Party
-from chaincode.api import Int64Array, NotFound, Page
+from chaincode.api import Caller, Int64Array, NotFound, Page
 from chaincode.api.records import encode
+from chaincode.api.state import Overlay
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, sums_of
 from chaincode.metering.contract import metering
@@ -14,6 +15,7 @@ from chaincode.metering.joint_sharing import joint_sums
 from chaincode.metering.records import OpenPeriod, Period, PeriodRef, Rule, Sharing, StateSums, Summed
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.contract import registry
+from chaincode.registry.organisations import dismiss_organisation
 from chaincode.registry.records import Home, Organisation
 from chaincode.testing import MemoryLedger, caller
 from tests.chaincode import settling
@@ -63,6 +65,17 @@ class Valley(MemoryLedger):
                 self.submit(party, "accounts:open", Party(party_id=party.party_id))
                 money = Amount(party_id=party.party_id, amount_nano=MONEY_NANO)
                 self.submit(caller(f"{name}.bank", "settlement-agent"), "accounts:mint", money)
+
+    def upgrade(self):
+        """Take up the newest rules."""
+        self.rules_version = NEWEST_RULES
+        self.contracts = {contract.name: contract for contract in (accounts, registry, metering)}
+
+    def vote_out(self, name):
+        """Remove an organisation, as the members' vote does."""
+        overlay = Overlay(self.committed)
+        dismiss_organisation(self._context(Caller.LEDGER, overlay), name)
+        self.committed.apply(overlay.changes)
 
     def sign(self, charter, *names):
         """Let members sign a charter, by default all; return it with its signatures."""

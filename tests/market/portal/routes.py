@@ -166,6 +166,7 @@ TABLE = {
         GET /console/session[.json]
         GET /console/charters[.json]
         GET /console/utilities[.json]
+        GET /console/utilities.csv
         GET /homes[.json]
         POST /homes
         GET /homes/visits.csv

@@ -13,15 +13,18 @@ from typer.testing import CliRunner
 
 from chaincode.api import Int64Array
 from market.billing.bills.proof import check_proof
-from market.billing.bills.statement import audit
-from market.commands.market import charters
+from market.billing.bills.statement import audit, read_match
+from market.commands.bill.proof_report import _lines
+from market.commands.market import charters, utilities
 from market.households.household import Household
 from market.portal.people.accounts import Role
 from market.service.views import keeping_views
 from market.town.proofs import prove_bills
 from network.ledger_options import LedgerOptions
+from tests.joint_by_hand import net_debt
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service import joint_homes
+from tests.market.service.duties.joint_markets import CHARTER
 from tests.market.service.town import FIRST, morning_after, start_s
 from tests.market.service.two_markets import endpoint_at, signed_in, two_markets
 from wattloom.cli import app
@@ -48,7 +51,11 @@ def valley(tmp_path):
         stack = AsyncExitStack()
         try:
             north, east = runner.run(open_markets(stack, tmp_path))
-            with patch.object(charters, "endpoint_of", lambda town: endpoint_at(town, east.clock)):
+            with (
+                patch.object(charters, "endpoint_of", lambda town: endpoint_at(town, east.clock)),
+                patch.object(utilities, "endpoint_of", lambda town: endpoint_at(town, east.clock)),
+                patch.object(LedgerOptions, "_simulation", lambda _: east.settings.ledger.gateways),
+            ):
                 yield SimpleNamespace(north=north, east=east, run=runner.run)
         finally:
             runner.run(stack.aclose())
@@ -102,6 +109,9 @@ def test_commands_show_the_terms_before_they_sign_and_a_member_can_leave(valley)
     assert "east 20 kW, north 1000 kW" in words(preview)
     assert "saving comes out of your margin" in words(preview)
     assert "you give up 14.5 to 20.5 cents" in words(preview)
+    assert "This includes estimates" in words(preview)
+    assert "share nothing in a slot" in words(preview)
+    assert "spot prices" not in words(preview)
     assert "too small" not in preview.stdout
     assert listed(north) == []
 
@@ -208,6 +218,9 @@ def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover
     result = check_proof(proof, valley.run(east.utility.describe()).genesis_hash)
     assert proof.format == 4
     assert result.wrong == []
+    assert dict(_lines(result))["joint rebate"] == str(FIRST)
+    assert "corrected" not in dict(_lines(result))
+    assert "corrected" in dict(_lines(replace(result, bills=[replace(result.bills[0], version=3)])))
     assert result.rebate_nano == bill["rebate_nano"]
     assert [each.wrong for each in audited(east)] == [[]] * len(METERS["east"])
     *others, last = statements_of(east)
@@ -217,8 +230,7 @@ def test_a_family_sees_the_energy_from_other_utilities_and_proof_and_audit_cover
 
 def test_an_auditor_checks_a_markets_own_records_and_finds_a_rest_that_they_do_not_show(valley):
     def audited(*options):
-        with patch.object(LedgerOptions, "_simulation", lambda _: east.settings.ledger.gateways):
-            return CliRunner().invoke(app, ["bill", "audit", str(east.town.path), *options])
+        return CliRunner().invoke(app, ["bill", "audit", str(east.town.path), *options])
 
     share_first_day(valley)
     morning(valley, SECOND)
@@ -246,3 +258,80 @@ def test_a_silent_meter_delays_the_offer_until_it_is_estimated_and_the_journal_s
         morning(valley, FIRST + timedelta(days=later))
     with signed_in(valley.east, Role.HOME, "home0") as browser:
         assert browser.get(f"/money/day/{FIRST}.json").json["from_other_utilities_wh"] > 0
+
+
+def test_an_audit_accepts_a_pending_rebate_until_it_is_overdue(valley):
+    share_first_day(valley)
+    arguments = ["bill", "audit", str(valley.east.town.path), "--period", str(FIRST)]
+    pending = CliRunner().invoke(app, arguments)
+    assert pending.exit_code == 0
+    assert "is pending" in pending.stdout
+    valley.run(valley.east.clock.wait_until(start_s(SECOND) + 109 * 3_600))
+    overdue = CliRunner().invoke(app, arguments)
+    assert overdue.exit_code == 1
+    assert "lack the energy shared" in overdue.stdout
+
+
+def test_command_and_console_list_the_calculated_energy_and_debt_by_day_after_a_correction(valley):
+    share_first_day(valley)
+    corrected = METERS | {
+        "north": [[max(wh, 0) for wh in row] for row in METERS["north"][:2]] + METERS["north"][2:]
+    }
+    joint_homes.deliver(valley.north.town, FIRST, corrected["north"])
+    morning(valley, SECOND)
+    books = joint_homes.Books()
+    books.add_day(corrected, METERS)
+    given_wh = sum(wh for (name, _), wh in books.given_wh.items() if name == "north")
+    with signed_in(valley.north, Role.AUDITOR) as browser:
+        shared = browser.get("/console/utilities.json").json["statements"][0]["shared"]
+        assert "Correction by north" in browser.get("/console/utilities").text
+        assert (
+            browser.get("/console/utilities.csv").text == command("utilities", valley.north, "--csv").stdout
+        )
+        assert browser.get("/console/utilities.csv?month=June").status_code == 400
+    assert shared["delivered_nano"] == net_debt(books.debts, "east", "north")
+    assert shared["given_wh"] == pytest.approx(given_wh, abs=1)
+    shown = words(command("utilities", valley.east))
+    assert "amount (EUR)" in shown
+    assert "by north" in shown
+    assert command("utilities", valley.east, "--csv", "--json").exit_code == 2
+
+
+def test_commands_warn_of_a_later_charter_cancel_it_and_protect_a_planned_day(valley):
+    later_id = propose(valley.north, "--first-day", THIRD, "--write").stdout[:12]
+    command("sign-charter", valley.east, later_id, "--write")
+    proposal = propose(valley.north, "--write")
+    assert f"{later_id}, which begins later. It ends your part in this one on {THIRD}" in words(proposal)
+    command("sign-charter", valley.east, proposal.stdout[:12], "--write")
+    command("leave-charter", valley.north, later_id, "--write")
+    assert "Leave it too" in words(command("charters", valley.east))
+    assert command("leave-charter", valley.east, later_id, "--write").exit_code == 0
+    assert "begins later" not in words(command("charters", valley.east))
+    valley.run(valley.east.clock.wait_until(start_s(THIRD) + 13 * 3_600))
+    assert [charter["state"] for charter in listed(valley.east)] == ["ended", "in-force"]
+    refused = propose(valley.north, "--first-day", THIRD + timedelta(days=1))
+    assert "has already planned" in refused.stderr
+
+
+def test_a_utility_with_a_coming_spot_tariff_is_warned_of_the_price_and_of_an_early_session(valley):
+    tariff = valley.north.town.path / "tariff.yaml"
+    text = tariff.read_text().replace("{cents_per_kwh: 7}", "{spot_factor: 1, cents_per_kwh: -1}")
+    tariff.write_text(text + "spot: {prices: prices, fallback_cents_per_kwh: 10}\n")
+    shown = words(propose(valley.north))
+    assert "at -15 cents, you lose 21 cents" in shown
+    assert "at today's tariff" not in shown
+    assert "opens at 12:00, when your spot prices may not be known" in shown
+    settings = valley.north.town.path / "market.toml"
+    settings.write_text(settings.read_text().replace('session = "12:00"', 'session = "14:00"'))
+    later = words(propose(valley.north))
+    assert "opens 10 hours before" in later
+    assert "may not be known" not in later
+
+
+def test_a_market_with_another_currency_than_its_charter_offers_nothing(valley):
+    for market in (valley.north, valley.east):
+        valley.run(market.utility.submit("metering:sign_charter", replace(CHARTER, currency="CZK")))
+    joint_homes.deliver(valley.east.town, FIRST, METERS["east"])
+    note = valley.run(morning_after(valley.east, FIRST))
+    assert "not shared with other utilities: the charter's currency is CZK and yours is EUR" in note
+    assert valley.run(read_match(valley.east.utility, statements_of(valley.east)[0].period)) is None

@@ -16,9 +16,11 @@ from market.grid.limits import state_limits
 from market.households.consent import WITH_BALANCE
 from market.portal.people.accounts import Role
 from market.service.duties import masked_session
-from market.service.health.work import failing_duties
+from market.service.health.moment import CheckMoment
+from market.service.health.work import check_journal, failing_duties
 from market.service.run import run
 from market.service.views import keeping_views
+from market.tariffs.tariff import Tariff
 from market.transactive.participant import Participant, Standing
 from tests.market.service.duties.joint_markets import CHARTER, joint_markets, noon, session_of
 from tests.market.service.duties.own_agents import move_home, plan_at_home
@@ -164,3 +166,22 @@ async def test_a_service_waits_for_a_later_joint_session_and_names_an_earlier_on
     earlier = replace(CHARTER, planning=JointPlanning(lead_s=13 * 3_600))
     async with joint_markets(tmp_path / "earlier", charter=earlier) as (north, _):
         assert (await session_of(north)).endswith('11:00 to 11:10, so set session = "11:00" in market.toml')
+
+
+@pytest.mark.parametrize(
+    ("change", "advice"),
+    [
+        ({"currency": "CZK"}, "because the charter's currency is CZK"),
+        ({"planning": JointPlanning(lead_s=13 * 3_600)}, "a new charter with a session from 14:00 on"),
+    ],
+)
+async def test_a_utility_with_another_currency_or_later_spot_prices_is_pointed_to_its_charter(
+    tmp_path, monkeypatch, change, advice
+):
+    async with joint_markets(tmp_path, charter=replace(CHARTER, **change)) as (_, east):
+        monkeypatch.setattr(Tariff, "follows_spot", lambda *_: True)
+        assert advice in await session_of(east)
+        moment = CheckMoment(
+            town=east.town, now_s=NOON_S, is_served=True, service=None, last=east.records.last_entry()
+        )
+        assert "Compare the charter" in str(list(check_journal(moment, east.records)))
