@@ -7,7 +7,7 @@ from typing import Final
 
 from market.office.charter_words import Gettext, in_english
 from market.office.shared_energy import SharedEnergy, SharedEntry
-from market.office.utilities import UtilitiesMonth, line_cents
+from market.office.utilities import UtilitiesMonth, balance_cents
 
 COLUMNS: Final = (
     "partner",
@@ -31,12 +31,14 @@ COLUMNS: Final = (
 
 def reconciliation(shared: SharedEnergy, gettext: Gettext = in_english) -> list[tuple[str, int]]:
     """Return labels and cents that lead from the month's deliveries to the statement, whose sum is last."""
-    delivered_cents = line_cents(shared.delivered_nano)
-    total_cents = line_cents(shared.statement_nano)
+    delivered_cents = balance_cents(shared.delivered_nano)
+    total_cents = balance_cents(shared.statement_nano)
     steps = {
-        gettext("Days of earlier months, recorded in this statement"): line_cents(shared.earlier_nano),
-        gettext("Days of this month, recorded in later statements"): line_cents(shared.later_nano),
-        gettext("Recorded in another month than delivered, before rules 5"): line_cents(shared.undated_nano),
+        gettext("Days of earlier months, recorded in this statement"): balance_cents(shared.earlier_nano),
+        gettext("Days of this month, recorded in later statements"): balance_cents(shared.later_nano),
+        gettext("Recorded in another month than delivered, before rules 5"): balance_cents(
+            shared.undated_nano
+        ),
     }
     steps[gettext("Rounding to cents")] = total_cents - delivered_cents - sum(steps.values())
     return [

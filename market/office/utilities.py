@@ -12,7 +12,15 @@ from msgspec.structs import replace
 
 from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.errors import IssuingLimitReached, LessOwed
-from chaincode.accounts.records import CORRECTED, SHARED, Debt, DebtLine, PageOfOrganisations
+from chaincode.accounts.records import (
+    COMPENSATION,
+    CORRECTED,
+    CORRECTED_ENERGY,
+    SHARED,
+    Debt,
+    DebtLine,
+    PageOfOrganisations,
+)
 from chaincode.api import AlreadyExists
 from chaincode.api.versions import DEBTS_ITEMISED
 from market import typed_numbers
@@ -99,8 +107,9 @@ class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def exact_lines(self) -> list[DebtLine]:
-        """The lines whose amounts are exact."""
-        return [each for each in self.lines if not _is_provision(each)]
+        """The lines whose amounts are exact, with corrections after what they correct."""
+        exact = [line for line in self.lines if not _is_provision(line)]
+        return sorted(exact, key=lambda line: line.kind in (CORRECTED, CORRECTED_ENERGY, COMPENSATION))
 
     @property
     def provisions(self) -> list[DebtLine]:

@@ -15,6 +15,7 @@ from chaincode.metering.joint_debts import JointEntries, JointMonth
 from market.local_time import SlotCalendar
 from market.office.shared_energy_tables import reconciliation, shared_csv
 from market.office.utilities import CENT_NANO, month_after, name_line, read_itemised_month
+from network.client import Refused
 from tests.chaincode.metering.valley import Valley, charter_of, utility
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S
 from tests.joint_by_hand import Tariff
