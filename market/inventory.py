@@ -27,6 +27,7 @@ LISTED: Final = (
     "tariffs/spot/????-??-??.*",
     "invoices/accounts.json",
     "invoices/terms.json",
+    "invoices/payouts.json",
     "invoices/restored.json",
     "invoices/last-run.json",
     "invoices/late-corrections.json",

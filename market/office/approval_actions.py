@@ -1,17 +1,26 @@
 """The actions that may need a second person's approval. Each can preview itself, and carry itself out."""
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import date
 from decimal import Decimal
+from typing import TYPE_CHECKING
 
 import msgspec
+import stdnum.iban
+from msgspec import UNSET, UnsetType
 
+from market.billing.bank.pain import Instruction
+from market.billing.bank.payout_register import Payout
 from market.billing.invoicing.issued import IssuedInvoice
-from market.office.bank import BankDesk
-from market.office.correction_effect import CorrectionEffect
-from market.office.invoice_runs.single_documents import DocumentDesk
-from market.office.price_corrections import CorrectionPlan
+from market.office.payout_limit import PayoutLimit, payout_of
+from market.town.records.change_log import LoggedChange
+
+if TYPE_CHECKING:  # these modules write bank files, which makes requests
+    from market.office.bank import BankDesk
+    from market.office.correction_effect import CorrectionEffect
+    from market.office.invoice_runs.single_documents import DocumentDesk
+    from market.office.price_corrections import CorrectionPlan
 
 
 class PreviewLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,11 +39,15 @@ class Preview(msgspec.Struct, frozen=True, kw_only=True):
     ------
     note : the clerk's reason, or the corrected price with its days
     is_sample : whether the lines cover only some of the customers concerned
+    earlier : for payouts, what their IBANs have already got without approval
+    changes : for payouts, the manual changes behind `lines` and `earlier`, the newest first
     """
 
     lines: list[PreviewLine]
     note: str = ""
     is_sample: bool = False
+    earlier: list[PreviewLine] | UnsetType = UNSET
+    changes: list[LoggedChange] | UnsetType = UNSET
 
     @property
     def cents(self) -> int:
@@ -57,11 +70,45 @@ class Refund(_Action, frozen=True, kw_only=True, tag="refund"):
     invoices: list[int]
     anyway: bool
 
-    async def run(self, desk: BankDesk, *, write: bool) -> Preview:
+    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
-        found = await desk.order(self.invoices, is_debit=False, anyway=self.anyway, write=write)
-        lines = [PreviewLine(home=e.home, invoice=e.number, iban=e.iban, cents=e.cents) for e in found.orders]
-        return Preview(lines=lines)
+        payments = desk.refunds(self.invoices, anyway=self.anyway)
+        preview = payouts_preview(PayoutLimit(desk.town, desk.records), payments)
+        if write:
+            await desk.order(self.invoices, is_debit=False, anyway=self.anyway, write=True)
+        return preview
+
+
+class Payouts(_Action, frozen=True, kw_only=True, tag="payouts"):
+    """The payouts of documents that the limit has kept out of the bank files."""
+
+    invoices: list[int]
+
+
+class JoinAccounts(_Action, frozen=True, kw_only=True, tag="join-accounts"):
+    """One account for several homes, so that each one's credits pay the others' invoices."""
+
+    homes: list[str]
+    anyway: bool
+
+
+class Assignment(_Action, frozen=True, kw_only=True, tag="assignment"):
+    """The assignment of a bank movement to invoices."""
+
+    movement_id: str
+    invoices: list[int]
+
+    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
+        """Return what the action does; with `write`, do it."""
+        found = await desk.assign(self.movement_id, self.invoices, book=write)
+        [movement] = found.lines
+        homes = {item.number: item.home for item in found.items}
+        lines = [
+            PreviewLine(home=homes[number], invoice=number, cents=cents)
+            for number, cents in movement.shares.items()
+        ]
+        details = (str(movement.day), movement.name, movement.iban, movement.text)
+        return Preview(lines=lines, note=", ".join(filter(None, details)))
 
 
 class WriteOff(_Action, frozen=True, kw_only=True, tag="write-off"):
@@ -70,7 +117,7 @@ class WriteOff(_Action, frozen=True, kw_only=True, tag="write-off"):
     invoices: list[int]
     note: str
 
-    async def run(self, desk: BankDesk, *, write: bool) -> Preview:
+    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         found = await desk.write_off(self.invoices, self.note, book=write)
         waived = (each for each in found.items if each.written_off_cents)
@@ -84,7 +131,7 @@ class MarkPaid(_Action, frozen=True, kw_only=True, tag="mark-paid"):
     invoices: list[int]
     note: str
 
-    async def run(self, desk: BankDesk, *, write: bool) -> Preview:
+    async def run(self, desk: "BankDesk", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         found = await desk.settle(self.invoices, self.note, book=write)
         homes = {each.number: each.home for each in found.items}
@@ -103,7 +150,7 @@ class Credit(_Action, frozen=True, kw_only=True, tag="credit"):
     day: date
     invoice: int | None
 
-    def run(self, desk: DocumentDesk, *, write: bool) -> Preview:
+    def run(self, desk: "DocumentDesk", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         new = desk.charge(**msgspec.structs.asdict(self), write=write)
         return _preview_of(new, self.invoice, note=self.text)
@@ -114,7 +161,7 @@ class Cancellation(_Action, frozen=True, kw_only=True, tag="cancellation"):
 
     invoice: int
 
-    def run(self, desk: DocumentDesk, *, write: bool) -> Preview:
+    def run(self, desk: "DocumentDesk", *, write: bool) -> Preview:
         """Return what the action does; with `write`, do it."""
         return _preview_of(desk.cancel(self.invoice, write=write), self.invoice)
 
@@ -125,9 +172,9 @@ class CorrectedPrice(_Action, frozen=True, kw_only=True, tag="corrected-price"):
     cells: dict[str, str]
 
 
-BankAction = Refund | WriteOff | MarkPaid
+BankAction = Refund | WriteOff | MarkPaid | Assignment
 DocumentAction = Credit | Cancellation
-Action = BankAction | DocumentAction | CorrectedPrice
+Action = BankAction | DocumentAction | CorrectedPrice | Payouts | JoinAccounts
 
 
 def kind_of(action: Action) -> str:
@@ -135,7 +182,22 @@ def kind_of(action: Action) -> str:
     return str(action.__struct_config__.tag)
 
 
-def correction_preview(plan: CorrectionPlan, effect: CorrectionEffect) -> Preview:
+def payouts_preview(limit: PayoutLimit, payments: Sequence[Instruction]) -> Preview:
+    """Return the preview of payouts, with the earlier amounts and the manual changes behind them."""
+    evidence = limit.evidence(payments)
+    return Preview(
+        lines=[_payout_line(payout_of(payment)) for payment in payments],
+        earlier=[_payout_line(payout) for payout in evidence.earlier],
+        changes=evidence.changes,
+    )
+
+
+def _payout_line(payout: Payout) -> PreviewLine:
+    iban = stdnum.iban.format(payout.iban)
+    return PreviewLine(home=payout.home, invoice=payout.invoice, iban=iban, cents=-payout.cents)
+
+
+def correction_preview(plan: "CorrectionPlan", effect: "CorrectionEffect") -> Preview:
     """Return the preview of a corrected price, with the difference for each customer."""
     it = plan.correction
     price = " ".join(filter(None, (it.tariff, it.key.part, it.key.name, it.key.times, it.key.field)))

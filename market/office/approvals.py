@@ -2,64 +2,58 @@
 
 Pages and commands work at the guarded desks of this module. These store a request in place of an action that
 needs approval, with the digest of its preview. The approval previews the action again, and carries it out
-only if the digest is the same. `second_person` has the rule for new IBANs.
+only if the digest is the same. `payout_limit` checks bank files, and `second_person` checks new IBANs.
 """
 
-import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import date
 from decimal import Decimal
 
 import msgspec
 
+from market.billing.bank.account import balance_of
+from market.billing.bank.items import Receivables
+from market.billing.bank.pain import Instruction
+from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import writing
+from market.billing.invoicing.numbering import InvoicesBusy, last_number, writing
 from market.endpoint import Endpoint, LedgerClient
+from market.office.accounts import join
 from market.office.approval_actions import (
     Action,
+    Assignment,
     BankAction,
     Cancellation,
     CorrectedPrice,
     Credit,
     DocumentAction,
+    JoinAccounts,
     MarkPaid,
+    Payouts,
     Preview,
+    PreviewLine,
     Refund,
     WriteOff,
     correction_preview,
-    kind_of,
+    payouts_preview,
 )
+from market.office.approval_requests import ApprovalRequest, close_request, confirm_request, store_request
 from market.office.bank import PATIENCE_S, BankDesk, BookingResult, LaterOrders
-from market.office.bank_files import as_bank
+from market.office.bank_files import as_bank, write_ready
 from market.office.cells import BadCells, Cells
-from market.office.change_log import author_of, differences
+from market.office.change_log import author_of
 from market.office.correction_effect import correction_effect
 from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.payout_limit import PayoutLimit
+from market.office.payout_requests import held_payouts
 from market.office.price_corrections import CorrectionPlan, plan_correction, save_correction
 from market.town.folder import Town
 from market.town.records import Records
-from market.town.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay, LoggedChange
-from market.units import money
+from market.town.records.change_log import ChangeAuthor, ChangeWay
 from wattloom.errors import WattloomError
-
-
-class ApprovalRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """An action that waits for a second person.
-
-    Fields
-    ------
-    number : that of the request's entry in the change log
-    digest : of the preview when the request was made
-    """
-
-    number: int
-    at_s: int
-    by: ChangeAuthor
-    action: Action
-    cents: int
-    digest: str
 
 
 class ApprovalNeeded(WattloomError):
@@ -77,49 +71,49 @@ class ApprovalRefused(BillingError):
     """A request cannot be approved; pages translate the sentence."""
 
 
-def waiting_requests(records: Records) -> list[ApprovalRequest]:
-    """Return the requests that wait, the oldest first."""
-    with records.change_log() as log:
-        return [msgspec.json.decode(each, type=ApprovalRequest) for each in log.requests()]
-
-
 def _has_limit(town: Town) -> bool:
     return town.settings.accounts.approval_above is not None
 
 
 def _hold(town: Town, records: Records, by: ChangeAuthor, action: Action, preview: Preview) -> None:
     """Store a request and raise `ApprovalNeeded` if the action exceeds the limit, or may do so."""
-    if preview.cents <= 100 * (town.settings.accounts.approval_above or 0) and not preview.is_sample:
-        return
-    homes = {each.home for each in preview.lines}
-    home = homes.pop() if len(homes) == 1 else ""  # so that an erasure removes the clerk's text
-    with records.transaction() as transaction:
-        log = transaction.log
-        for each in (msgspec.json.decode(each, type=ApprovalRequest) for each in log.requests()):
-            if (each.action, each.digest, each.by) == (action, preview.digest, by):  # a second click
-                raise ApprovalNeeded(town, each.number)
-        texts = {"request": kind_of(action), "amount": money(preview.cents)}
-        [entry] = log.add([_entry(by, ChangeSubject.REQUEST, texts, home)])
-        request = ApprovalRequest(
-            number=entry.number,
-            at_s=entry.at_s,
-            by=by,
-            action=action,
-            cents=preview.cents,
-            digest=preview.digest,
-        )
-        log.add_request(entry.number, home, msgspec.json.encode(request))
-    raise ApprovalNeeded(town, entry.number)
+    if preview.cents > 100 * (town.settings.accounts.approval_above or 0) or preview.is_sample:
+        raise ApprovalNeeded(town, store_request(records, by, action, preview))
 
 
-def _entry(by: ChangeAuthor, subject: ChangeSubject, texts: dict[str, str], home: str = "") -> LoggedChange:
-    return LoggedChange(
-        at_s=int(time.time()), by=by, subject=subject, home=home, fields=differences({}, texts)
-    )
+def hold_join(town: Town, records: Records, by: ChangeAuthor, homes: Sequence[str], *, anyway: bool) -> None:
+    """Raise `ApprovalNeeded` in a market with a limit, because a joined account has no upper amount."""
+    if _has_limit(town):
+        action = JoinAccounts(homes=list(homes), anyway=anyway)
+        raise ApprovalNeeded(town, store_request(records, by, action, _join_preview(town, records, action)))
+
+
+def _join_preview(town: Town, records: Records, action: JoinAccounts) -> Preview:
+    """Return the present balance of each account, and name all homes that would share the new one."""
+    join(town, records, action.homes, separate=False, anyway=action.anyway, save=False)
+    books = Receivables(town.invoices)
+    accounts = {books.account_of(home): home for home in action.homes}
+    lines = [
+        PreviewLine(home=home, cents=balance_of(books, account).balance_cents)
+        for account, home in accounts.items()
+    ]
+    homes = {home for account in accounts for home in books.terms.homes_of(account)}
+    return Preview(lines=lines, note=", ".join(sorted(homes)))
+
+
+def is_involved(person: ChangeAuthor, preview: Preview) -> bool:
+    """Tell whether a person has made a change behind some payouts, or may have because the log has none."""
+    return not preview.changes or any(person.is_same_person(change.by) for change in preview.changes)
 
 
 class GuardedBankDesk(BankDesk):
     """A `BankDesk` that raises `ApprovalNeeded` in place of work above the limit."""
+
+    async def assign(self, movement_id: str, numbers: Sequence[int], *, book: bool) -> BookingResult:
+        """Assign a bank movement to invoices, unless that needs approval."""
+        if book:
+            await self._hold(Assignment(movement_id=movement_id, invoices=list(numbers)))
+        return await super().assign(movement_id, numbers, book=book)
 
     async def settle(self, numbers: Sequence[int], note: str, *, book: bool) -> BookingResult:
         """Close invoices without the bank, unless that needs approval."""
@@ -139,8 +133,14 @@ class GuardedBankDesk(BankDesk):
         self, numbers: Sequence[int], *, is_debit: bool, anyway: bool, write: bool
     ) -> LaterOrders:
         """Write a bank file, unless it is a refund that needs approval."""
-        if write and not is_debit:
-            await self._hold(Refund(invoices=list(numbers), anyway=anyway))
+        if write and not is_debit and _has_limit(self.town):
+            action = Refund(invoices=list(numbers), anyway=anyway)
+            await self._hold(action)
+            if PayoutLimit(self.town, self.records).held(self.refunds(numbers, anyway=anyway)):
+                preview = await action.run(self, write=False)
+                raise ApprovalNeeded(
+                    self.town, store_request(self.records, author_of(self.by), action, preview)
+                )
         return await super().order(numbers, is_debit=is_debit, anyway=anyway, write=write)
 
     async def _hold(self, action: BankAction) -> None:
@@ -217,34 +217,89 @@ class ApprovalDesk:
         action = request.action
         if isinstance(action, CorrectedPrice):
             return _unchanged(request, self._replan(action)[1])
+        if isinstance(action, Payouts):
+            return _unchanged(request, payouts_preview(self._limit, self._payouts(action)))
+        if isinstance(action, JoinAccounts):
+            return _unchanged(request, _join_preview(self.town, self.records, action))
         if isinstance(action, DocumentAction):
             return _unchanged(request, action.run(self._documents(), write=False))
         found = as_bank(self.town, self.ledger(), lambda bank: action.run(self._bank(bank), write=False))
         return _unchanged(request, found)
 
-    def approve(self, request: ApprovalRequest) -> None:
-        """Carry out a colleague's request exactly as it was previewed, or change nothing."""
+    def approve(self, request: ApprovalRequest) -> bool:
+        """Carry out a request exactly as it was previewed; return False if it needs a further person."""
         if self.by.way is ChangeWay.TOKEN or self.by.is_same_person(request.by):
             raise ApprovalRefused("This is your own request. Ask a colleague to approve it.")
         action = request.action
+        if isinstance(action, Payouts):
+            return self._pay_out(request, action)
         if isinstance(action, CorrectedPrice):
             self._correct_price(request, action)
+        elif isinstance(action, JoinAccounts):
+            self.preview(request)
+            self._close(request, "approved")
+            join(
+                self.town,
+                self.records,
+                action.homes,
+                separate=False,
+                anyway=action.anyway,
+                save=True,
+                by=self.by,
+            )
         elif isinstance(action, DocumentAction):
             with writing(self.town.invoices, patience_s=PATIENCE_S):
                 self.preview(request)
                 self._close(request, "approved")
                 action.run(replace(self._documents(), has_lock=True), write=True)
+                [credit] = read_invoices(self.town.invoices, [last_number(self.town.invoices)])
+                self._limit.approve_credit(credit)
         else:
             as_bank(self.town, self.ledger(), lambda bank: self._book(request, action, self._bank(bank)))
+        return True
 
     def reject(self, request: ApprovalRequest) -> None:
         """End a request without carrying it out. Its author may do this too."""
+        if isinstance(request.action, Payouts):
+            with writing(self.town.invoices, patience_s=PATIENCE_S):
+                self._limit.reject(request.action.invoices)
         self._close(request, "rejected")
+
+    def _pay_out(self, request: ApprovalRequest, action: Payouts) -> bool:
+        """Approve payouts and write their file, once somebody other than its author has seen each change."""
+        if request.confirmed_by and self.by.is_same_person(request.confirmed_by):
+            raise ApprovalRefused("This is your own request. Ask a colleague to approve it.")
+        with writing(self.town.invoices, patience_s=PATIENCE_S):
+            payments = self._payouts(action)
+            preview = _unchanged(request, payouts_preview(self._limit, payments))
+            if is_involved(self.by, preview) and not request.confirmed_by:
+                confirm_request(self.records, self.by, request)
+                return False
+            self._close(request, "approved")
+            self._limit.approve(payments)
+        as_bank(
+            self.town,
+            self.ledger(),
+            lambda bank: write_ready(self.town, self.records, bank, self.today, by=self._account),
+        )
+        return True
+
+    def _payouts(self, action: Payouts) -> list[Instruction]:
+        numbers = set(action.invoices)
+        return [
+            payment for payment in held_payouts(self._limit, self.today) if payment.invoice.number in numbers
+        ]
 
     async def _book(self, request: ApprovalRequest, action: BankAction, desk: BankDesk) -> None:
         async def check() -> None:
-            _unchanged(request, await action.run(desk, write=False))
-            self._close(request, "approved")
+            if isinstance(action, Refund):
+                payments = desk.refunds(action.invoices, anyway=action.anyway)
+                _unchanged(request, payouts_preview(self._limit, payments))
+                self._close(request, "approved")
+                self._limit.approve(payments)
+            else:
+                _unchanged(request, await action.run(desk, write=False))
+                self._close(request, "approved")
 
         await action.run(replace(desk, before_writing=check), write=True)
 
@@ -257,16 +312,15 @@ class ApprovalDesk:
         ):
             raise _outdated()
         self._close(request, "approved")
+        # If an invoice run has begun meanwhile, its payouts ask for an approval of their own.
+        with suppress(InvoicesBusy), writing(self.town.invoices):
+            self._limit.approve_correction(
+                {line.home: -line.cents for line in preview.lines if line.cents < 0}
+            )
 
     def _close(self, request: ApprovalRequest, decision: str) -> None:
-        """Remove a request, and log the decision. Of two people who decide at once, only one succeeds."""
-        texts = {"request": f"{request.number} {kind_of(request.action)}", "decision": decision}
-        with self.records.transaction() as transaction:
-            if not transaction.log.remove_request(request.number):
-                raise ApprovalRefused("This request has been approved or rejected already.")
-            transaction.log.add(
-                [_entry(self.by, ChangeSubject.DECISION, texts | {"amount": money(request.cents)})]
-            )
+        if not close_request(self.records, self.by, request, decision):
+            raise ApprovalRefused("This request has been approved or rejected already.")
 
     def _plan(self, action: CorrectedPrice) -> tuple[CorrectionPlan, Preview]:
         plan = plan_correction(self.town, self.records, action.cells, self.today)
@@ -286,12 +340,18 @@ class ApprovalDesk:
         return BankDesk(self.town, self.records, client, self.today, self._account)
 
     @property
+    def _limit(self) -> PayoutLimit:
+        return PayoutLimit(self.town, self.records)
+
+    @property
     def _account(self) -> str:
         return self.by.name if self.by.way is ChangeWay.PORTAL else ""
 
 
 def _unchanged(request: ApprovalRequest, preview: Preview) -> Preview:
-    if preview.digest != request.digest:
+    # Release 0.5.0 stored the digest of a refund without these two fields.
+    plain = msgspec.structs.replace(preview, earlier=msgspec.UNSET, changes=msgspec.UNSET)
+    if request.digest not in (preview.digest, plain.digest):
         raise _outdated()
     return preview
 

@@ -23,6 +23,7 @@ from market.billing.bank.camt import Delivery, read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import OpenItem, Receivables
 from market.billing.bank.journal import Journal, JournalStep, Summary, append
+from market.billing.bank.pain import Instruction
 from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.swiss import qr_account
 from market.billing.bills.key import BillingError
@@ -41,6 +42,7 @@ from market.endpoint import LedgerClient
 from market.office.accounts import plan_write_off
 from market.office.change_log import log_bank_work
 from market.office.customers import customers_in_file, customers_of
+from market.office.payout_limit import PayoutLimit
 from market.town.folder import Town
 from market.town.records import Records
 from market.units import money
@@ -176,6 +178,7 @@ class BankDesk:
                 books, numbers, customers, self.today, is_debit=is_debit, anyway=anyway
             )
             if write:
+                PayoutLimit(self.town, self.records).admit(file.instructions)
                 await follow_ups.write_file(books, file, self.client)
                 ordered = (each.invoice.number for each in file.instructions)
                 action = "collect-again" if is_debit else "refund"
@@ -195,6 +198,15 @@ class BankDesk:
         ]
         creditor_id = customers.utility.creditor_id
         return LaterOrders(is_written=write, file=file.name, creditor_id=creditor_id, orders=orders)
+
+    def refunds(self, numbers: Sequence[int], *, anyway: bool) -> list[Instruction]:
+        """Return the payments with which `order` would refund invoices."""
+        require_resumed(self.folder)
+        customers = customers_of(self.town, self.records)
+        books = Receivables(self.folder)
+        return follow_ups.plan_file(
+            books, numbers, customers, self.today, is_debit=False, anyway=anyway
+        ).instructions
 
     async def arrears(self) -> tuple[Arrears, str]:
         """Return the arrears, and an error message if the ledger could not be asked for its payments."""

@@ -10,7 +10,6 @@ import msgspec
 
 from market.billing.bank import blocking_returns, posting, renewing, waiting
 from market.billing.bank.account_terms import follow_setting
-from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction
 from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, preview, unbanked
@@ -19,6 +18,8 @@ from market.billing.invoicing.numbering import note_written, read_gap, require_r
 from market.endpoint import Endpoint, LedgerClient
 from market.office.change_log import log_bank_work
 from market.office.customers import customers_of
+from market.office.payout_limit import PayoutLimit
+from market.office.payout_requests import write_guarded
 from market.office.today import market_today
 from market.town.folder import Town
 from market.town.records import Records
@@ -78,7 +79,7 @@ def state_of(town: Town, records: Records, today: date) -> BankFilesState:
     """List the bank files, and the payments that are in none, without the ledger; raise `BillingError`."""
     folder = town.invoices
     plan = (
-        preview(folder, today=today, customers=customers_of(town, records))
+        preview(folder, today=today, customers=customers_of(town, records), guard=PayoutLimit(town, records))
         if unbanked(folder)
         else PaymentPlan()
     )
@@ -108,7 +109,7 @@ async def write_ready(
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         follow_setting(folder, set_off=town.settings.accounts.set_off)
-        written, _ = await write_bank_files(folder, client, today=today, customers=customers)
+        written, _ = await write_guarded(town, records, client, today, customers)
         note_written(folder)
     if names := [each.name for each in written if each.suffix == ".xml"]:
         log_bank_work(records, by, "write", bank_file=", ".join(names))
@@ -138,8 +139,10 @@ async def renew(
         require_resumed(folder)
         if write:  # `wattloom bill received` tells the ledger alone that the bank has collected
             await posting.learn(Receivables(folder), client, today)
-        renewal = renewing.plan_renewal(folder, name, today=today, customers=customers)
+        limit = PayoutLimit(town, records)
+        renewal = renewing.plan_renewal(folder, name, today=today, customers=customers, guard=limit)
         if write:
+            limit.admit(renewal.ready)
             renewing.renew(folder, renewal)
             log_bank_work(records, by, "renew", bank_file=name)
     return Renewed(

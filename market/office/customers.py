@@ -47,7 +47,13 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
     unapproved = unapproved_ibans(town, records, in_file)
     payable = sorted({*homes, *(each.home for each in households)}) if is_needed(town) else None
     utility = _as_sender(town, written.utility)
-    return MarketCustomers(utility=utility, homes=homes, unapproved=unapproved, payable=payable)
+    return MarketCustomers(
+        utility=utility,
+        homes=homes,
+        unapproved=unapproved,
+        payable=payable,
+        has_payout_limit=town.settings.accounts.approval_above is not None,
+    )
 
 
 def _as_sender(town: Town, utility: Utility) -> Utility:

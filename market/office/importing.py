@@ -43,6 +43,8 @@ from market.office.member_cells import (
     changed_billed_tariff,
     doubts_of_member,
     foreign_treatments,
+    needs_price_permission,
+    sets_own_price,
     unknown_tariffs,
 )
 from market.office.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
@@ -135,6 +137,7 @@ def import_homes(
     digest: str | None = None,
     say: Say = in_english,
     by: ChangeAuthor | None = None,
+    may_set_prices: bool = True,
 ) -> ImportResult:
     """Return a table's changes, and with `apply` store them, all in one transaction.
 
@@ -145,16 +148,17 @@ def import_homes(
     digest : the hash from a preview; nothing is stored if the changes now differ from it
     say : translates remarks
     by : for the log of changes; None: the user of this process
+    may_set_prices : whether rows may change the prices and tariffs of members
 
     Raises
     ------
     BillingError : `customers.yaml` has a mistake
     """
     if not apply:
-        return _ImportPlan(town, records, table, today, say).result
+        return _ImportPlan(town, records, table, today, say, may_set_prices).result
     with files.lock(town.path / "import.lock", wait=True):
         follow_files(town, records)  # else a file's edit would vanish behind this change
-        plan = _ImportPlan(town, records, table, today, say)
+        plan = _ImportPlan(town, records, table, today, say, may_set_prices)
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
             people = {name: (plan.customers_before[name], each) for name, each in plan.customers.items()}
 
@@ -232,7 +236,10 @@ class _GoodRow:
 class _ImportPlan:
     """The changes that a table makes: `result` for people, `homes` and `customers` for the records."""
 
-    def __init__(self, town: Town, records: Records, table: HomeTable, today: date, say: Say) -> None:
+    def __init__(
+        self, town: Town, records: Records, table: HomeTable, today: date, say: Say, may_set_prices: bool
+    ) -> None:
+        self._may_set_prices = may_set_prices
         self.result = ImportResult()
         self.customers: dict[str, Customer] = {}
         self.customers_before: dict[str, Customer | None] = {}
@@ -360,12 +367,23 @@ class _ImportPlan:
                 stored = customer_before.vat_treatments if customer_before else ()
                 problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
                 problems += changed_billed_tariff(customer, customer_before, self._prices_free_from)
+        if not self._may_set_prices:
+            problems += self._price_problems(name, points or (), customer)
         if problems or home is None:
             raise BadCells(problems)
         home = replace(home, home=name or roster.lost_name(home, customer, points or ()) or roster.new_name())
         return _GoodRow(
             replace(home, meter=home.meter or home.home), customer, before, customer_before, changes
         )
+
+    def _price_problems(
+        self, home: str, points: Sequence[MeteringPoint], customer: Customer | None
+    ) -> Iterator[CellProblem]:
+        if sets_own_price(points, self._points_before.get(home, ())):
+            yield needs_price_permission("cents_per_kwh")
+        before = self._roster.customers.get(home) or Customer(name="")
+        if customer is not None and (customer.tariffs or ()) != (before.tariffs or ()):
+            yield needs_price_permission("member_tariff")
 
     def _member(
         self, name: str, before: Household | None, points: Sequence[MeteringPoint] | None

@@ -77,6 +77,24 @@ def changed_billed_price(
             return
 
 
+def sets_own_price(points: Sequence[MeteringPoint], before: Sequence[MeteringPoint]) -> bool:
+    """Tell whether a metering point gets, changes or loses a price or a tariff of its own."""
+    for new in points:
+        prices = {(old.cents_per_kwh, old.tariff) for old in before if old.overlaps(new)} or {(None, "")}
+        if prices != {(new.cents_per_kwh, new.tariff)}:
+            return True
+    return False
+
+
+def needs_price_permission(column: str) -> CellProblem:
+    """Return the error for a price that a clerk without the permission for prices has entered."""
+    return CellProblem(
+        "this sets a price or a tariff, which needs the permission for prices; leave it as it is, or ask a "
+        "colleague",
+        column,
+    )
+
+
 def _needs_approval(column: str, free: date) -> CellProblem:
     return CellProblem(
         "this would correct invoiced prices without a second person; let the change begin on %(day)s or "

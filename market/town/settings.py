@@ -134,7 +134,7 @@ class AccountsSettings(_Section, frozen=True, kw_only=True):
     set_off : Whether a customer's credits pay the customer's other open invoices before money is paid out.
     second_person : Whether payouts to a new IBAN wait until a second person approves it. This applies once
         there are two staff accounts.
-    approval_above : Credits, write-offs, refunds and corrected prices above this amount wait until a second
+    approval_above : Payouts, credits, write-offs and similar actions above this amount wait until a second
         person approves them. It is in whole units of the currency. If it is not set, none of them waits.
     printed_reference : Whether new invoices ask customers to quote the printed invoice number in a transfer,
         and the texts of bank files are in the customer's language. Otherwise the reference is `invoice-17`.

@@ -20,10 +20,10 @@ from market.billing.bank import posting
 from market.billing.bank.collection import Collection, take_out
 from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction, draw_file
-from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
+from market.billing.bank.planning import Checker, PayoutGuard, make_plan, read_invoices, unbanked
 from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
-from market.billing.customers import Customers
+from market.billing.customers import Customers, MarketCustomers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import (
     BANK,
@@ -46,7 +46,12 @@ class BankFiles(NamedTuple):
 
 
 async def write_bank_files(
-    folder: Path, client: LedgerClient, *, today: date | None = None, customers: Customers | None = None
+    folder: Path,
+    client: LedgerClient,
+    *,
+    today: date | None = None,
+    customers: Customers | None = None,
+    guard: PayoutGuard | None = None,
 ) -> BankFiles:
     """Write the bank files for new invoices and released payments; `client` is the settlement agent.
 
@@ -57,12 +62,17 @@ async def write_bank_files(
     Parameters
     ----------
     today, customers : None: as they stand on the invoices
+    guard : holds back payouts that need a second person; a market with a limit must pass it
     """
+    if guard is None and isinstance(customers, MarketCustomers) and customers.has_payout_limit:
+        raise TypeError("a market with a payout limit needs a guard")
     INVOICES_FOLDER.require(folder)
     if not (invoices := await asyncio.to_thread(unbanked, folder)):
         return BankFiles([], [])
     as_issued = Customers(utility=invoices[-1].utility, homes={each.home: each.customer for each in invoices})
-    checker = Checker(folder, customers or as_issued, today or max(each.issued_on for each in invoices))
+    checker = Checker(
+        folder, customers or as_issued, today or max(each.issued_on for each in invoices), guard
+    )
     # (1) Check all, and build the files, before money leaves the ledger.
     plan = await asyncio.to_thread(make_plan, folder, invoices, checker)
     if plan.set_off:  # `wattloom bill received` may have told the ledger alone that a debt is paid
@@ -76,10 +86,12 @@ async def write_bank_files(
     from_credit = plan.set_off | {each.number for each in new if each.corrects is not None}
     from_credit |= {each.number for each in wanted if each.payment.is_whole}
     taken = {each.number for each in await take_out(client, wanted, from_credit=from_credit)}
+    covered = [each for each in plan.ready if each.invoice.number in taken]
     if refused := [each for each in wanted if each.number not in taken]:
-        covered = [each for each in plan.ready if each.invoice.number in taken]
         drawn = await asyncio.to_thread(_draw, covered, checker)
     # (3) Put the files in place, store the waiting list, and last mark the new invoices as processed.
+    if guard is not None:
+        await asyncio.to_thread(guard.admit, covered)
     written = [_put(folder, kind, numbers, new, content) for kind, numbers, content in drawn]
     uncovered = frozenset(each.number for each in refused)
     waiting = uncovered | {each.invoice.number for each in plan.held}

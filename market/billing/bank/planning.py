@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 import stdnum.iban
@@ -41,6 +41,20 @@ ERASED: Final = FieldFault(
     "erased", "the approvals of the IBAN are erased with the home; check it, and pay from your online banking"
 )
 NO_CUSTOMER: Final = FieldFault("customer", "is missing, so nobody can approve the IBAN; enter it again")
+NEEDS_APPROVAL: Final = FieldFault(
+    "approval",
+    "the payouts to this IBAN exceed the limit; ask a colleague to approve them on the page Approvals",
+)
+
+
+class PayoutGuard(Protocol):
+    """Decides which payouts need a second person."""
+
+    def held(self, payments: Sequence[Instruction], books: Receivables) -> set[int]:
+        """Return the documents whose payouts must wait."""
+
+    def admit(self, payments: Sequence[Instruction]) -> None:
+        """Record the payments of a file that is about to be stored; raise `BillingError` to prevent that."""
 
 
 class HeldPayment(NamedTuple):
@@ -65,6 +79,7 @@ class PaymentPlan:
     unordered : the invoices that need no bank order, because the customer pays by transfer, nothing is open,
         or the order is in a bank file already
     held : the payments that a fault keeps out of the bank files
+    unapproved : the payouts in `held` that lack nothing but a second person
     uncovered : the payouts in `ready` and `unordered` that the ledger has refused; each run tries them again
     set_off : the numbers of the invoices that are set off, wholly or in part
     resting : the numbers of the `unordered` invoices that get an order if their set-off or write-off ends
@@ -73,6 +88,7 @@ class PaymentPlan:
     ready: list[Instruction] = field(default_factory=list)
     unordered: list[IssuedInvoice] = field(default_factory=list)
     held: list[HeldPayment] = field(default_factory=list)
+    unapproved: list[Instruction] = field(default_factory=list)
     uncovered: list[HeldPayment] = field(default_factory=list)
     set_off: set[int] = field(default_factory=set)
     resting: set[int] = field(default_factory=set)
@@ -82,11 +98,23 @@ class PaymentPlan:
         """The payments that are held back or lack funds on the ledger, sorted by invoice number."""
         return sorted([*self.held, *self.uncovered], key=lambda each: each.invoice.number)
 
+    def hold_for_approval(self, numbers: set[int]) -> None:
+        """Hold back the payouts of these documents, which were ready."""
+        self.unapproved = [payment for payment in self.ready if payment.invoice.number in numbers]
+        self.ready = [payment for payment in self.ready if payment.invoice.number not in numbers]
+        self.uncovered = [payment for payment in self.uncovered if payment.invoice.number not in numbers]
+        self.held += [
+            HeldPayment(payment.invoice, [NEEDS_APPROVAL], payment.cents) for payment in self.unapproved
+        ]
+
 
 class Checker:
     """Dates and validates payments, using the current customers and all earlier bank files."""
 
-    def __init__(self, folder: Path, customers: Customers, today: date) -> None:
+    def __init__(
+        self, folder: Path, customers: Customers, today: date, guard: PayoutGuard | None = None
+    ) -> None:
+        self.guard = guard
         self.customers = customers
         self.today = today
         self.orders = read_orders(folder)
@@ -141,11 +169,18 @@ class Checker:
 
 
 def preview(
-    folder: Path, *, today: date, customers: Customers, new: Sequence[IssuedInvoice] = ()
+    folder: Path,
+    *,
+    today: date,
+    customers: Customers,
+    new: Sequence[IssuedInvoice] = (),
+    guard: PayoutGuard | None = None,
 ) -> PaymentPlan:
     """Return the payment plan of the next bank files, including `new` invoices that are not stored yet."""
     invoices = [*unbanked(folder), *new]
-    return make_plan(folder, invoices, Checker(folder, customers, today)) if invoices else PaymentPlan()
+    return (
+        make_plan(folder, invoices, Checker(folder, customers, today, guard)) if invoices else PaymentPlan()
+    )
 
 
 def unbanked(folder: Path, terms: AccountTerms | None = None) -> list[IssuedInvoice]:
@@ -182,6 +217,8 @@ def make_plan(
             cents = min(cents, each.pay_cents, key=abs)
         is_set_off = bool(claim.set_off_cents) or cents != claim.unpaid_cents
         plan.set_off.update([each.number] if is_set_off else [])
+        if each.payment.due_cents < 0:  # anything beyond the document's own amount needs a refund
+            cents = max(cents, each.payment.due_cents)
         is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
         if each.number in ordered or not is_for_bank or cents * each.payment.due_cents <= 0:
             plan.unordered.append(each)
@@ -201,6 +238,8 @@ def make_plan(
             plan.ready.append(it)
         if each.number in waiting.uncovered:
             plan.uncovered.append(HeldPayment(each, [UNCOVERED], cents))
+    if checker.guard is not None:
+        plan.hold_for_approval(checker.guard.held(plan.ready, books))
     return plan
 
 

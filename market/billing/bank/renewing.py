@@ -19,7 +19,7 @@ from market.billing.bank.files import update_owed
 from market.billing.bank.items import Receivables
 from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction, draw_file, last_collections
-from market.billing.bank.planning import Checker, HeldPayment, read_invoices
+from market.billing.bank.planning import NEEDS_APPROVAL, Checker, HeldPayment, PayoutGuard, read_invoices
 from market.billing.bank.waiting import read_waiting, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
@@ -113,7 +113,9 @@ def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
     return is_same and mandate is not None and debit.mandate == mandate.reference
 
 
-def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> RedatedFile:
+def plan_renewal(
+    folder: Path, name: str, *, today: date, customers: Customers, guard: PayoutGuard | None = None
+) -> RedatedFile:
     """Rebuild a bank file in memory, with today's dates and bank details.
 
     Raises
@@ -141,6 +143,14 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
             renewal.waiting.append(HeldPayment(invoice, faults))
         else:
             renewal.ready.append(it)
+    held = guard.held(renewal.ready, books) if guard else set()
+    for payment in [payment for payment in renewal.ready if payment.invoice.number in held]:
+        renewal.ready.remove(payment)
+        renewal.waiting.append(HeldPayment(payment.invoice, [NEEDS_APPROVAL]))
+    if held and name.startswith("refund"):
+        raise BillingError(
+            f"{name}: no second person has approved this refund to the new IBAN; enter the earlier IBAN again"
+        )
     if renewal.waiting and not name.startswith(("debits", "payouts")):  # only first payments can wait
         raise BillingError("\n".join(map(str, renewal.waiting)))
     if not renewal.ready:

@@ -19,6 +19,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
 from market.billing.invoicing.ranges import find_number, with_printed
 from market.office.accounts import join
+from market.office.change_log import command_user
 from market.office.customers import homes_customers
 from market.office.deposits import stored_deposits, with_deposits
 from market.town.folder import Town
@@ -81,10 +82,14 @@ def join_accounts(
     as_json: AsJson = False,
 ) -> None:
     """Give a customer's homes one account, with all their invoices so far."""
+    from market.office.approvals import hold_join  # loads slowly
+
     town = Town(folder)
     if write:
         town.require_log()
     with closing(town.records()) as records:
+        if write and not separate:
+            hold_join(town, records, command_user(), homes, anyway=anyway)
         found = join(town, records, homes, separate=separate, anyway=anyway, save=write)
     (show_json if as_json else _show_balances)(found)
     if not write:

@@ -17,7 +17,7 @@ from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 if TYPE_CHECKING:
     from market.office.approval_actions import Preview
-    from market.office.approvals import ApprovalRequest
+    from market.office.approval_requests import ApprovalRequest
 
 
 def approvals(
@@ -31,11 +31,12 @@ def approvals(
     reject: Annotated[bool, typer.Option("--reject", help="End this request without effect.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Show, approve or reject credits, write-offs, refunds and corrected prices above the market's limit.
+    """Show, approve or reject the payouts, credits and other requests that wait for a second person.
 
     The limit is `approval_above` under [accounts] in market.toml.
     """
-    from market.office.approvals import ApprovalDesk, waiting_requests  # loads slowly
+    from market.office.approval_requests import waiting_requests
+    from market.office.approvals import ApprovalDesk  # loads slowly
 
     if (approve and reject) or (number is None and (approve or reject)):
         fail("name one request by its number, with either --approve or --reject")
@@ -55,8 +56,11 @@ def approvals(
             return tell(f"request {number} is rejected")
         try:
             preview = desk.preview(request)
-            if approve:
-                desk.approve(request)
+            if approve and not desk.approve(request):
+                fail(
+                    "your approval is stored; some changes are yours, so a colleague must approve too",
+                    exit_code=1,
+                )
         except ClientError as error:
             fail(f"the ledger fails: {error}; see that the market runs", exit_code=1)
     if as_json:
@@ -81,6 +85,16 @@ def _list(waiting: "list[ApprovalRequest]") -> None:
 def _show(preview: "Preview") -> None:
     rows = [(each.home, each.invoice or "", each.iban, money(each.cents)) for each in preview.lines]
     show_table(("home", "invoice", "IBAN", "amount"), rows)
+    if preview.earlier:
+        rows = [(line.home, line.invoice or "", line.iban, money(line.cents)) for line in preview.earlier]
+        show_table(("home", "invoice", "IBAN", "already paid without approval"), rows)
+    for change in preview.changes or ():
+        subject = f"{change.subject} {change.home}".strip()
+        typer.echo(printable(f"change {change.number}, {subject}, by {change.by.way} {change.by.name}"))
+        for field in change.fields:
+            typer.echo(
+                "  " + printable(f"{field.column}: {field.before or '(blank)'} -> {field.after or '(blank)'}")
+            )
     if preview.note:
         typer.echo(printable(preview.note))
     if preview.is_sample:

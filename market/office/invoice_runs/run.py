@@ -38,6 +38,7 @@ from market.office.invoice_runs.single_documents import finish_reissue
 from market.office.invoice_runs.uneven_accounts import book_void_bills
 from market.office.invoice_runs.year_end import require_year_end
 from market.office.old_records import note_last_invoice
+from market.office.payout_limit import PayoutLimit
 from market.office.waiting_days import bill_waiting_days
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
@@ -114,8 +115,9 @@ async def write_run(
     ClientError : the ledger does not answer
     """
     # The PDF libraries take a second to import, which nothing else should wait for.
-    from market.billing.bank.files import book_payouts, write_bank_files
+    from market.billing.bank.files import book_payouts
     from market.billing.invoicing.documents import remove_unsent, write_document, write_invoice
+    from market.office.payout_requests import write_guarded
 
     town, folder = office.town, office.town.invoices
     await asyncio.to_thread(follow_files, town, office.records)  # the service may be away
@@ -131,7 +133,7 @@ async def write_run(
         unnamed = _files_of_cut_run(town)
         through = through or _last_month(office)
         await asyncio.to_thread(_note_unbanked, office, through)
-        earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
+        earlier = await write_guarded(town, office.records, office.bank, office.today, customers)
         names = [*unnamed, *(file.name for file in earlier.written if file.suffix == ".xml")]
         # (2) Make all invoices, and say that the run has begun.
         for _ in range(2):  # plan again if a home has meanwhile given away money that the first plan pays out
@@ -154,7 +156,7 @@ async def write_run(
                 await asyncio.to_thread(write_invoice, folder, new, plan.tariffs[months[0]])
             else:
                 await asyncio.to_thread(write_document, folder, new.issued)
-        later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
+        later = await write_guarded(town, office.records, office.bank, office.today, customers)
         note_written(folder)
         await _even_out_meters(office, through)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
@@ -225,7 +227,10 @@ async def _with_waiting_payments(
 ) -> RunReport:
     """Add the payments that are in no bank file, including payouts that the ledger has just refused."""
     folder, today = office.town.invoices, office.today
-    plan = await asyncio.to_thread(planning.preview, folder, today=today, customers=customers, new=new)
+    limit = PayoutLimit(office.town, office.records)
+    plan = await asyncio.to_thread(
+        planning.preview, folder, today=today, customers=customers, new=new, guard=limit
+    )
     held = {each.invoice.number for each in plan.waiting}
     invoices = [
         replace(each, way=each.way.when_held) if each.way and each.number in held else each

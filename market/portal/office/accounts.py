@@ -10,6 +10,7 @@ from market.billing.bank.account import AccountBalance, AccountStatement, balanc
 from market.billing.bank.items import Receivables
 from market.billing.bills.key import BillingError
 from market.office.accounts import join
+from market.office.approvals import hold_join
 from market.office.customers import customer_of
 from market.office.deposits import home_statement
 from market.portal.answers import PageResponse, show
@@ -52,6 +53,8 @@ def regroup(name: str) -> ResponseReturnValue:
     is_separate = "separate" in request.form
     homes = [name] if is_separate else [name, request.form.get("other", "").strip()]
     try:
+        if not is_separate:
+            hold_join(portal.town, portal.records, the_author(), homes, anyway="anyway" in request.form)
         join(
             portal.town,
             portal.records,

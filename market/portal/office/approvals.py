@@ -1,4 +1,4 @@
-"""The page Approvals: credits, write-offs, refunds and corrected prices that wait for a second person."""
+"""The page Approvals: payouts, credits and other requests that wait for a second person."""
 
 from typing import Final
 
@@ -7,11 +7,13 @@ from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
-from market.office.approval_actions import BankAction, DocumentAction, Preview, kind_of
-from market.office.approvals import ApprovalDesk, ApprovalNeeded, ApprovalRequest, waiting_requests
+from market.office.approval_actions import BankAction, DocumentAction, JoinAccounts, Payouts, Preview, kind_of
+from market.office.approval_requests import ApprovalRequest, waiting_requests
+from market.office.approvals import ApprovalDesk, ApprovalNeeded, is_involved
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
+from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
 from market.portal.people import permissions
 from market.portal.people.access import PermissionMissing
@@ -54,8 +56,20 @@ def review(number: int) -> PageResponse[ApprovalPage]:
         figures = ApprovalPage(request=waiting, preview=approval_desk().preview(waiting))
     except BillingError as error:
         figures = ApprovalPage(request=waiting, problem=gettext(str(error)))
-    is_own = the_author().is_same_person(waiting.by)
-    return show("approval.html", figures, shown=SHOWN, kind=kind_of(waiting.action), is_own=is_own)
+    is_own = the_author().is_same_person(waiting.confirmed_by or waiting.by)
+    needs_two = False
+    if preview := figures.preview:
+        note_visits({change.home for change in preview.changes or ()} - {""}, CUSTOMER)
+        is_first = isinstance(waiting.action, Payouts) and not waiting.confirmed_by
+        needs_two = is_first and is_involved(the_author(), preview)
+    return show(
+        "approval.html",
+        figures,
+        shown=SHOWN,
+        kind=kind_of(waiting.action),
+        is_own=is_own,
+        needs_two=needs_two,
+    )
 
 
 @bp.post("/office/approvals/<int:number>")
@@ -64,9 +78,13 @@ def decide(number: int) -> ResponseReturnValue:
     waiting = _waiting(number)
     desk = approval_desk()
     decision = request.form.get("decision", "")
-    act = {"approved": desk.approve, "rejected": desk.reject}.get(decision) or abort(400)
+    if decision not in ("approved", "rejected"):
+        abort(400)
     try:
-        act(waiting)
+        if decision == "rejected":
+            desk.reject(waiting)
+        elif not desk.approve(waiting):
+            return redirect(url_for(".review", number=number), 303)
     except BillingError as error:
         raise ConsoleError(gettext(str(error)), 409) from None
     return redirect(url_for(".show", done=decision, kind=kind_of(waiting.action)), 303)
@@ -89,6 +107,9 @@ def approval_desk() -> ApprovalDesk:
 def request_kinds() -> dict[str, str]:
     """Return the display name of each kind of request."""
     return {
+        "payouts": gettext("Payouts above the limit"),
+        "assignment": gettext("Assignment of a payment"),
+        "join-accounts": gettext("Joining of accounts"),
         "refund": gettext("Refund"),
         "write-off": gettext("Write off"),
         "mark-paid": gettext("Mark as paid"),
@@ -109,6 +130,6 @@ def _waiting(number: int) -> ApprovalRequest:
 
 def _need(waiting: ApprovalRequest) -> permissions.Need:
     """Return the permission to decide on a request, which is the one that it takes to make it."""
-    if isinstance(waiting.action, BankAction):
+    if isinstance(waiting.action, BankAction | Payouts | JoinAccounts):
         return permissions.PAYMENTS
     return permissions.BILLING if isinstance(waiting.action, DocumentAction) else permissions.PRICES

@@ -48,8 +48,8 @@ def changes() -> PageResponse[ChangesList]:
         home=home,
         most=SHOWN,
         own={each.number for each in found.unapproved if each.by.is_same_person(the_author())},
-        subjects=_subjects(),
-        ways=_ways(),
+        subjects=change_subjects(),
+        ways=change_ways(),
         erased=erased,
     )
 
@@ -97,7 +97,12 @@ def logged_text(column: str, text: str) -> str:
         case "request":
             words = request_kinds()
         case "decision":
-            words = {"approved": gettext("approved"), "rejected": gettext("rejected")}
+            words = {
+                "approved": gettext("approved"),
+                "rejected": gettext("rejected"),
+                "confirmed": gettext("approved by the first of two people"),
+                "outdated": gettext("no longer up to date"),
+            }
         case "user" | "link":  # a name, and its role in brackets
             words = {f"({each})": f"({role_name(each)})" for each in Role}
         case "owes_vat" | "agent_orders" | "taken_back" | "joining_fee_paid" | "payouts_in_chf":
@@ -148,7 +153,9 @@ def _chosen(field: str) -> list[int]:
     return numbers
 
 
-def _subjects() -> dict[ChangeSubject, str]:
+@bp.app_template_global()
+def change_subjects() -> dict[ChangeSubject, str]:
+    """Return the heading of each kind of log entry."""
     return {
         ChangeSubject.CUSTOMER: gettext("Customer"),
         ChangeSubject.UTILITY: gettext("The utility's details"),
@@ -213,7 +220,9 @@ def _actions() -> dict[str, str]:
     }
 
 
-def _ways() -> dict[ChangeWay, str]:
+@bp.app_template_global()
+def change_ways() -> dict[ChangeWay, str]:
+    """Return the words for each way in which a change can come in."""
     return {
         ChangeWay.PORTAL: gettext("in the portal"),
         ChangeWay.COMMAND: gettext("by command"),

@@ -15,10 +15,11 @@ from market.office.importing import ImportResult, export_homes, import_homes, te
 from market.office.roster import METERS
 from market.office.today import market_now_s
 from market.portal.answers import PageResponse, download, show
-from market.portal.context import the_author, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.office.uploads import LARGEST_MB, uploaded
+from market.portal.people.permissions import PRICES
 from market.portal.refusals import translated
 from market.town.readings.inbox import take_again
 
@@ -91,6 +92,7 @@ def import_table(
     Meter files that have waited for these changes are then read again, and `g.files_read` has their names.
     """
     portal = the_portal()
+    has_limit = portal.town.settings.accounts.approval_above is not None
     result = import_homes(
         portal.town,
         portal.records,
@@ -102,6 +104,7 @@ def import_table(
         digest=digest,
         say=gettext,
         by=the_author(),
+        may_set_prices=not has_limit or PRICES.is_met_by(the_account().permissions),
     )
     columns = {field.column for each in (*result.new, *result.changed) for field in each.fields}
     if (

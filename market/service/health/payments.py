@@ -11,6 +11,8 @@ from market.billing.bank.planning import preview
 from market.billing.bank.waiting import WAITING
 from market.billing.customers import MarketCustomers
 from market.billing.invoicing.numbering import BANK
+from market.office.approval_actions import Payouts
+from market.office.approval_requests import waiting_requests
 from market.office.customers import customers_of
 from market.office.old_records import old_records_warning
 from market.service.health.moment import NAMED, CheckMoment, some_of
@@ -41,16 +43,21 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
         if not (folder / BANK / WAITING).exists():
             return PAYMENTS.ok("no payment waits")
         customers = encode(customers_of(moment.town, records))
-        return _waiting(folder, moment.today, customers, (folder / BANK).stat().st_mtime_ns)
+        actions = [request.action for request in waiting_requests(records)]
+        asked = frozenset(
+            number for action in actions if isinstance(action, Payouts) for number in action.invoices
+        )
+        return _waiting(folder, moment.today, customers, asked, (folder / BANK).stat().st_mtime_ns)
 
     if (folder / BANK).is_dir():
         yield PAYMENTS.judge(probe)
 
 
 @lru_cache(maxsize=1)
-def _waiting(folder: Path, today: date, customers: bytes, _changed_ns: int) -> Check:
+def _waiting(folder: Path, today: date, customers: bytes, asked: frozenset[int], _changed_ns: int) -> Check:
     """Check waiting payments; cached, because anybody may ask and years of invoices are slow to read."""
     plan = preview(folder, today=today, customers=decode(customers, MarketCustomers))
+    plan.hold_for_approval(set(asked))
     problems = [str(each) for each in plan.waiting[:NAMED]]
     if (more := len(plan.waiting) - NAMED) > 0:
         problems.append(f"{more} more payments wait")
