@@ -1,6 +1,6 @@
 """Invoices after a restore: hold them until the operator names the last number sent, then resume."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import date, timedelta
 from pathlib import Path
@@ -12,10 +12,12 @@ from msgspec.structs import replace
 
 from identity import files
 from market.backup.archive import BackupError
+from market.backup.printed_numbers import count_lost, next_printed
 from market.billing.bank import sepa
 from market.billing.bank.account import balance_of
 from market.billing.bank.account_terms import ACCOUNTS
 from market.billing.bank.items import Receivables
+from market.billing.bank.payout_register import REGISTER
 from market.billing.bank.waiting import WAITING, doubt_waiting, read_waiting
 from market.billing.invoicing import numbering
 from market.billing.invoicing.documents import read_issued
@@ -52,6 +54,7 @@ class Resumed(NamedTuple):
     earnings_cents: Mapping[str, int] = MappingProxyType({})
     unknown_homes: tuple[str, ...] = ()
     credits_cents: Mapping[str, int] = MappingProxyType({})
+    next_printed: str = ""
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
@@ -72,8 +75,12 @@ def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap
     return gap
 
 
-def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resumed:
+def resume(
+    town: Town, last_invoice: int | None, *, copy: Path | None = None, last_printed: Sequence[str] = ()
+) -> Resumed:
     """Resume invoicing after the last number sent; a later `copy` of the folder recovers lost invoices.
+
+    Give the last running number, the last printed number of each range, or both.
 
     Raises
     ------
@@ -86,6 +93,11 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         raise BackupError(f"{town.path}: its invoices are not held; the next one has the number {own + 1}")
     found = [] if copy is None else _invoices_in(copy, town, after=own)
     known = max([own, *(each.number for each in found)])
+    most_lost = count_lost(town, last_printed, found) if last_printed else 0
+    if last_invoice is None:
+        last_invoice = known + most_lost
+    elif most_lost:
+        require_at_least(last_invoice, known + (most_lost + 1) // 2, "the printed numbers lead up to")
     require_at_least(last_invoice, known, "the backup has" if known == own else "the copy has")
     require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
     with closing(town.records()) as records:
@@ -108,8 +120,8 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         _merge(copy, folder)
     lost = range(known + 1, last_invoice + 1)
     months = tuple[str, ...]()
+    restored_on = local_time(gap.held_since_s or 0, town.settings.zone).date()
     if lost:
-        restored_on = local_time(gap.held_since_s or 0, town.settings.zone).date()
         months = tuple(sorted({*gap.months_in_doubt, *_months(restored_on)}))  # a clerk may run on any day
     # If the backup was taken after the invoices but before their bank files, the old machine may have written
     # those bank files.
@@ -118,11 +130,13 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     held = range(numbering.last_banked(folder) + 1, 0 if unbanked else known + 1)
     doubt_waiting(folder, also=set(held))
     credits_cents = _credits_cents(folder) if lost else {}
+    still_last = () if lost else gap.last_printed or ()
     resumed = Gap(
         last_number=last_invoice if lost or unbanked else gap.last_number,
         lost_months=tuple(sorted({*gap.lost_months, *months})),
         unbooked=gap.unbooked,
         void_months=gap.void_months,
+        last_printed=(*still_last, *last_printed) or UNSET,
     )
     doubt_unsent(folder, town.settings.mail.invoices_from if town.settings.mail else None)
     numbering.write_gap(folder, resumed)
@@ -136,6 +150,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         earnings_cents=earnings_cents,
         unknown_homes=tuple(sorted(unknown)),
         credits_cents=credits_cents,
+        next_printed=next_printed(town, last_invoice + 1, restored_on.year),
     )
 
 
@@ -231,7 +246,7 @@ def _names_in(copy: Path) -> list[Path]:
 
     An invoice counts as sent as soon as its own file is in place.
     """
-    patterns = ("????-??/*", f"{BANK}/*", f"{REMINDERS}/*", f"{MAIL}/*.json", ACCOUNTS)
+    patterns = ("????-??/*", f"{BANK}/*", f"{REMINDERS}/*", f"{MAIL}/*.json", ACCOUNTS, REGISTER)
     found = [file for pattern in patterns for file in copy.glob(pattern) if file.is_file()]
     found = [file for file in found if file.name != WAITING]  # the two lists are joined
     found += [copy / ISSUED / f"{number}.json" for number in sorted(numbering.issued_numbers(copy))]

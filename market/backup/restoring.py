@@ -19,6 +19,7 @@ from market.backup import archive, databases, lost_invoices, settings_edits
 from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
 from market.backup.lost_invoices import Resumed
+from market.backup.printed_numbers import count_lost
 from market.backup.verifying import problems_of
 from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
@@ -49,7 +50,8 @@ class RestoreOptions:
     ----------
     databases : URLs by name, in the place of those in the backup's settings
     sqlite : whether all other databases become files in the town's folder
-    last_invoice : the highest number that was written; None: invoices are held
+    last_invoice, last_printed : the highest running number that was written, and the last printed number of
+        each range; without either, invoices are held
     erased : homes that have asked for erasure since
     key : the file with the private key of an encrypted backup
     root : the organisation's new CA, if a vote has replaced the one in the backup
@@ -59,6 +61,7 @@ class RestoreOptions:
     sqlite: bool = False
     gateways: Sequence[str] = ()
     last_invoice: int | None = None
+    last_printed: Sequence[str] = ()
     erased: Sequence[str] = ()
     key: Path | None = None
     root: Authority | None = None
@@ -108,6 +111,10 @@ def restore(
         town = Town(scratch)
         missed = None
         _require_possible(town, facts, wishes)
+        last_invoice = wishes.last_invoice
+        if wishes.last_printed:  # checked here, before the old machine is locked out
+            most_lost = count_lost(town, wishes.last_printed)
+            last_invoice = last_invoice or facts.last_invoice + most_lost
         _require_gone(town, facts)
         with closing(
             town.records()
@@ -119,15 +126,13 @@ def restore(
         if not facts.is_solo:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)
-            missed = asyncio.run(
-                catch_up(town, endpoint, facts, last_invoice=wishes.last_invoice, root=wishes.root)
-            )
+            missed = asyncio.run(catch_up(town, endpoint, facts, last_invoice=last_invoice, root=wishes.root))
         market_s, seen = (int(clock()), 0) if missed is None else (missed.now_s, missed.seen_number)
         invoices: Gap | Resumed = lost_invoices.hold(
             town, made_at_s=facts.made_at_s, now_s=market_s, seen_number=seen
         )
-        if wishes.last_invoice is not None:
-            invoices = lost_invoices.resume(town, wishes.last_invoice)
+        if wishes.last_invoice is not None or wishes.last_printed:
+            invoices = lost_invoices.resume(town, wishes.last_invoice, last_printed=wishes.last_printed)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
         notes += _users_to_check(town)
         notes += _end_access(town)

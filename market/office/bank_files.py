@@ -143,8 +143,12 @@ async def renew(
         renewal = renewing.plan_renewal(folder, name, today=today, customers=customers, guard=limit)
         if write:
             limit.admit(renewal.ready)
+            withdrawn = []
+            if name.startswith(("payouts", "refund")):
+                withdrawn = [*renewal.left_out, *(held.invoice.number for held in renewal.waiting)]
+            limit.withdraw(withdrawn)
             renewing.renew(folder, renewal)
-            log_bank_work(records, by, "renew", bank_file=name)
+            log_bank_work(records, by, "renew", withdrawn, bank_file=name)
     return Renewed(
         name=name,
         is_written=write,

@@ -12,7 +12,7 @@ from typing import Final
 from market.billing.bank.items import Receivables
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.local_time import local_time
-from market.town.records.change_log import ChangeSubject, LoggedChange
+from market.town.records.change_log import ERASED, ChangeSubject, LoggedChange
 
 HARMLESS_SUBJECTS: Final = frozenset(
     {
@@ -96,7 +96,9 @@ class ManualChanges:
 
     def behind_iban(self, home: str, iban: str) -> list[LoggedChange]:
         """Return the entries that have given a home this IBAN, unless a second person has approved it."""
-        return [] if (home, iban) in self.approved_ibans else self._of_iban[home, iban]
+        if (home, iban) in self.approved_ibans:
+            return []
+        return self._of_iban[home, iban] + self._of_iban[home, ERASED]
 
     def is_in_next_run(self, number: int, *, after: int) -> bool:
         """Tell whether a document is from the first invoice run that followed the document `after`."""

@@ -71,6 +71,7 @@ class PayoutLimit:
         for payment in payments:
             payout = payout_of(payment)
             ibans.add(payout.iban)
+            register.withdrawn.discard(payout.invoice)
             register.approved[payout.reference] = payout
             if payment.invoice.kind is DocumentKind.INVOICE:
                 register.reviewed.setdefault(payout.home, []).append(payout.invoice)
@@ -97,6 +98,13 @@ class PayoutLimit:
         register = read_register(self.town.invoices)
         register.rejected.update(numbers)
         write_register(self.town.invoices, register)
+
+    def withdraw(self, numbers: Sequence[int]) -> None:
+        """Store that these documents leave their bank file, so that paying them again needs approval."""
+        if numbers and self.town.settings.accounts.approval_above is not None:
+            register = read_register(self.town.invoices)
+            register.withdrawn.update(numbers)
+            write_register(self.town.invoices, register)
 
     def _applies_to(self, payments: Sequence[Instruction]) -> bool:
         has_limit = self.town.settings.accounts.approval_above is not None
@@ -129,14 +137,17 @@ class _Assessment:
         }
 
     def add(self, payments: Sequence[Instruction]) -> set[int]:
-        """Add payments to the register, and return the documents whose IBAN is then above the limit."""
+        """Add payments to the register, and return the documents that need a second person."""
         counted = [payout_of(payment) for payment in payments if payment.cents < 0 and self._counts(payment)]
         # After a crash, a payout can be in the register although its file was never written.
         self.register.unapproved = list(dict.fromkeys((*self.register.unapproved, *counted)))
         totals = Counter[str]()
         for payout in self.register.unapproved:
             totals[payout.iban] += payout.cents
-        return {payout.invoice for payout in counted if totals[payout.iban] > self._limit_cents}
+        repeated = self.register.withdrawn & {
+            payment.invoice.number for payment in payments if payment.cents < 0
+        }
+        return repeated | {payout.invoice for payout in counted if totals[payout.iban] > self._limit_cents}
 
     def changes_behind(self, invoice: IssuedInvoice, payout: Payout) -> list[LoggedChange]:
         return self._changes.behind(invoice, payout.iban, self.register.reviewed.get(payout.home, ()))

@@ -1,6 +1,7 @@
 """Run a Flask application under an ASGI server, with buffered requests and responses."""
 
 import asyncio
+import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
 from contextlib import nullcontext, suppress
@@ -46,12 +47,16 @@ async def show_page(
     try:
         try:
             async with asyncio.timeout(timeout_s):
-                await _receive_into(form, receive, upload_bytes or app.config["MAX_CONTENT_LENGTH"])
+                size_bytes = await _receive_into(
+                    form, receive, upload_bytes or app.config["MAX_CONTENT_LENGTH"]
+                )
+        except EOFError:
+            return
         except OSError as fault:
             await refuse(send, 408 if isinstance(fault, TimeoutError) else 507)
             return
         async with turns or nullcontext():
-            messages = await asyncio.wrap_future(threads.submit(_answer, app, scope, form))
+            messages = await asyncio.wrap_future(threads.submit(_answer, app, scope, form, size_bytes))
         for message in messages:
             await send(message)
     finally:
@@ -59,23 +64,32 @@ async def show_page(
             form.close()
 
 
-def _answer(app: Flask, scope: Message, form: IO[bytes]) -> tuple[Message, Message]:
+def _answer(app: Flask, scope: Message, form: IO[bytes], size_bytes: int) -> tuple[Message, Message]:
     """Run the Flask application and return its buffered response as ASGI start and body messages."""
-    environ = build_environ(cast("Any", scope), cast("Any", form))
-    parts, status, headers = run_wsgi_app(app, dict(environ), buffered=True)
+    environ = dict(build_environ(cast("Any", scope), cast("Any", form)))
+    if environ.pop("HTTP_TRANSFER_ENCODING", None):  # the server has joined the chunks
+        environ["CONTENT_LENGTH"] = str(size_bytes)
+    parts, status, headers = run_wsgi_app(app, environ, buffered=True)
     lines = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
     start = {"type": "http.response.start", "status": int(status[:3]), "headers": lines}
     return start, {"type": "http.response.body", "body": b"".join(parts)}
 
 
-async def _receive_into(body: IO[bytes], receive: Receive, longest: int) -> None:
-    """Read a request's body, stopping just past the size limit."""
+async def _receive_into(body: IO[bytes], receive: Receive, longest: int) -> int:
+    """Read a request's body, and return its size; raise `EOFError` if the client leaves before its end.
+
+    Reading stops just past the size limit. The size is then unknown, and counts as too large for any page.
+    """
     is_more = True
     while is_more and body.tell() <= longest:
         message = await receive()
+        if message["type"] == "http.disconnect":
+            raise EOFError
         body.write(message.get("body", b""))
         is_more = message.get("more_body", False)
+    size_bytes = sys.maxsize if is_more else body.tell()
     body.seek(0)
+    return size_bytes
 
 
 async def refuse(send: Send, status: int) -> None:

@@ -8,7 +8,7 @@ that a producer owes is that on its lines as they are billed.
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import date
 from decimal import Decimal
 from fractions import Fraction
@@ -27,6 +27,9 @@ NANO_PER_CENT = 10_000_000
 
 SERVICES = "services"
 """The part of lines that a grid operator pays or charges."""
+
+FROM_NEIGHBOURS = "Energy from neighbours"
+TO_NEIGHBOURS = "Energy sold to neighbours"
 
 BOUGHT_IN_PRIVATE, SOLD_IN_PRIVATE = "Bought in private, already paid", "Sold in private, already paid"
 """How the names of lines begin whose energy purses have paid for; their amount is zero."""
@@ -96,6 +99,7 @@ class InvoiceLine:
     amount_nano, cents : the exact amount, and the one that is billed
     first, last : the days of its price, where that holds for a part of the invoice's days only
     meter : set if it is a share of another meter, to that meter's home
+    fixed_price : on a document, the price of shared energy if it was the same in all slots
     """
 
     part: str
@@ -108,6 +112,7 @@ class InvoiceLine:
     first: date | None = None
     last: date | None = None
     meter: str | UnsetType = UNSET
+    fixed_price: Decimal | UnsetType = field(default=UNSET, compare=False)
 
     @property
     def is_supplied(self) -> bool:
@@ -247,7 +252,7 @@ def _energy_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> I
     energy_wh = {EnergyFrom.UTILITY: delivered.from_utility_wh, EnergyFrom.NEIGHBOURS: bought_wh}
     energy_wh[EnergyFrom.ANY] = energy_wh[EnergyFrom.UTILITY] + bought_wh
     lines = [
-        *_neighbours_lines(delivered, ChargePart.ENERGY, "Energy from neighbours", BOUGHT_IN_PRIVATE, side=1),
+        *_neighbours_lines(delivered, ChargePart.ENERGY, FROM_NEIGHBOURS, BOUGHT_IN_PRIVATE, side=1),
         _of_energy(ChargePart.ENERGY, "Trades not kept", delivered.unkept_wh, None, delivered.unkept_nano),
     ]
     for rates in by_name(tariff.charges):
@@ -338,7 +343,7 @@ def fixed_lines(fees: Sequence[Fixed], calendar: Calendar) -> Iterator[InvoiceLi
 
 
 def _income_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[InvoiceLine]:
-    yield from _neighbours_lines(delivered, "income", "Energy sold to neighbours", SOLD_IN_PRIVATE, side=-1)
+    yield from _neighbours_lines(delivered, "income", TO_NEIGHBOURS, SOLD_IN_PRIVATE, side=-1)
     for rate, due in zip(tariff.feed_in, times_of(tariff.feed_in, calendar), strict=True):
         yield _of_rate("income", "Energy fed in", rate, delivered.fed_in_wh * due, calendar)
 

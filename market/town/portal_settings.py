@@ -56,7 +56,7 @@ class SignOnSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_f
         People in none of these groups are refused.
     client_secret_file : The file that contains the client's secret. It must have mode 600.
     scopes : The scopes that the portal asks for, separated by spaces. Some providers need `groups` here.
-    groups_claim : The claim of the ID token that lists a person's groups or roles.
+    groups_claim : The claim of the ID token or the userinfo endpoint that lists a person's groups or roles.
     """
 
     issuer: WebAddress

@@ -42,6 +42,7 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     invoice_number, credit_note_number, vat_treatment, income_treatment : set where there are ranges or
         treatments; the last is the home's, and gives the rate of `self_billed_vat_cents`
     dated_on : set if the document bears another date than `issued_on`; it is then in that date's export
+    customer_number : set if the customer had one on the day of issue
     """
 
     number: int
@@ -67,6 +68,7 @@ class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
     vat_treatment: str | UnsetType = UNSET
     income_treatment: str | UnsetType = UNSET
     dated_on: date | UnsetType = UNSET
+    customer_number: str | UnsetType = UNSET
 
 
 class BankRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -294,6 +296,7 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
             number=issued.number,
             issued_on=issued.issued_on,
             dated_on=issued.dated_on,
+            customer_number=issued.customer.number or UNSET,
             due_on=issued.due_on,
             kind=_row_kind(issued, each, is_own=at < own),
             corrects=issued.extras.cancels or (issued.corrects if at < own else each.corrects),

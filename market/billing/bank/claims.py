@@ -104,6 +104,7 @@ class _Balance(msgspec.Struct, frozen=True):
     joined_homes: tuple[str, ...] = ()
     paid_to_date_cents: int = 0
     written_off_to_date_cents: int = 0
+    fixed_set_offs: dict[str, int] = {}
 
 
 class InvoiceHead(msgspec.Struct, frozen=True):
@@ -124,6 +125,10 @@ class InvoiceHead(msgspec.Struct, frozen=True):
     special: _Extras | msgspec.UnsetType = msgspec.UNSET
     numbers: PrintedNumbers | msgspec.UnsetType = msgspec.UNSET
     balance: _Balance | msgspec.UnsetType = msgspec.UNSET
+
+    def with_fixed_set_offs(self, cents: dict[str, int]) -> "InvoiceHead":
+        """Return the head of a new document, which has no balance yet, with the set-offs that it fixes."""
+        return msgspec.structs.replace(self, balance=_Balance(fixed_set_offs=cents))
 
     @property
     def settles(self) -> list[int]:
@@ -163,6 +168,7 @@ class Claim:
     returned : the latest return, unless money has moved for the invoice since
     booked, waived : its bank movements, and its write-offs with their dates
     set_off_cents, written_off_cents : as in `OpenItem`; a payment or a credit note reduces a write-off
+    across_cents : the part of the set-off that is with other cases
     from_kept_cents : the part of the set-off that a credit note has left in the home's account on the ledger
     rests_on_mark : the clerk has marked an invoice of its case as paid, which no bank has confirmed
     """
@@ -181,6 +187,7 @@ class Claim:
     booked: list[tuple[Decision, Movement]] = field(default_factory=list)
     waived: list[tuple[date, WriteOff]] = field(default_factory=list)
     set_off_cents: int = 0
+    across_cents: int = 0
     from_kept_cents: int = 0
     written_off_cents: int = 0
     rests_on_mark: bool = False

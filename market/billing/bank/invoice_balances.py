@@ -18,6 +18,7 @@ from market.billing.bank.account_terms import AccountTerms
 from market.billing.bank.items import Claim, InvoiceHead, Receivables
 from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction
+from market.billing.bank.set_off import fixed_set_offs
 from market.billing.customers import Customers
 from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.issued import IssuedInvoice
@@ -45,10 +46,16 @@ def with_balances(
     homes = {each.home for each in new}
     checker = planning.Checker(folder, customers, today)
     heads = msgspec.convert(new, list[InvoiceHead], from_attributes=True)
-    books = Receivables(folder, new[0].home if len(homes) == 1 else None, new=heads, terms=terms)
+    home = new[0].home if len(homes) == 1 else None
+    books = Receivables(folder, home, new=heads, terms=terms)
     if banks_earlier_first and (earlier := planning.unbanked(folder, terms)):
         ready = planning.make_plan(folder, earlier, checker, Receivables(folder, terms=terms)).ready
         books.assume(_order_of(each, today) for each in ready)
+    fixed = {}
+    if any(head.corrects or head.settles for head in heads):  # other documents come last in every set-off
+        before = Receivables(folder, home, terms=terms)
+        before.assume(books.orders.values())
+        fixed = _fix_set_offs(before, books, heads)
     held = {each.invoice.number for each in planning.make_plan(folder, new, checker, books).held}
     by_account = defaultdict[str, list[IssuedInvoice]](list)
     for each in new:
@@ -56,10 +63,28 @@ def with_balances(
     balances = {}
     for account, documents in by_account.items():
         shared = _account_balance(books, account, first_new=new[0].number)
+        shared = replace(shared, fixed_set_offs=fixed.get(account, {}))
         for each in documents:
             own = _for_document(shared, books.claims[each.number], books.claims.get(each.claim_number))
             balances[each.number] = replace(own, is_held=each.number in held)
     return [replace(each, balance=balances[each.number]) for each in new]
+
+
+def _fix_set_offs(
+    before: Receivables, books: Receivables, new: Sequence[InvoiceHead]
+) -> dict[str, dict[str, int]]:
+    """Restore in `books` the set-offs that the new documents have displaced, and return them by account."""
+    fixed = {}
+    for head in new:
+        account = books.accounts[head.number]
+        claims = [claim for case in before.cases_of(account) for claim in case]
+        across = {claim.head.number: claim.across_cents for claim in claims if claim.across_cents}
+        if any(books.claims[number].across_cents / cents < 1 for number, cents in across.items()):
+            ended = dict.fromkeys(fixed_set_offs(claims), 0)
+            fixed[account] = ended | {str(number): cents for number, cents in across.items()}
+            books.heads[head.number] = head.with_fixed_set_offs(fixed[account])
+    books.follow(books.journal)
+    return fixed
 
 
 def _order_of(it: Instruction, today: date) -> Order:

@@ -43,6 +43,7 @@ class PayoutRegister(msgspec.Struct, kw_only=True):
     unapproved : the payouts in bank files that count towards the limit of their IBAN
     reviewed : by home, the invoices whose manual changes a second person has seen
     rejected : the documents of rejected requests
+    withdrawn : the documents whose payouts were taken out of a file, which the bank may have got anyway
     """
 
     format: int = 1
@@ -51,6 +52,7 @@ class PayoutRegister(msgspec.Struct, kw_only=True):
     unapproved: list[Payout] = []
     reviewed: dict[str, list[int]] = {}
     rejected: set[int] = set()
+    withdrawn: set[int] = set()
 
 
 def read_register(folder: Path) -> PayoutRegister:

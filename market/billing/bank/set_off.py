@@ -1,7 +1,8 @@
 """Set-off: which credits of a customer pay which of the customer's debts.
 
 Set-offs are computed from the current documents, bank files and journal, so a late payment or a returned
-debit can change them. The rules are described in docs/reference/accounts.md.
+debit can change them. A new document cannot, because it fixes those that it would displace. The rules are
+described in docs/reference/accounts.md.
 """
 
 from collections import Counter
@@ -25,10 +26,39 @@ def set_off(cases: Sequence[Case], *, across_until: int | None) -> None:
     for each in claims:
         each.set_off_cents = each.from_kept_cents = each.written_off_cents = 0
         kept[each.head.party_id] -= each.head.payment.carried_cents
+    _keep_fixed(claims)
+    for claim in claims:
+        claim.across_cents = claim.set_off_cents
     for case in cases:
         kept[case[0].head.party_id] -= _within(case, kept[case[0].head.party_id])
     chosen = [each for each in claims if across_until is None or each.head.number <= across_until]
+    before = [claim.set_off_cents for claim in chosen]
     _across(sorted((each for each in chosen if each.open_cents), key=lambda each: each.head.number))
+    for claim, cents in zip(chosen, before, strict=True):
+        claim.across_cents += claim.set_off_cents - cents
+
+
+def fixed_set_offs(claims: Iterable[Claim]) -> dict[str, int]:
+    """Return the set-offs that an account's documents have fixed, by number; later documents prevail."""
+    fixed: dict[str, int] = {}
+    for claim in sorted(claims, key=lambda claim: claim.head.number):
+        if claim.head.balance:
+            fixed |= claim.head.balance.fixed_set_offs
+    return fixed
+
+
+def _keep_fixed(claims: Sequence[Claim]) -> None:
+    """Apply the fixed set-offs, as far as their debts and credits still exist."""
+    fixed = fixed_set_offs(claims)
+    debts = []
+    creditors = []
+    for claim in sorted(claims, key=lambda claim: claim.head.number):
+        cents = fixed.get(str(claim.head.number), 0)
+        if cents > 0:
+            debts.append((claim, min(cents, claim.open_cents - claim.collecting_cents)))
+        elif cents < 0:
+            creditors.append((claim, min(-cents, -claim.open_cents)))
+    _pair(debts, creditors)
 
 
 def _kept_of(case: Case) -> int:
@@ -55,8 +85,8 @@ def _within(case: Case, kept_cents: int) -> int:
     for that invoice is not paid out. Such a debt is set off last, because the bank collects it anyway.
     """
     if len(case) > 1:
-        _pair(_not_in_files(case), case)
-        _pair([(each, each.open_cents) for each in case], case)
+        _pair(_not_in_files(case), _credits(case))
+        _pair([(each, each.open_cents) for each in case], _credits(case))
     taken = list(_shares(min(_kept_of(case), kept_cents), [each.open_cents for each in case]))
     is_marked = any(each.by_hand_cents > 0 for each in case)
     for each, cents in zip(case, taken, strict=True):
@@ -69,24 +99,28 @@ def _within(case: Case, kept_cents: int) -> int:
 
 def _across(claims: Sequence[Claim]) -> None:
     """Set the remaining credits off across cases, against debts that are not being collected."""
-    _pair(_not_in_files(claims), [each for each in claims if not each.rests_on_mark])
+    _pair(_not_in_files(claims), _credits(claim for claim in claims if not claim.rests_on_mark))
 
 
 def _not_in_files(claims: Sequence[Claim]) -> list[tuple[Claim, int]]:
     return [(each, each.open_cents - each.collecting_cents) for each in claims]
 
 
-def _pair(debts: Sequence[tuple[Claim, int]], creditors: Sequence[Claim]) -> None:
+def _credits(claims: Iterable[Claim]) -> list[tuple[Claim, int]]:
+    return [(claim, -claim.open_cents) for claim in claims]
+
+
+def _pair(debts: Sequence[tuple[Claim, int]], creditors: Sequence[tuple[Claim, int]]) -> None:
     """Set credits off against debts, the oldest first.
 
     Documents whose first bank order was reduced by a set-off come before all others, so that this set-off
     stays in place.
     """
     debts = sorted(debts, key=lambda each: not each[0].is_ordered_in_part)
-    creditors = sorted(creditors, key=lambda each: not each.is_ordered_in_part)
-    free = [max(-each.open_cents, 0) for each in creditors]
+    creditors = sorted(creditors, key=lambda each: not each[0].is_ordered_in_part)
+    free = [max(cents, 0) for _, cents in creditors]
     cents = min(sum(free), sum(max(owed, 0) for _, owed in debts))
     for (each, _), share in zip(debts, _shares(cents, (owed for _, owed in debts)), strict=True):
         each.set_off_cents += share
-    for each, share in zip(creditors, _shares(cents, free), strict=True):
+    for (each, _), share in zip(creditors, _shares(cents, free), strict=True):
         each.set_off_cents -= share

@@ -25,6 +25,7 @@ class BilledMonth(NamedTuple):
     vat_cents: int
     income_cents: int
     has_other_meters: bool
+    lacks_other_kwh: bool
 
 
 class YearlyStatement(NamedTuple):
@@ -69,12 +70,19 @@ def yearly_statement(
 def _month(first: date, standings: Sequence[InvoicedMonth]) -> BilledMonth:
     days = [day for each in standings for day in each.days]
     parts = [part for each in standings for part in (whole_of(each.latest), *each.carried)]
+    shares = [share for standing in standings for share in standing.latest.shares_in(first)]
+    with_others = [
+        standing.latest for standing in standings if standing.latest.reconciliation.other_meters_nano
+    ]
     return BilledMonth(
         first,
-        used_wh=sum(each.from_neighbours_wh + each.from_utility_wh for each in days),
-        given_wh=sum(each.to_neighbours_wh + each.to_utility_wh for each in days),
+        used_wh=sum(each.from_neighbours_wh + each.from_utility_wh for each in days)
+        + sum(share.drawn_wh for share in shares),
+        given_wh=sum(each.to_neighbours_wh + each.to_utility_wh for each in days)
+        + sum(share.fed_in_wh for share in shares),
         net_cents=sum(each.net_cents for each in parts),
         vat_cents=sum(each.vat_cents for each in parts),
         income_cents=sum(each.income_cents + each.income_vat_cents for each in parts),
-        has_other_meters=any(each.latest.reconciliation.other_meters_nano for each in standings),
+        has_other_meters=bool(with_others),
+        lacks_other_kwh=any(not invoice.other_meters for invoice in with_others),  # up to format 6
     )

@@ -20,8 +20,16 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.billing.bills.split_statement import SplitStatement
+from market.billing.invoicing.meter_section import MeterShare
 from market.local_time import Ints, local_time
-from market.tariffs.invoice_lines import NANO_PER_CENT, SERVICES, Delivered, Invoice, make_invoice
+from market.tariffs.invoice_lines import (
+    NANO_PER_CENT,
+    SERVICES,
+    Delivered,
+    Invoice,
+    InvoiceLine,
+    make_invoice,
+)
 from market.tariffs.tariff import SlotPrices, Tariff
 
 MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
@@ -110,6 +118,8 @@ class HomeMonth:
     served : its events that have paid or charged; `ledger_nano` and `days` are without them
     by_tariff_nano : what each slot costs that is billed by the tariff, off the ledger; by its start
     split : its statement, if it is billed by the official split; it stands in for the figures of slots
+    other_meters : its shares of common and further meters
+    charges_alone, income_alone : the lines of those shares at the tariff alone
     """
 
     party_id: str
@@ -124,11 +134,20 @@ class HomeMonth:
     served: Sequence[ServicePayment] = ()
     by_tariff_nano: Mapping[int, int] = field(default_factory=dict)
     split: SplitStatement | None = None
+    other_meters: Sequence[MeterShare] = ()
+    charges_alone: Sequence[InvoiceLine] = ()
+    income_alone: Sequence[InvoiceLine] = ()
 
     @property
     def rebate_nano(self) -> int:
         """The month's rebate: the gain from sharing compared with the tariff, without VAT."""
         return sum(day.rebate_nano for day in self.days)
+
+
+def invoice_alone(tariff: Tariff, delivered: Delivered) -> Invoice:
+    """Return the invoice for the same metered energy without trades and sharing."""
+    alone = Delivered.alone(delivered.slot_start_s, delivered.slot_s, delivered.metered_wh)
+    return make_invoice(tariff, replace(alone, places=delivered.places))
 
 
 def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:

@@ -33,6 +33,8 @@ class InvoiceBalance(Record, frozen=True, kw_only=True):
     last_number : the number of the account's last document that this balance includes
     paid_to_date_cents, written_off_to_date_cents : the totals since the account was opened, from which the
         next document computes its changes
+    fixed_set_offs : by the number of an earlier document, its set-off with other cases, which stays in place.
+        It is empty unless this document would otherwise have undone a set-off.
     """
 
     previous_cents: int
@@ -52,6 +54,7 @@ class InvoiceBalance(Record, frozen=True, kw_only=True):
     last_number: int = 0
     paid_to_date_cents: int = 0
     written_off_to_date_cents: int = 0
+    fixed_set_offs: dict[str, int] = {}  # noqa: RUF012 - msgspec copies it
 
     @property
     def closing_cents(self) -> int:

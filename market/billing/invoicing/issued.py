@@ -14,7 +14,7 @@ from chaincode.api.records import PartyId, split_party
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.home_month import DayFigures, Reconciliation
 from market.billing.invoicing.invoice_balance import InvoiceBalance
-from market.billing.invoicing.meter_section import Metered
+from market.billing.invoicing.meter_section import Metered, MeterShare
 from market.billing.invoicing.payment import InvoicePayment
 from market.tariffs.invoice_lines import Invoice
 
@@ -155,6 +155,9 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     numbers : set where the utility has number ranges
     balance : the customer's account on the day of issue; unset in documents up to format 4
     dated_on : 31 December of the year before `issued_on`, if the clerk has chosen that as its date
+    other_meters : set from format 7 on if it has shares of common or further meters
+    changed_meters : in a correction, the labels of the other meters whose readings or weights have changed
+    corrects_price : set in a correction that follows from a corrected price
     """
 
     format: int = 2
@@ -184,6 +187,9 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     numbers: PrintedNumbers | UnsetType = UNSET
     balance: InvoiceBalance | UnsetType = UNSET
     dated_on: date | UnsetType = UNSET
+    other_meters: tuple[MeterShare, ...] | UnsetType = UNSET
+    changed_meters: tuple[str, ...] | UnsetType = UNSET
+    corrects_price: bool | UnsetType = UNSET
 
     @property
     def document_date(self) -> date:
@@ -249,6 +255,10 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         if (payment := self.extras.first_payment) is None:
             return self
         return msgspec.structs.replace(self, payment=payment, corrects=self.extras.first_corrects)
+
+    def shares_in(self, month: date) -> list[MeterShare]:
+        """Return its shares of other meters in one of its `months`."""
+        return [share for share in self.other_meters or () if share.month == month]
 
     def of_month(self, month: date) -> "IssuedInvoice":
         """Return the invoice with the figures of only one of its `months`."""

@@ -12,6 +12,7 @@ from datetime import date
 from itertools import groupby
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace as change
 
 from chaincode.accounts.records import Account
@@ -27,11 +28,12 @@ from market.billing.invoicing.corrections import (
     standing_of,
     whole_of,
 )
-from market.billing.invoicing.home_month import DayFigures, HomeMonth
+from market.billing.invoicing.fixed_prices import with_fixed_prices
+from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
 from market.billing.invoicing.joining import join_months
 from market.billing.invoicing.meter_section import MetersOf, metered_of
-from market.billing.invoicing.meter_shares import MeterShares
+from market.billing.invoicing.meter_shares import MeterShares, with_reasons
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
 from market.billing.invoicing.new_invoice import MonthFigures
 from market.billing.invoicing.new_invoice import NewInvoice as NewInvoice
@@ -52,7 +54,7 @@ from market.billing.invoicing.split_invoice import metered_by_split
 from market.billing.invoicing.terms import InvoiceTerms
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.vat import charged_percent, is_taxed_otherwise
-from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
+from market.tariffs.invoice_lines import with_producer_vat
 from market.tariffs.tariff import Tariff
 
 
@@ -218,7 +220,7 @@ class Issuer:
     def _split_meters(
         self, month: Month, billed: Mapping[str, list[BilledPeriod]], held: Mapping[str, list[str]]
     ) -> MeterShares:
-        shares = MeterShares()
+        shares = MeterShares(meters_of=self._meters_of)
         homes = self._customers.homes
         days = member_days(month, homes, self.sent) if month.other_meters else {}
         for meter in sorted(month.other_meters):
@@ -396,7 +398,7 @@ class Issuer:
         days = days or ([before.latest.first, before.latest.last] if before else days_of(month.first))
         tariff = month.tariff
         customer = self._customer(home, month.first)
-        alone = with_same_shares(make_invoice(tariff, _alone(figures.delivered)), figures.invoice)
+        alone = with_same_shares(invoice_alone(tariff, figures.delivered), figures)
         draft = IssuedInvoice(
             format=INVOICES_FOLDER.version,
             number=self._number + 1,
@@ -412,14 +414,17 @@ class Issuer:
             utility=self._customers.utility,
             customer=customer,
             tariff=tariff.name,
-            invoice=figures.invoice,
+            invoice=with_fixed_prices(figures),
             alone_cents=(with_producer_vat(alone) if customer.owes_vat else alone).total_cents,
             rebate_nano=figures.rebate_nano,
             reconciliation=figures.reconciliation,
             days=figures.days,
             payment=InvoicePayment(due_cents=0, ledger_nano=0, carried_cents=0, left_nano=0),
             metered=metered_of(home, figures.delivered, tariff.zone, self._meters_of),
+            other_meters=tuple(figures.other_meters) or UNSET,
         )
+        if before is not None:
+            draft = with_reasons(draft, before.latest, month.first)
         if figures.split is None:
             return draft
         metered = metered_by_split(figures.split, tariff.zone)
@@ -563,8 +568,3 @@ def make_month(
 def _is_there(customer: Customer, day: date) -> bool:
     """Tell whether a customer takes part on any day of the month that contains `day`."""
     return any(map(customer.is_there, days_of(day.replace(day=1))))
-
-
-def _alone(delivered: Delivered) -> Delivered:
-    alone = Delivered.alone(delivered.slot_start_s, delivered.slot_s, delivered.metered_wh)
-    return replace(alone, places=delivered.places)

@@ -8,6 +8,7 @@ import dataclasses
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from market.billing.invoicing.corrections import TOTALS
@@ -40,6 +41,7 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
     if last.by_official_split:  # its values are finer than 1 Wh, so rounded months need not add up
         energy_wh = {"drawn_wh": _shared_wh(invoice.charges), "fed_in_wh": _shared_wh(invoice.income)}
         tariffs = ", ".join(tariffs).split(", ")  # a month names the main tariff and the member's own
+    changed_meters = dict.fromkeys(label for month in months for label in month.changed_meters or ())
     return replace(
         last,
         first=months[0].first,
@@ -54,7 +56,10 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
             **_sums([each.reconciliation for each in months], Reconciliation.__struct_fields__)
         ),
         days=tuple(day for each in months for day in each.days),
-        metered=Metered(meters=_meters(metered), **energy_wh),
+        metered=Metered(meters=join_meters(metered), **energy_wh),
+        other_meters=tuple(share for month in months for share in month.other_meters or ()) or UNSET,
+        changed_meters=tuple(changed_meters) or UNSET,
+        corrects_price=any(month.corrects_price for month in months) or UNSET,
         special=Special(months=tuple(map(MonthPart.of, months))),
     )
 
@@ -84,13 +89,15 @@ def _lines(months: Sequence[IssuedInvoice], side: str) -> tuple[InvoiceLine, ...
         first, last = lines[0].first, lines[-1].last
         if (first, last) == (months[0].first, months[-1].last):
             first = last = None
+        if len({line.fixed_price for line in lines}) > 1:
+            lines[0] = dataclasses.replace(lines[0], fixed_price=UNSET)
         sums = _sums(lines, ("quantity", "amount_nano", "cents"))
         joined.append(dataclasses.replace(lines[0], first=first, last=last, **sums))  # type: ignore[arg-type]
     parts = [each.part for each in joined]
     return tuple(sorted(joined, key=lambda each: parts.index(each.part)))
 
 
-def _meters(metered: Sequence[Metered]) -> tuple[MeterUse, ...]:
+def join_meters(metered: Sequence[Metered]) -> tuple[MeterUse, ...]:
     """Return the meters of several months, merging each meter's consecutive periods of use."""
     uses: list[MeterUse] = []
     for use in (use for each in metered for use in each.meters):

@@ -1,7 +1,7 @@
 """The meter section of an invoice: meter IDs, their periods of use, and the energy metered."""
 
 from collections.abc import Callable, Iterable
-from datetime import datetime, tzinfo
+from datetime import date, datetime, tzinfo
 
 from chaincode.api import Record
 from market.local_time import local_time
@@ -24,6 +24,17 @@ class Metered(Record, frozen=True, kw_only=True):
     """A home's meters during an invoice's period, and its total energy drawn and fed in."""
 
     meters: tuple[MeterUse, ...]
+    drawn_wh: int
+    fed_in_wh: int
+
+
+class MeterShare(Record, frozen=True, kw_only=True):
+    """A common or further meter in one month: all that it has counted, and the member's part of that."""
+
+    month: date
+    home: str
+    label: str
+    whole: Metered
     drawn_wh: int
     fed_in_wh: int
 

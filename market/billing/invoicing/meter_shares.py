@@ -11,7 +11,12 @@ from datetime import date
 from decimal import Decimal
 from fractions import Fraction
 
-from market.billing.invoicing.home_month import DayFigures, HomeMonth, with_changed_invoice
+import msgspec
+
+from market.billing.invoicing.fixed_prices import with_fixed_prices
+from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone, with_changed_invoice
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.meter_section import MeterShare, MetersOf, metered_of
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.months import Month, name_days
 from market.tariffs.invoice_lines import (
@@ -35,6 +40,10 @@ class MeterShares:
 
     charges: dict[str, list[InvoiceLine]] = field(default_factory=lambda: defaultdict(list))
     income: dict[str, list[InvoiceLine]] = field(default_factory=lambda: defaultdict(list))
+    charges_alone: dict[str, list[InvoiceLine]] = field(default_factory=lambda: defaultdict(list))
+    income_alone: dict[str, list[InvoiceLine]] = field(default_factory=lambda: defaultdict(list))
+    meters: dict[str, list[MeterShare]] = field(default_factory=lambda: defaultdict(list))
+    meters_of: MetersOf | None = None
     obstacles: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
 
     def split(
@@ -57,14 +66,14 @@ class MeterShares:
             for home in (payers or [meter]) if found else ():
                 self.obstacles[home] += [f"{label}, {reason}" for reason in found]
             return
-        whole = invoice_of(
-            month.tariff,
-            [each for each in found.invoice.charges if each.part != "fixed"],
-            found.invoice.income,
-        )
+        self._split_energy(month, meter, found, parts)
+        whole = _without_fees(month, with_fixed_prices(found))
+        alone = _without_fees(month, invoice_alone(month.tariff, found.delivered))
         for shares, lines, energy_of in (
             (self.charges, whole.charges, _drawn_wh),
             (self.income, whole.income, _fed_in_wh),
+            (self.charges_alone, alone.charges, _drawn_wh),
+            (self.income_alone, alone.income, _fed_in_wh),
         ):
             for line in lines:
                 days = [
@@ -76,6 +85,21 @@ class MeterShares:
                     name = f"{_with_percent(label, home, parts)}, {line.name}"
                     shares[home].append(replace(share, name=name, meter=meter))
 
+    def _split_energy(self, month: Month, meter: str, found: HomeMonth, parts: _Parts) -> None:
+        label, _ = month.other_meters[meter]
+        whole = metered_of(meter, found.delivered, month.tariff.zone, self.meters_of)
+        for home in {home for members in parts.values() for home in members}:
+            days = [(day, parts[day.day].get(home, Fraction(0))) for day in found.days]
+            share = MeterShare(
+                month=month.first,
+                home=meter,
+                label=label,
+                whole=whole,
+                drawn_wh=round(sum(_drawn_wh(day) * part for day, part in days)),
+                fed_in_wh=round(sum(_fed_in_wh(day) * part for day, part in days)),
+            )
+            self.meters[home].append(share)
+
     def added_to(self, home: str, month: HomeMonth) -> HomeMonth | list[str]:
         """Return a home's month with its shares, or the reasons why they are not known yet."""
         if obstacles := self.obstacles.get(home):
@@ -83,7 +107,50 @@ class MeterShares:
         if home not in self.charges and home not in self.income:
             return month
         invoice = with_lines(month.invoice, self.charges.get(home, ()), self.income.get(home, ()))
+        month = replace(
+            month,
+            other_meters=self.meters[home],
+            charges_alone=self.charges_alone[home],
+            income_alone=self.income_alone[home],
+        )
         return with_changed_invoice(month, invoice, "other_meters_nano")
+
+
+def with_reasons(correction: IssuedInvoice, before: IssuedInvoice, month: date) -> IssuedInvoice:
+    """Return a month's correction with the reasons that its own days do not show."""
+    old = before.shares_in(month)
+    new = correction.shares_in(month)
+    if old:
+        changed = {home for home, _, _ in _energies(old) ^ _energies(new)}
+    else:  # up to format 6, a document has only the lines
+        changed = {
+            share.home
+            for share in new
+            if _quantities(before, share.home) != _quantities(correction, share.home)
+        }
+    labels = {share.home: share.label for share in (*old, *new) if share.home in changed}
+    is_repriced = before.reconciliation.corrected_nano != correction.reconciliation.corrected_nano
+    return msgspec.structs.replace(
+        correction,
+        changed_meters=tuple(labels.values()) or msgspec.UNSET,
+        corrects_price=is_repriced or msgspec.UNSET,
+    )
+
+
+def _energies(shares: Sequence[MeterShare]) -> set[tuple[str, int, int]]:
+    return {(share.home, share.drawn_wh, share.fed_in_wh) for share in shares}
+
+
+def _quantities(issued: IssuedInvoice, meter: str) -> list[Decimal]:
+    return [
+        line.quantity for line in (*issued.invoice.charges, *issued.invoice.income) if line.meter == meter
+    ]
+
+
+def _without_fees(month: Month, invoice: Invoice) -> Invoice:
+    return invoice_of(
+        month.tariff, [line for line in invoice.charges if line.part != "fixed"], invoice.income
+    )
 
 
 def with_lines(invoice: Invoice, charges: Sequence[InvoiceLine], income: Sequence[InvoiceLine]) -> Invoice:

@@ -30,9 +30,9 @@ from wattloom.formats import FolderFormat
 
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
 
-INVOICES_FOLDER: Final = FolderFormat("invoices", version=6)
+INVOICES_FOLDER: Final = FolderFormat("invoices", version=7)
 """The format of the invoice folder. Earlier releases must refuse it: they would ignore the `Gap` of format 2,
-could not read the invoices of formats 3, 5 and 6, and would demand amounts that format 4 has set off or
+could not read the invoices of formats 3 and 5 to 7, and would demand amounts that format 4 has set off or
 written off.
 """
 
@@ -88,6 +88,7 @@ class Gap(Record, frozen=True, kw_only=True):
     void_months : months with days that the restored solo ledger never opened, and whose money an invoice run
         has already booked
     restored_homes : the homes that the backup has, while invoices are held
+    last_printed : the printed numbers that the operator has named as the last of their ranges
     """
 
     held_since_s: int | None = None
@@ -98,6 +99,7 @@ class Gap(Record, frozen=True, kw_only=True):
     unbooked: tuple[int, ...] = ()
     void_months: tuple[str, ...] | UnsetType = UNSET
     restored_homes: tuple[str, ...] | UnsetType = UNSET
+    last_printed: tuple[str, ...] | UnsetType = UNSET
 
     def is_void(self, day: date) -> bool:
         """Tell whether a day must never be opened on the ledger, because its money is already booked."""

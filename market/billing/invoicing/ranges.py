@@ -6,7 +6,7 @@ documents that were sent, so there is no counter that a crash could leave a step
 
 import re
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import date
 from pathlib import Path
 from typing import Final
@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from market.billing.bills.key import BillingError
 from market.billing.customers import Utility
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
-from market.billing.invoicing.numbering import ISSUED
+from market.billing.invoicing.numbering import ISSUED, read_gap
 
 PRINTED: Final = re.compile(
     r"(?<![A-Z])([A-Z]{1,8})[ -]?(2[0-9]{3})[ -]?([0-9]{4,9})(?![0-9])", re.IGNORECASE
@@ -40,6 +40,15 @@ def printed_in(text: str) -> list[str]:
     return [
         _printed(prefix.upper(), int(year), int(serial)) for prefix, year, serial in PRINTED.findall(text)
     ]
+
+
+def last_serials(texts: Iterable[str]) -> dict[tuple[str, int], int]:
+    """Return the highest serial number that some texts name, by prefix and year."""
+    found: dict[tuple[str, int], int] = {}
+    for prefix, year, serial in PRINTED.findall(", ".join(texts)):
+        key = (prefix.upper(), int(year))
+        found[key] = max(found.get(key, 0), int(serial))
+    return found
 
 
 class _Head(msgspec.Struct):
@@ -117,6 +126,13 @@ class NumberRanges:
         self._last: dict[tuple[str, int], tuple[int, int]] = {}
         for each in _heads(folder) if utility.invoice_prefix else ():
             self._note(each.number, each.year, each.numbers)
+        gap = read_gap(folder)
+        for key, serial in last_serials(gap.last_printed or ()).items():
+            self._last[key] = max(self._last.get(key, (0, 0)), (serial, gap.last_number))
+
+    def upcoming(self, number: int, year: int) -> str:
+        """Return the next number of each range, given the next running number; empty without ranges."""
+        return self._next((True, True), number, year).text if all(self._prefixes) else ""
 
     def numbered(self, new: IssuedInvoice, changes: Sequence[Difference] = ()) -> IssuedInvoice:
         """Assign a new document its printed numbers; `changes` are an invoice's bookkeeping entries."""

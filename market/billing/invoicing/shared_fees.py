@@ -73,10 +73,10 @@ class FeeShares:
         return with_changed_invoice(month, with_charges(month.invoice, lines), "shared_fees_nano")
 
 
-def with_same_shares(invoice: Invoice, actual: Invoice) -> Invoice:
-    """Add the shares of an actual invoice to one that it is compared with, like the other fixed charges."""
-    charges = [line for line in actual.charges if line.part == SHARED_FEE or line.meter]
-    return with_lines(invoice, charges, [line for line in actual.income if line.meter])
+def with_same_shares(invoice: Invoice, actual: HomeMonth) -> Invoice:
+    """Add a month's shares of fees and of other meters to its invoice at the tariff alone."""
+    fees = [line for line in actual.invoice.charges if line.part == SHARED_FEE]
+    return with_lines(invoice, [*fees, *actual.charges_alone], actual.income_alone)
 
 
 def member_days(

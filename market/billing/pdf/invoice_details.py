@@ -162,7 +162,9 @@ class _Details:
         """Write a line; a price that varies by slot is shown as its mean, and each price with its unit."""
         words = self.words
         price = "" if line.price is None else words.price(line.price, line.unit)
-        if line.price is None and line.mean_price is not None:
+        if line.fixed_price:
+            price = words.price(line.fixed_price, line.unit)
+        elif line.price is None and line.mean_price is not None:
             price = words.price(line.mean_price, line.unit, is_mean=True)
         digits = 0 if line.quantity == line.quantity.to_integral() and line.unit != "kWh" else 3
         unit = words.name(line.unit.removesuffix("s") if line.quantity == 1 else line.unit)

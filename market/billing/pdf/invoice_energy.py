@@ -1,9 +1,11 @@
 """The part of an invoice that shows the energy: its totals, a chart, and the meters."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.joining import join_meters
+from market.billing.invoicing.meter_section import MeterShare, MeterUse
 from market.billing.pdf.paper import LEFT, PALE, RIGHT, RULE, WIDTH, PdfDocument
 from market.billing.wording import Wording, later
 from market.units import WH_PER_KWH
@@ -70,9 +72,7 @@ def draw_meters(paper: PdfDocument, issued: IssuedInvoice, words: Wording, table
         paper.band((words.say("Meter ID"), words.say("From"), words.say("Until")), *METERS)
     else:
         paper.band((words.say("What was metered"), "", ""), *METERS)
-    for each in metered.meters:
-        name = words.say("%(meter)s (feed-in)", meter=each.meter) if each.feed_in else each.meter
-        paper.row((name, words.moment(each.start), words.moment(each.end)), *METERS)
+    _draw_uses(paper, metered.meters, words)
     names = words.say("Consumption by the meter"), words.say("Feed-in by the meter")
     if issued.by_official_split:
         names = words.say("Energy from the community"), words.say("Energy to the community")
@@ -83,10 +83,41 @@ def draw_meters(paper: PdfDocument, issued: IssuedInvoice, words: Wording, table
         paper.row((name, "", f"{words.kwh(wh, 3)} kWh"), *METERS, ruled=bool(metered.meters) and not at)
     if days := words.days(each.day for each in issued.days if each.estimated):
         paper.note(words.say("This includes estimates for %(days)s.", days=days))
+    shares = issued.other_meters or ()
+    for home in dict.fromkeys(share.home for share in shares):
+        _draw_other_meter(paper, [share for share in shares if share.home == home], words)
     if table and issued.utility.has_members:  # the file's name has the home's pseudonym
         paper.note(words.say("On request, we send you all values as a table."))
     elif table:
         paper.note(words.say("On request, we send you all values as a table (%(file)s).", file=table))
+
+
+def _draw_uses(paper: PdfDocument, uses: Iterable[MeterUse], words: Wording) -> None:
+    for use in uses:
+        name = words.say("%(meter)s (feed-in)", meter=use.meter) if use.feed_in else use.meter
+        paper.row((name, words.moment(use.start), words.moment(use.end)), *METERS)
+
+
+def _draw_other_meter(paper: PdfDocument, months: Sequence[MeterShare], words: Wording) -> None:
+    """Write a common or further meter with its totals, and the member's share of them."""
+    uses = join_meters([month.whole for month in months])
+    label = months[-1].label
+    is_named_by_id = any(use.meter == label for use in uses)
+    paper.row(
+        (words.say("Further meter") if is_named_by_id else label, "", ""), *METERS, bold=True, ruled=True
+    )
+    _draw_uses(paper, uses, words)
+    names = {
+        "drawn_wh": words.say("Consumption by the meter"),
+        "fed_in_wh": words.say("Feed-in by the meter"),
+    }
+    for flow, name in names.items():
+        whole_wh = sum(getattr(month.whole, flow) for month in months)
+        own_wh = sum(getattr(month, flow) for month in months)
+        if whole_wh:
+            paper.row((name, "", f"{words.kwh(whole_wh, 3)} kWh"), *METERS)
+        if own_wh != whole_wh:
+            paper.row((words.say("Your share of this"), "", f"{words.kwh(own_wh, 3)} kWh"), *METERS)
 
 
 def _draw_chart(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:

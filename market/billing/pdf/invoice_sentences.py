@@ -145,7 +145,7 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     if (
         rebate_cents
         and rebate_cents != -more_cents
-        and not (issued.reconciliation.services_nano or issued.invoice.private)
+        and not (issued.reconciliation.services_nano or issued.invoice.private or issued.other_meters)
     ):
         sentences.append(words.say("Each amount is rounded to cents by itself."))
     return sentences
@@ -172,7 +172,11 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         yield words.say(
             "We bill the energy that your grid operator has counted as shared. Your supplier bills the rest."
         )
-    if any(each.meter for each in (*issued.invoice.charges, *issued.invoice.income)):
+    if issued.other_meters:
+        yield words.say(
+            "The chart and the rebate are for your own meter. All other amounts include your other meters."
+        )
+    elif any(each.meter for each in (*issued.invoice.charges, *issued.invoice.income)):
         yield words.say(
             "These figures are for your own meter. The line items also have your other meters and shares."
         )
@@ -228,6 +232,10 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             if states_vat(issued) or issued.invoice.self_billed
             else words.say("It states the period anew, and replaces what was stated before.")
         )
+    if issued.corrects_price:
+        yield words.say("A price for this period has been corrected.")
+    for label in issued.changed_meters or ():
+        yield words.say("%(meter)s: the readings or your share have changed.", meter=label)
     now, earlier = ({each.day for each in days} for days in (issued.days, issued.before_days))
     if days := words.days(earlier - now):
         yield words.say("Days taken off: %(days)s", days=days)

@@ -78,8 +78,12 @@ def _draw_months(page: Letter, statement: YearlyStatement, words: Wording) -> No
         page.row([cells[at] for at in columns], *layout, bold=number == len(rows), ruled=number == len(rows))
     page.note(words.say("The months include all corrections so far, also those of a later year."))
     if any(each.has_other_meters for each in statement.months):
+        page.note(words.say("The figures include your other meters and shares."))
+    if months := ", ".join(words.month(month.first) for month in statement.months if month.lacks_other_kwh):
         page.note(
-            words.say("The amounts include your shares of other meters; the kWh are those of your own meter.")
+            words.say(
+                "For these months, the kWh are only those of your own meter: %(months)s.", months=months
+            )
         )
 
 

@@ -1,6 +1,7 @@
 """`wattloom market backup`, and the commands that verify and restore one, and that renew or replace keys."""
 
 import asyncio
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
@@ -35,7 +36,8 @@ Key = Annotated[
 
 MAX_INVOICE = 10**9
 LAST_INVOICE = (
-    "Highest invoice number that the old machine has written, such as 240; 0 if it never wrote one."
+    "Highest invoice number that the old machine has written, such as 240; 0 if it never wrote one. "
+    "With number ranges, repeat it with the last printed number of each range and year, such as RE-2027-0007."
 )
 
 
@@ -148,7 +150,7 @@ def restore(
         bool, typer.Option("--take-over", help="Confirm that the old machine is off for good.")
     ] = False,
     last_invoice: Annotated[
-        int | None, typer.Option(min=0, max=MAX_INVOICE, help=f"{LAST_INVOICE} Default: invoices are held.")
+        list[str] | None, typer.Option(metavar="NUMBER", help=f"{LAST_INVOICE} Default: invoices are held.")
     ] = None,
     records: Annotated[str | None, typer.Option(metavar="URL", help=_database("records"))] = None,
     views: Annotated[str | None, typer.Option(metavar="URL", help=_database("views"))] = None,
@@ -196,11 +198,13 @@ def restore(
             f"{harm}: make sure that the old one is off for good, then add --take-over"
         )
     named = {"records": records, "views": views, "accounts": accounts}
+    running, printed = _last_numbers(last_invoice or ())
     wishes = restoring.RestoreOptions(
         databases={name: url for name, url in named.items() if url},
         sqlite=sqlite,
         gateways=gateway or (),
-        last_invoice=last_invoice,
+        last_invoice=running,
+        last_printed=printed,
         erased=erased or (),
         key=key,
         root=None if authority is None else Authority.load(authority),
@@ -216,7 +220,7 @@ def restore(
 
 def resume_invoices(
     folder: Folder,
-    last_invoice: Annotated[int, typer.Option(min=0, max=MAX_INVOICE, help=LAST_INVOICE)],
+    last_invoice: Annotated[list[str], typer.Option(metavar="NUMBER", help=LAST_INVOICE)],
     copy: Annotated[
         Path | None,
         typer.Option(
@@ -228,8 +232,25 @@ def resume_invoices(
     """Let a restored market write invoices again, after the last one that was sent."""
     from market.backup.lost_invoices import resume
 
-    for line in _resumed(resume(Town(folder), last_invoice, copy=copy)):
+    running, printed = _last_numbers(last_invoice)
+    for line in _resumed(resume(Town(folder), running, copy=copy, last_printed=printed)):
         typer.echo(line)
+
+
+def _last_numbers(typed: Sequence[str]) -> tuple[int | None, list[str]]:
+    """Return the running number and the printed numbers among the values of `--last-invoice`."""
+    from market.billing.invoicing.ranges import PRINTED, printed_in
+
+    running = None
+    printed = []
+    for text in typed:
+        if re.fullmatch("[0-9]{1,10}", text.strip()) and int(text) <= MAX_INVOICE:
+            running = int(text)
+        elif PRINTED.search(text) and not PRINTED.sub("", text).strip(" ,/"):
+            printed += printed_in(text)
+        else:
+            fail(f"--last-invoice {text[:40]!r}: write a number such as 240 or RE-2027-0007")
+    return running, printed
 
 
 def renew_keys(
@@ -463,6 +484,11 @@ def _resumed(resumed: "Resumed") -> Iterator[str]:
             "ordered them; if the bank has none, release them: wattloom market bank-files --release NUMBER"
         )
     yield f"the next invoice has the number {resumed.next_number}"
+    if resumed.next_printed:
+        yield (
+            f"the next printed numbers are {resumed.next_printed}; if you have sent one of them, restore "
+            "again, and give the last printed number of each range as --last-invoice"
+        )
 
 
 def _all(names: Sequence[object]) -> str:

@@ -1,5 +1,6 @@
 """Invoices, and the export for bookkeeping."""
 
+from datetime import date
 from http import HTTPStatus
 from typing import Annotated
 
@@ -8,8 +9,11 @@ from flask import Blueprint, Response
 from msgspec import Meta
 
 from market.billing.bank.bookkeeping import Export
+from market.billing.bank.items import OpenItem, Receivables
+from market.billing.bank.planning import read_invoices
+from market.billing.invoicing.issued import IssuedInvoice
 from market.office.bookkeeping import tables_of
-from market.office.invoice_list import Listed, read_listed, sent_invoices
+from market.office.invoice_list import Listed, listed_of
 from market.portal.answers import download
 from market.portal.api.operations import ApiError, PageSize, as_json, operation
 from market.portal.context import the_portal
@@ -27,21 +31,41 @@ class InvoiceQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     limit: PageSize = 100
 
 
+class InvoiceRecord(Listed, frozen=True, kw_only=True):
+    """A document with the present state of its payment.
+
+    Fields
+    ------
+    issued_on, dated_on : the day on which it was written, and the date that it bears
+    customer_number : as on the day of issue; empty if there was none
+    has_pdf : false if its PDF is lost, and must be restored from a backup
+    payment : for a reissue, that of the original, under whose number it is paid
+    """
+
+    issued_on: date
+    dated_on: date
+    customer_number: str
+    has_pdf: bool
+    payment: OpenItem
+
+
 class InvoiceList(msgspec.Struct, frozen=True, kw_only=True):
     """A page of invoices; `next_after` is null on the last page."""
 
-    invoices: list[Listed]
+    invoices: list[InvoiceRecord]
     next_after: int | None
 
 
 @operation(bp, "GET", "/invoices", InvoiceList)
 def list_invoices(query: InvoiceQuery) -> Response:
-    """List invoices and other documents in the order of their numbers. A written document never changes."""
-    town = the_portal().town
+    """List invoices and other documents by their numbers. Only `payment` and `has_pdf` change."""
+    books = Receivables(the_portal().town.invoices)
     found = [
-        e for e in reversed(sent_invoices(town)) if e.number > query.after and query.home in ("", e.home)
+        number
+        for number, head in books.heads.items()
+        if number > query.after and query.home in ("", head.home)
     ]
-    shown = read_listed(town, found[: query.limit])
+    shown = [_record_of(invoice, books) for invoice in read_invoices(books.folder, found[: query.limit])]
     return as_json(
         InvoiceList(invoices=shown, next_after=shown[-1].number if len(found) > len(shown) else None)
     )
@@ -66,3 +90,15 @@ def read_bookkeeping_table(month: str, table: str) -> Response:
     if table not in tables:
         raise ApiError(HTTPStatus.NOT_FOUND, f"This month has the tables {', '.join(tables)}.")
     return download(tables[table], f"{export.month}-{table}.csv", "text/csv")
+
+
+def _record_of(invoice: IssuedInvoice, books: Receivables) -> InvoiceRecord:
+    listed = listed_of(invoice)
+    return InvoiceRecord(
+        **msgspec.structs.asdict(listed),
+        issued_on=invoice.issued_on,
+        dated_on=invoice.document_date,
+        customer_number=invoice.customer.number or "",
+        has_pdf=(books.folder / listed.file).is_file(),
+        payment=books.claims[invoice.claim_number].item(),
+    )

@@ -1,5 +1,6 @@
 """Customers. Their fields are the columns of the file of homes, and pass the same checks as an import."""
 
+import threading
 from collections.abc import Iterable, Sequence
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Annotated, Final
@@ -11,10 +12,11 @@ from msgspec import UNSET, Meta, UnsetType
 from market.households.household import Household
 from market.office.cells import CellProblem
 from market.office.customer_cells import cells_of
-from market.office.customers import homes_customers
+from market.office.customers import customer_of, homes_customers
 from market.office.home_cells import home_cells
+from market.office.home_table import HomeTable
 from market.office.importing import HOME_COLUMNS, ImportResult, Remark, customer_columns, one_row
-from market.office.member_cells import MEMBER_COLUMNS
+from market.office.member_cells import CHOICES, MEMBER_COLUMNS
 from market.office.member_forms import form_table, new_customer_cells
 from market.office.second_person import waiting_for_approval
 from market.portal.api.operations import ApiError, FieldProblem, PageSize, as_json, operation
@@ -29,6 +31,10 @@ bp = Blueprint("customers", __name__)
 
 Cell = Annotated[str, Meta(max_length=400)]
 OF_CUSTOMER: Final = tuple(dict.fromkeys((*cells_of(None), *MEMBER_COLUMNS)))
+EARLIER_CHOICES: Final = tuple(f"{column}_before" for column in CHOICES)
+
+_CREATING: Final = threading.Lock()
+"""Customers are created in turn, because the previews of two requests would choose the same home name."""
 
 
 def _record_of(name: str, required: Sequence[str], optional: Iterable[str]) -> type[msgspec.Struct]:
@@ -43,7 +49,7 @@ if TYPE_CHECKING:
     CustomerChange = msgspec.Struct
 else:
     NewCustomer = _record_of("NewCustomer", ("name", "meter"), (*HOME_COLUMNS[1:], "direction", *OF_CUSTOMER))
-    CustomerChange = _record_of("CustomerChange", (), ("connection_kw", *OF_CUSTOMER))
+    CustomerChange = _record_of("CustomerChange", (), (*HOME_COLUMNS, *OF_CUSTOMER, *EARLIER_CHOICES))
 
 
 class CustomerRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,6 +76,12 @@ class CustomerQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     after: Annotated[str, Meta(max_length=64, description="`next_after` of the previous page.")] = ""
     limit: PageSize = 100
+    customer_number: Annotated[
+        str, Meta(min_length=1, max_length=400, description="Only the customers with exactly this number.")
+    ] = ""
+    meter: Annotated[
+        str, Meta(min_length=1, max_length=400, description="Only the homes that have or had this meter.")
+    ] = ""
 
 
 class CustomerList(msgspec.Struct, frozen=True, kw_only=True):
@@ -85,6 +97,14 @@ def list_customers(query: CustomerQuery) -> Response:
     homes = sorted(
         (e for e in the_portal().records.households() if e.home > query.after), key=lambda e: e.home
     )
+    portal = the_portal()
+    if query.customer_number:
+        customers = homes_customers(portal.town, portal.records)
+        names = {name for name, customer in customers.items() if customer.number == query.customer_number}
+        homes = [home for home in homes if home.home in names]
+    if query.meter:
+        points = portal.records.points()
+        homes = [home for home in homes if _has_meter(home, points.get(home.home, ()), query.meter)]
     shown = _records_of(homes[: query.limit])
     return as_json(
         CustomerList(customers=shown, next_after=shown[-1].home if len(homes) > len(shown) else None)
@@ -110,6 +130,11 @@ def create_customer(body: NewCustomer) -> Response:
     except CellProblem as problem:
         raise _refusal([Remark(0, problem.column, problem.said(gettext))]) from None
     table = form_table([cells], by_point=town.mode.has_metering_points)
+    with _CREATING:
+        return _create(table)
+
+
+def _create(table: HomeTable) -> Response:
     preview = _checked(import_table(table, apply=False))
     if preview.changed:
         sentence = f"{preview.changed[0].home} already has this meter, or this name and address."
@@ -117,7 +142,7 @@ def create_customer(body: NewCustomer) -> Response:
     if not preview.new:
         return _answer(preview.unchanged[0])
     if not (result := _checked(import_table(table, apply=True, digest=preview.digest))).is_applied:
-        raise ApiError(HTTPStatus.CONFLICT, "Another change came between. Send the request again.")
+        raise ApiError(HTTPStatus.SERVICE_UNAVAILABLE, "Another change came between. Send the request again.")
     answer = _answer(home := result.new[0].home, result.warnings, HTTPStatus.CREATED)
     answer.location = url_for(".read_customer", home=home)
     return answer
@@ -125,11 +150,29 @@ def create_customer(body: NewCustomer) -> Response:
 
 @operation(bp, "PATCH", "/customers/<home>", CustomerRecord)
 def change_customer(home: str, body: CustomerChange) -> Response:
-    """Change the given fields of a customer; an empty string clears one. Enter moves in the console."""
+    """Change the given fields of a customer; an empty string clears one.
+
+    You can send back all `fields` that you have read. The home's name, meters and days must be unchanged;
+    enter moves in the console.
+    """
     town = the_portal().town
     of_home = () if town.mode.has_metering_points else ("connection_kw",)
-    table = one_row(_household(home).home, _cells(body, (*of_home, *customer_columns(town))))
+    editable = (*of_home, *customer_columns(town))
+    stored = home_cells(_household(home)) | cells_of(customer_of(town, the_portal().records, home))
+    read_only = {*stored, *EARLIER_CHOICES}.difference(editable)
+    cells = _cells(body, (*editable, *read_only))
+    if changed := [name for name in cells if name in read_only and cells[name] != stored.get(name, "")]:
+        problems = [FieldProblem(name, "cannot be changed here; use the console") for name in changed]
+        status = HTTPStatus.UNPROCESSABLE_ENTITY if changed == ["connection_kw"] else HTTPStatus.BAD_REQUEST
+        raise ApiError(status, "Nothing was changed.", problems)
+    table = one_row(home, {name: cell for name, cell in cells.items() if name in editable})
     return _answer(home, _checked(import_table(table, apply=True)).warnings)
+
+
+def _has_meter(home: Household, points: Sequence[MeteringPoint], sought: str) -> bool:
+    meters = [home.meter, home.feed_in_meter, *(former.meter for former in home.former_meters)]
+    meters += [point.point for point in points]
+    return sought.casefold() in map(str.casefold, meters)
 
 
 def _cells(body: msgspec.Struct, allowed: Sequence[str]) -> dict[str, str]:

@@ -16,6 +16,7 @@ from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passkeys import ask
 from market.portal.people.passwords import may_try, may_try_code, network_may_try
+from market.portal.people.sign_outs import ASKS_AGAIN, save_sign_out
 from market.portal.people.unsent import clear_session
 
 bp = Blueprint("sign_in", __name__)
@@ -114,6 +115,9 @@ def sign_out() -> ResponseReturnValue:
     if "everywhere" in request.form:
         the_portal().accounts.end_sessions(g.account.name)
     session.clear()
+    if not g.account.is_local:
+        session[ASKS_AGAIN] = True
+        save_sign_out(the_portal().records, g.account.name, int(time.time()))
     return redirect(url_for("sign_in.form"), code=303)
 
 

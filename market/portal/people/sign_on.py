@@ -10,7 +10,18 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
-from flask import Blueprint, Flask, abort, current_app, redirect, render_template, request, session, url_for
+from flask import (
+    Blueprint,
+    Flask,
+    abort,
+    current_app,
+    g,
+    redirect,
+    render_template,
+    request,
+    session,
+    url_for,
+)
 from flask.typing import ResponseReturnValue
 
 from identity import files
@@ -22,6 +33,7 @@ from market.portal.people.access import first_page, public, start_session
 from market.portal.people.passwords import AUTHENTICATED_S
 from market.portal.people.permissions import Permission, in_order
 from market.portal.people.sign_in import wanted_page
+from market.portal.people.sign_outs import ASKS_AGAIN, last_sign_out_s
 from market.portal.people.throttle import Throttle, network_of
 from market.portal.people.users import log_permissions
 from market.town.folder import Town
@@ -38,6 +50,14 @@ NEXT: Final = "after_sign_on"
 LONGEST_NEXT: Final = 500
 """The longest path that the session's cookie keeps during the visit to the provider."""
 TIMEOUT_S: Final = 10
+CLOCK_SKEW_S: Final = 5
+NEW_CHECK: Final = {
+    "prompt": "login",
+    "max_age": "0",
+    "claims": '{"id_token":{"auth_time":{"essential":true}}}',
+}
+"""The parameters that make a provider check the person anew. Google needs `claims` to say when it did."""
+NAME_CLAIMS: Final = ("preferred_username", "email", "upn", "unique_name", "sub")
 
 
 class SignOnFailed(Exception):
@@ -78,14 +98,16 @@ def connect_provider(app: Flask, town: Town) -> None:
 @bp.get("/sign-in/oidc")
 @public
 def start() -> ResponseReturnValue:
-    """Lead to the provider. With `again`, it must check the person anew, even if it knows the browser.
+    """Lead to the provider. With `again`, and after a sign-out, it must check the person anew.
 
     This is a link, because the portal's `form-action` policy would stop a form's redirect to the provider.
     """
     settings = _settings()
     wanted = wanted_page()
     session[NEXT] = wanted if len(wanted) <= LONGEST_NEXT else ""
-    again = {"prompt": "login", "max_age": "0"} if "again" in request.args else {}
+    if "again" in request.args:
+        session[ASKS_AGAIN] = True
+    again = NEW_CHECK if session.get(ASKS_AGAIN) else {}
     with _provider() as provider:
         if (issuer := provider.load_server_metadata().get("issuer")) != settings.issuer:
             raise ValueError(f"the provider calls itself {issuer}; write that as issuer under [sign_on]")
@@ -100,10 +122,12 @@ def finish() -> ResponseReturnValue:
     settings = _settings()
     portal = the_portal()
     with _provider() as provider:
-        claims = provider.authorize_access_token()["userinfo"]
+        claims = _claims(provider, settings)
+        tells_time = "auth_time" in provider.server_metadata.get("claims_supported", ())
+        checked_s = int(claims.get("auth_time") or 0)
     permissions = _permissions(settings, claims)
     subject = hashlib.sha256(f"{settings.issuer} {claims['sub']}".encode()).hexdigest()
-    name = str(claims.get("preferred_username") or claims.get("email") or claims["sub"])
+    name = next(str(claims[claim]) for claim in NAME_CLAIMS if claims.get(claim))
     portal.records.require_writable()  # otherwise new permissions would not be logged
     before, account = portal.accounts.sign_on(subject, name, permissions)
     if account is not None:
@@ -114,9 +138,57 @@ def finish() -> ResponseReturnValue:
         log.warning("single sign-on gives no permission", user=spelled_out(name), groups=groups)
         raise SignOnFailed(gettext("None of your groups may use this portal. Ask an administrator."), 403)
     wanted = session.get(NEXT)
+    signed_out_s = last_sign_out_s(portal.records, account.name)
+    if session.get(ASKS_AGAIN):
+        _require_new_check(checked_s, signed_out_s, tells_time=tells_time)
+    elif signed_out_s and checked_s <= signed_out_s + CLOCK_SKEW_S:
+        return redirect(url_for(".start", again=1, next=wanted), code=303)
     start_session(account)
-    session[AUTHENTICATED_S] = min(int(claims.get("auth_time") or 0), int(time.time()))
+    session[AUTHENTICATED_S] = min(checked_s, int(time.time()))
     return redirect(wanted or first_page(account), code=303)
+
+
+def _claims(provider: Any, settings: SignOnSettings) -> dict[str, Any]:  # noqa: ANN401 - Authlib's client
+    """Return the ID token's claims, and those of the userinfo endpoint if the token lacks the groups."""
+    token = provider.authorize_access_token()
+    claims = dict(token["userinfo"])
+    if settings.groups_claim in claims:
+        return claims
+    if settings.groups_claim in claims.get("_claim_names", ()):
+        log.error(
+            "single sign-on lists no groups",
+            reason="the ID token has an overage marker, as Entra ID sends above 200 groups; send only the "
+            'groups that are assigned to the application, or set groups_claim = "roles"',
+        )
+        raise SignOnFailed(
+            gettext("You are in too many groups for the company's sign-on to list. Ask an administrator."),
+            403,
+        )
+    if not provider.server_metadata.get("userinfo_endpoint"):
+        return claims
+    more = dict(provider.userinfo(token=token))
+    if more.get("sub") != claims["sub"]:  # OpenID Connect Core, 5.3.2
+        raise ValueError("the userinfo endpoint names another subject than the ID token")
+    return more | claims
+
+
+def _require_new_check(checked_s: int, signed_out_s: int, *, tells_time: bool) -> None:
+    """Refuse a provider's session from before the sign-out, because anybody can edit our request's URL.
+
+    `checked_s` is 0 if the token has no time. `tells_time` says whether the provider can state one.
+    """
+    if not checked_s:
+        log.warning("single sign-on does not say when it checked a person; enable the claim auth_time there")
+        if g.account is not None:
+            raise SignOnFailed(
+                gettext(
+                    "The company's sign-on has not said when it checked you. Use a local account for this."
+                ),
+                403,
+            )
+    if (checked_s or tells_time) and checked_s < signed_out_s - CLOCK_SKEW_S:
+        log.warning("single sign-on is refused", reason="the person was not checked since the last sign-out")
+        raise SignOnFailed(gettext("The company's sign-on has not confirmed you. Try again."), 401)
 
 
 @bp.errorhandler(SignOnFailed)
@@ -140,16 +212,26 @@ def _provider() -> Iterator[Any]:
     try:
         yield current_app.extensions[PROVIDER]
     except (AuthlibBaseError, JoseError) as error:
+        _forget_metadata()
         log.warning("single sign-on is refused", reason=str(error)[:500])
         raise SignOnFailed(gettext("The company's sign-on has not confirmed you. Try again."), 401) from None
     except (OSError, KeyError, ValueError) as error:  # OSError includes the errors of `requests`
+        _forget_metadata()
         log.error("single sign-on fails", reason=f"{type(error).__name__}: {error}"[:500])
         problem = gettext("The company's sign-on does not work now. The portal's log has the cause.")
         raise SignOnFailed(problem, 502) from None
 
 
+def _forget_metadata() -> None:
+    """Load the provider's settings and keys anew at the next attempt, because they may be corrected."""
+    metadata = current_app.extensions[PROVIDER].server_metadata
+    metadata.pop("_loaded_at", None)
+    if metadata.pop("jwks", None) in ({}, {"keys": []}):
+        log.error("single sign-on publishes no signing key; choose one for this client at the provider")
+
+
 def _permissions(settings: SignOnSettings, claims: Mapping[str, object]) -> tuple[Permission, ...]:
-    """Return the permissions of all groups in an ID token. Some providers send a single group as a string."""
+    """Return the permissions of a person's groups, which may be a list, an object's keys, or one string."""
     claim = claims.get(settings.groups_claim)
-    groups = claim if isinstance(claim, list) else [claim]
+    groups = claim if isinstance(claim, list | dict) else [claim]
     return in_order(each for group, given in settings.groups.items() if group in groups for each in given)

@@ -245,7 +245,7 @@ class Months:
         Call it before the model orders their payments. `compare` then checks the bank files.
         """
         model = self.model
-        model.settle()
+        was_open = model.fix_set_offs(new) if new else {}
         words = Wording(CUSTOMERS["ann"].language, "EUR")
         for it, issued in zip(new, read_invoices(self.town.invoices, [e.number for e in new]), strict=True):
             [account] = [each for each in model.accounts if it.home in each]
@@ -261,6 +261,9 @@ class Months:
                 assert stated.payments_cents == paid_cents - sum(each.paid for each in earlier)
             if it.kind != "copy":
                 assert stated.set_off_cents == it.due - it.open
+                owed = sum(max(was_open[old], 0) + old.waived for old in earlier)
+                owed += sum(max(other.due, 0) for other in new if other.home in account)
+                assert -stated.set_off_cents <= owed, "it sets off more than was open before it"
                 assert stated.earlier_open_cents == sum(max(e.open - e.collecting, 0) for e in earlier)
                 assert stated.credit_cents == sum(max(-each.open, 0) for each in earlier)
                 amounts = [abs(each) for each in (it.open, stated.earlier_open_cents) if each]

@@ -96,6 +96,9 @@ class Document:
     reminded_until: date = date.min
     open: int = 0
     written_off: int = 0
+    across: int = 0
+    """Its set-off with other cases."""
+    fixed: int = 0
 
     @property
     def paid(self):
@@ -136,12 +139,25 @@ def set_off(owed, debts, *, also_collected):
             each.open = -pay(debts, -each.open, also_collected=also_collected)
 
 
+def keep_fixed(documents):
+    in_turn = sorted(documents, key=lambda document: document.turn)
+    for credit in (document for document in in_turn if document.fixed < 0):
+        for debt in (document for document in in_turn if document.fixed > 0):
+            free = min(-credit.open, credit.across - credit.fixed)
+            cents = max(min(free, debt.open - debt.collecting, debt.fixed - debt.across), 0)
+            credit.open += cents
+            credit.across -= cents
+            debt.open -= cents
+            debt.across += cents
+
+
 class Model:
     def __init__(self, today, tariff, mandates):
         self.today, self.opened = today, set()
         self.homes = {name: Home(name, has, today + DAY) for name, has in mandates.items()}
         self.tariffs, self.spot_cents = {date.min: tariff}, {}
         self.documents, self.cases = [], []
+        self.cases_before = {}
         self.accounts = [{name} for name in mandates]
         self.setting, self.across_until = True, 0
         self.through, self.banked = date.min, 0
@@ -224,6 +240,7 @@ class Model:
         new.number = new.number_now = number
         new.due, new.due_on, home = due, due_on, self.homes[new.home]
         self.documents.append(new)
+        self.cases_before[new] = self.cases
         joined = [case for case in self.cases if set(case) & set(new.names)]
         self.cases = [case for case in self.cases if case not in joined]
         self.cases.append([*(each for case in joined for each in case), new])
@@ -263,10 +280,13 @@ class Model:
         return any(each.marked for case in self.cases if it in case for each in case)
 
     def settle(self):
-        """Give each document its open amount, by the three steps."""
+        """Give each document its open amount, by the manual's steps."""
+        for document in self.documents:
+            document.open = document.due - document.paid
+            document.across = 0
+        for account in self.accounts:
+            keep_fixed(self.of(account))
         for case in sorted(self.cases, key=lambda case: min(each.number for each in case)):
-            for each in case:
-                each.open = each.due - each.paid
             set_off(case, case, also_collected=False)
             set_off(case, case, also_collected=True)
             for each in case:
@@ -274,7 +294,30 @@ class Model:
                 each.open -= each.written_off
         for account in self.accounts:
             own = [each for each in self.of(account) if each.number <= self.across_until]
+            before = {document: document.open for document in own}
             set_off([each for each in own if not self.rests_on_mark(each)], own, also_collected=False)
+            for document in own:
+                document.across += before[document] - document.open
+
+    def fix_set_offs(self, new):
+        """Fix the set-offs that new documents would undo; return the open amounts before these documents."""
+        documents = self.documents
+        cases = self.cases
+        self.documents = documents[: -len(new)]
+        self.cases = self.cases_before[new[0]]
+        self.settle()
+        across = {document: document.across for document in self.documents}
+        was_open = {document: document.open for document in self.documents}
+        self.documents = documents
+        self.cases = cases
+        self.settle()
+        for account in self.accounts:
+            own = [document for document in across if document.home in account]
+            if any(document.across * across[document] < across[document] ** 2 for document in own):
+                for document in own:
+                    document.fixed = across[document]
+        self.settle()
+        return was_open
 
     def of(self, account):
         return [each for each in self.documents if each.home in account]

@@ -85,11 +85,14 @@ def run(office, command, *arguments):
         return thread.submit(CliRunner().invoke, commands, words).result()
 
 
-def overpay(browser, cents):
+def overpay(browser, cents, colleague=None):
     """Book the debits of both invoices, and a further transfer for ann's, which makes a refund due."""
     confirmed(browser, "statement", file=upload(COLLECTED, transfer(cents, "thanks", day="2024-05-27")))
     movement = hidden_fields(browser.get("/office/bank"))["movement"]
     confirmed(browser, "assign", movement=movement, invoice="1")
+    if colleague:
+        [request] = colleague.get("/office/approvals.json").json["requests"]
+        colleague.post(f"/office/approvals/{request['number']}", data={"decision": "approved"})
 
 
 def require_approval(town, *, above):

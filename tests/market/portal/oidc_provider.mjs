@@ -17,12 +17,16 @@ const provider = new Provider(issuer, {
     application_type: "native",
     redirect_uris: ["http://localhost/sign-in/oidc/back"],
   }],
-  claims: { openid: ["sub"], profile: ["preferred_username", "groups"], email: ["email"] },
+  claims: { openid: ["sub"], profile: ["preferred_username", "upn", "groups"], email: ["email"] },
   conformIdTokenClaims: false,
   pkce: { required: () => true },
   findAccount: (_, sub) => ({
     accountId: sub,
-    claims: () => ({ sub, ...JSON.parse(readFileSync(usersFile, "utf8"))[sub] }),
+    // A user's claims under "userinfo" are given only at that endpoint.
+    claims: (use) => {
+      const user = JSON.parse(readFileSync(usersFile, "utf8"))[sub];
+      return { sub, ...user, ...user?.[use] };
+    },
   }),
 });
 // Its sample pages would load a font from the internet.

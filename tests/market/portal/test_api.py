@@ -4,6 +4,7 @@ import re
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from unittest.mock import patch
@@ -16,7 +17,8 @@ from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
 from market.portal.people.throttle import Throttle
 from tests.market.billing.bank.office import CUSTOMERS
-from tests.market.portal.bank_office import open_office
+from tests.market.portal.bank_office import COLLECTED, confirmed, open_office
+from tests.market.portal.bank_office import upload as statement
 from tests.market.portal.browsers import running_portal
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.support import files_with, signed_in
@@ -64,6 +66,11 @@ def test_a_script_with_only_a_token_delivers_a_days_readings_and_fetches_an_invo
         assert first["homes"] == 2
         assert first["changed_days"] == [str(FIRST)]
         assert again["changed_days"] == []
+        assert upload(iter([day[:100], day[100:]])).json()["homes"] == 2, "a chunked body"
+        assert (
+            script.post(f"{api}/meter-files?name=day.csv", data=iter([day, b"\n" * (16 << 20)])).status_code
+            == 413
+        )
         refused = upload(b"no meter file")
         assert refused.status_code == 422
         assert "day.csv" in refused.json()["fields"][0]["message"]
@@ -184,3 +191,38 @@ def test_a_token_of_a_single_sign_on_account_ends_when_single_sign_on_is_turned_
     of_provider = replace(accounts.account("boss"), is_local=False)
     with patch.object(type(accounts), "account", return_value=of_provider):
         assert api("/customers").status_code == 401
+
+
+def test_customers_are_created_at_once_found_and_written_back(office):
+    token = make_token(office.boss, "customers")
+    api = caller(office, token)
+
+    def create(number):
+        customer = EVA | {"name": f"Eva {number}", "meter": f"AT9{number}", "customer_number": f"K-{number}"}
+        return caller(office, token)("/customers", "POST", json=customer).status_code
+
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(create, range(4))) == [201] * 4
+    [found] = api("/customers?customer_number=K-2").json["customers"]
+    assert api("/customers?meter=at92").json["customers"] == [found]
+    assert api("/customers?meter=AT9").json["customers"] == []
+    assert api("/customers?meter=").status_code == 400
+    fields = found["fields"] | {"email": "eva@example.org"}
+    assert api(f"/customers/{found['home']}", "PATCH", json=fields).json["fields"] == fields
+    refused = api(f"/customers/{found['home']}", "PATCH", json=fields | {"meter": "AT1"})
+    assert [problem["field"] for problem in refused.json["fields"]] == ["meter"]
+
+
+def test_invoices_have_their_date_customer_number_and_payment_even_without_a_pdf(office):
+    api = caller(office, make_token(office.boss, "customers", "billing"))
+    api("/customers/ann", "PATCH", json={"customer_number": "K-1"})
+    confirmed(office.boss, "statement", file=statement(COLLECTED))
+    charge = {"kind": "charge", "text": "Key", "amount": "10", "confirmed": "1"}
+    office.boss.post("/office/homes/ann/invoices/charge", data=charge)
+    next(office.town.invoices.glob("*/ann-1.pdf")).unlink()
+    paid, unpaid = api("/invoices?home=ann").json["invoices"]
+    assert not paid["has_pdf"]
+    assert paid["issued_on"] == "2024-05-06"
+    assert paid["payment"]["state"] == "paid"
+    assert unpaid["payment"]["state"] == "open"
+    assert api(f"/bookkeeping/{FIRST:%Y-%m}").json["invoices"][-1]["customer_number"] == "K-1"

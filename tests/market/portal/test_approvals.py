@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 from market.billing.invoicing.documents import read_issued
-from market.office.approvals import ApprovalDesk, ApprovalRefused, waiting_requests
+from market.office.approval_requests import waiting_requests
+from market.office.approvals import ApprovalDesk, ApprovalRefused
 from market.portal.people.accounts import Role
 from market.portal.people.permissions import Permission
 from market.town.records.change_log import ChangeAuthor, ChangeWay
@@ -50,7 +51,7 @@ def refunds(office):
 
 def test_a_refund_is_written_only_by_a_colleagues_approval_of_what_was_previewed(office):
     carl, dora, records = office.carl, office.dora, office.portal.records
-    overpay(carl, 5_000)
+    overpay(carl, 5_000, dora)
     form = {"invoice": "1", "confirmed": "1"}
     page = carl.post("/office/bank/refund", data=form).location
     assert carl.post("/office/bank/refund", data=form).location == page, "a second click asks only once"

@@ -42,9 +42,9 @@ def office(stack, tmp_path, monkeypatch):
     """A market in which ann has overpaid 50 euros, and refunds above 20 need a second person."""
     monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
     made = open_office(stack, tmp_path, monkeypatch)
-    require_approval(made.town, above=20)
     made.carl = signed_in(made.app, made.portal, Role.STAFF, name="carl")
     in_thread(overpay, made.carl, 5_000)
+    require_approval(made.town, above=20)
     return made
 
 

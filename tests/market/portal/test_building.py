@@ -11,25 +11,31 @@ import re
 import tarfile
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import date
 
 import pytest
 from msgspec.structs import replace
+from typer.testing import CliRunner
 
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.ranges import UnknownNumber, find_numbers
+from market.commands.market.main import app as commands
 from market.office.bookkeeping import export_month
+from market.office.change_log import command_user
 from market.office.correction_effect import correction_effect
 from market.office.home_table import read_home_table
 from market.office.importing import import_homes
 from market.office.invoice_runs.months import Office
 from market.office.invoice_runs.run import write_run
-from market.office.price_corrections import plan_correction
+from market.office.invoice_runs.single_documents import DocumentDesk
+from market.office.price_corrections import plan_correction, save_correction
 from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
 from market.tariffs.price_lines import INSIDE
+from market.town.folder import Town
 from market.town.readings.inbox import take_inbox
 from market.town.records.change_log import ChangeSubject
 from tests.market.billing.papers import lacking, read_pdf
@@ -296,3 +302,56 @@ def test_the_list_of_accounts_names_members_and_not_their_ledger_names(town, sta
     assert "Ann" in words
     assert ANN not in words
     assert "<title>Invoices · Ann" in staff.get(f"/office/homes/{ANN}/invoices").text
+
+
+def test_letters_explain_other_meters_and_the_reason_for_a_correction(town, portal, staff, sign_in):
+    def letter():
+        newest = [invoice for invoice in read_issued(town.invoices) if invoice.home == ANN][-1]
+        return read_pdf(pdf_of(town.invoices, newest).read_bytes())
+
+    weigh(staff, **{ANN: "4", BOB: "3"})
+    write(town, DAYS)
+    # At 30 cents, her 24 kWh, the garage's 12 and 4/7 of the stairs' 12 cost 12.86. The fee is 2.00.
+    assert not lacking(
+        letter(), "would cost 14.86 EUR", "Further meter G", "12.000 kWh Your share of this 6.857 kWh"
+    )
+    assert "avg." not in letter()
+    assert not lacking(read_pdf(sign_in(ANN).get("/money/account/2024.pdf").data), "December 2024 42.9")
+
+    write(town, DAYS, kwh={"S": (1, 0)})
+    assert not lacking(letter(), "Stairs: the readings or your share have changed.")
+    assert "G: the readings" not in letter()
+    assert "A price" not in letter()
+
+    cells = {"price": f"{INSIDE.cell}:", "value": "10", "first": str(DAYS[0]), "last": ""}
+    digest = plan_correction(town, portal.records, cells, TODAY).digest
+    save_correction(town, portal.records, cells, TODAY, digest=digest, by=command_user())
+    write(town)
+    assert not lacking(letter(), "A price for this period has been corrected.")
+    assert "the readings" not in letter()
+
+
+def test_a_restore_continues_after_the_last_printed_number_of_each_range(town, staff, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("restore")
+
+    def command(*words):
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(CliRunner().invoke, commands, list(map(str, words))).result()
+
+    def restore(*numbers):
+        options = [f"--last-invoice={number}" for number in numbers]
+        return command("restore", folder / "old.tar.gz", folder / "new", "--take-over", *options)
+
+    write(town, DAYS, at_year_end=True)
+    assert command("backup", town.path, "--to", folder / "old.tar.gz").exit_code == 0
+    assert "GS-2025-0000" in restore("RE-2025-0007").output
+    assert "RE-2024-0003 exists already" in restore("RE-2024-0002", "GS-2024-0001").output
+    assert "no number range RG" in restore("RG-2025-0007").output
+    assert "write a number such as" in restore("RE-7").output
+    assert restore("re-2025-0007", "GS-2025-0002").exit_code == 0
+    restored = Town(folder / "new")
+    with closing(restored.records()) as records:
+        desk = DocumentDesk(restored, records, TODAY)
+        written = [desk.charge(ANN, text, 100, write=True)[0] for text in ("Key", "Copy")]
+    assert [invoice.printed_number for invoice in written] == ["RE-2025-0008", "RE-2025-0009"]
+    assert written[0].number == 3 + 7 + 2 + 1

@@ -1,5 +1,6 @@
 """The tariffs of a community with the official split, from the forms to the invoices."""
 
+import io
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
@@ -14,6 +15,7 @@ from market.office.invoice_runs.run import preview_run, write_run
 from market.portal.money.shared_months import shared_months
 from market.portal.office.price_words import price_remedy
 from market.portal.people.accounts import Role
+from market.portal.people.permissions import Permission
 from tests.market.billing.papers import read_pdf
 from tests.market.data.splits.samples import VIENNA, community, point_id
 from tests.market.office.austrian_quarter import TARIFF, change
@@ -260,3 +262,22 @@ def test_a_members_own_price_is_no_way_around_the_second_person(town, staff, por
     assert own_price(4, "2025-02-01") == []
     assert change(town, homes[2], member_tariff="Sozial", member_tariff_since="2025-02-01") == []
     assert change(town, homes[2], email="m2@example.org") == []
+
+
+def test_under_four_eyes_an_import_of_prices_needs_the_permission_for_prices(town, staff, app, portal):
+    home = homes_of(portal)[4]
+    clerk = signed_in(app, portal, Role.STAFF, name="cleo", permissions=[Permission.CUSTOMERS])
+    price = (
+        f"home;metering point;direction;since;cents_per_kwh\n{home};{point_id(4)};generation;2025-01-30;99\n"
+    )
+
+    def is_refused(browser, text):
+        page = browser.post("/office/import", data={"file": (io.BytesIO(text.encode()), "members.csv")})
+        return "needs the permission for prices" in page.text
+
+    assert not is_refused(clerk, price)
+    require_approval(town, above=100)
+    assert is_refused(clerk, price)
+    assert is_refused(clerk, f"home;member_tariff\n{home};Sozial\n")
+    assert not is_refused(clerk, price.replace(";99", ";"))
+    assert not is_refused(staff, price)

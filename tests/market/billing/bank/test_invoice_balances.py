@@ -204,3 +204,13 @@ def test_an_invoice_without_a_balance_asks_for_its_due_amount(sample):
     assert b"balance" not in encode(sample)
     old = decode(encode(sample), IssuedInvoice)
     assert (old.balance, old.pay_cents, old.headline_cents) == (UNSET, *[sample.payment.due_cents] * 2)
+
+
+async def test_a_correction_leaves_an_earlier_set_off_in_place_and_is_paid_as_one_amount(office, runs):
+    await runs.write(("tom", -1_050))
+    await office.book(transfer(4_150, "Invoice 4", **TOM))
+    [correction] = await runs.write(("tom", -1_717, 4))
+    assert correction.pay_cents == -1_717
+    assert correction.balance.set_off_cents == 0
+    assert runs.ordered() == {7: -1_717}
+    assert office.item(6).open_cents == 0

@@ -1,5 +1,6 @@
 """Single sign-on through a real OpenID Connect provider."""
 
+import re
 import time
 from unittest.mock import patch
 from urllib.parse import parse_qs, urljoin, urlsplit
@@ -11,6 +12,7 @@ from typer.testing import CliRunner
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
 from market.portal.people.accounts import AccountError
+from market.portal.people.sign_on import PROVIDER
 from tests.market.portal.changes.conftest import PAGE, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.providers import running_provider, use_provider
@@ -36,7 +38,11 @@ def app(portal, provider):
 
 def way_back(browser, subject, query=""):
     """Sign in at the provider, and return the URL to which it sends the browser."""
-    url, prompts = browser.get(START + query).location, ["login", "consent"]
+    return visit_provider(browser.get(START + query).location, subject)
+
+
+def visit_provider(url, subject):
+    prompts = ["login", "consent"]
     with requests.Session() as visitor:
         while not url.startswith("http://localhost/"):
             form = {"prompt": prompts.pop(0), "login": subject} if "/interaction/" in url else None
@@ -130,3 +136,45 @@ def test_while_the_provider_is_down_the_page_says_so_and_offers_the_local_sign_i
     (portal.town.keys / "sign-on.secret").unlink()
     with pytest.raises(WattloomError, match="client_secret_file"):
         create_app(portal)
+
+
+def without_new_check(url):
+    return re.sub("&(prompt|max_age|claims)=[^&]*", "", url)
+
+
+def test_after_a_sign_out_only_a_new_check_by_the_provider_opens_the_account(app, browser, provider):
+    provider.set_users(u1={"groups": ["it"]})
+    sign_on(browser, "u1")
+    browser.post("/sign-out")
+    url = browser.get(START).location
+    assert parse_qs(urlsplit(url).query)["prompt"] == ["login"]
+    assert browser.get(visit_provider(without_new_check(url), "u1")).status_code == 401
+    without_cookie = app.test_client()
+    assert sign_on(without_cookie, "u1").location.startswith(f"{START}?again=1")
+    assert without_cookie.get("/account.json").status_code == 401
+    assert sign_on(browser, "u1").location == "/console"
+
+
+def test_a_confirmation_without_its_time_is_explained(browser, provider):
+    provider.set_users(u1={"groups": ["it"]})
+    sign_on(browser, "u1")
+    url = browser.get(f"{START}?again=1").location
+    assert "auth_time" in parse_qs(urlsplit(url).query)["claims"][0]
+    assert "has not said when" in browser.get(visit_provider(without_new_check(url), "u1")).text
+
+
+def test_groups_may_come_from_userinfo_as_an_object_and_an_overage_changes_nothing(app, browser, provider):
+    provider.set_users(u1={"upn": "bea", "userinfo": {"groups": {"finance": {"1": "example.org"}}}})
+    sign_on(browser, "u1")
+    assert account_of(browser)["name"] == "bea"
+    sources = {"src1": {"endpoint": f"{provider.issuer}/unused"}}
+    provider.set_users(u1={"_claim_names": {"groups": "src1"}, "_claim_sources": sources})
+    assert "too many groups" in sign_on(app.test_client(), "u1").text
+    assert account_of(browser)["permissions"] == ["payments"]
+
+
+def test_a_providers_corrected_settings_apply_without_a_restart(app, browser, provider):
+    provider.set_users(u1={"groups": ["it"]})
+    app.extensions[PROVIDER].load_server_metadata()["id_token_signing_alg_values_supported"] = ["HS256"]
+    assert sign_on(browser, "u1").status_code == 401
+    assert sign_on(browser, "u1").status_code == 303

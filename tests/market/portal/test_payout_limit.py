@@ -1,0 +1,361 @@
+"""No IBAN gets more than the limit of 5.00 without a second person; through the pages, on a real ledger.
+
+Ann draws 1 kWh in each hour, which Bob supplies at 20 cents, so he earns 9.60 in the two days of December.
+"""
+
+# ruff: noqa: F811 - the fixture `town` is imported
+
+import asyncio
+import io
+import random
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from datetime import date, timedelta
+from decimal import Decimal
+from itertools import count
+from xml.etree import ElementTree
+
+import pytest
+
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import Receivables
+from market.billing.customers import Customer
+from market.households.household import Household
+from market.office.change_log import author_of, log_action
+from market.office.customers import customers_of
+from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.run import write_run
+from market.portal.app import create_app
+from market.portal.people.accounts import Role
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.service.on_demand import answer_request
+from market.town.clock import ReplayClock
+from market.town.readings.inbox import take_inbox
+from market.town.records.change_log import ChangeSubject
+from tests.market.billing.bank.office import ACCOUNTS, UTILITY
+from tests.market.billing.bank.statements import detail, document, entry, transfer
+from tests.market.portal.bank_office import require_approval
+from tests.market.portal.conftest import QUICK_HASH, hidden_fields, with_ledger
+from tests.market.portal.price_forms import confirm, portal_of, preview_correction
+from tests.market.portal.support import signed_in
+from tests.market.service.on_demand_town import town  # noqa: F401 - fixture
+from tests.market.service.town import start_s
+
+pytestmark = pytest.mark.long
+
+FIRST = date(2024, 12, 30)
+TODAY = date(2025, 1, 6)
+HOMES = ("ann", "bob", "tom")
+BOB = ACCOUNTS["bob"]
+TOM = ACCOUNTS["tom"]
+LIMIT_CENTS = 500
+EARNED_CENTS = 2 * 24 * 20
+TARIFF = """
+name: Plain
+source: made up for tests
+currency: EUR
+time_zone: "+01:00"
+valid_from: 2024-01-01
+vat_percent: 0
+charges: [{name: Energy, part: energy, energy_from: utility, cents_per_kwh: 30}]
+feed_in: [{cents_per_kwh: 10}]
+"""
+
+
+def readings(fed_kwh=1, *, first=FIRST, days=2, producer="bob"):
+    rows = ["slot_start,home_id,import_kwh,export_kwh"]
+    for day in (first + timedelta(days=more) for more in range(days)):
+        for hour in range(24):
+            rows += [
+                f"{day}T{hour:02}:00+01:00,{home},{int(home == 'ann')},{fed_kwh * (home == producer)}"
+                for home in HOMES
+            ]
+    return "\n".join(rows).encode()
+
+
+class Building:
+    """Carl and Dora have all permissions. The change log begins empty."""
+
+    def __init__(self, town, stack):
+        self.town = town
+        self.stack = stack
+        self.ids = count(1)
+        (town.path / "customers.yaml").write_text(UTILITY)
+        (town.path / "tariff.yaml").write_text(TARIFF)
+        (town.path / "sharing.yaml").write_text("inside_cents_per_kwh: 20\n")
+        require_approval(town, above=LIMIT_CENTS // 100)
+        self.open(TODAY)
+        homes = [Household(home=home, meter=home, since=FIRST) for home in HOMES]
+        customers = {home: Customer(name=home.title(), iban=ACCOUNTS[home]) for home in HOMES}
+        town.change_periods(
+            self.records, lambda _: homes, today=TODAY, now_s=start_s(FIRST), customers=customers
+        )
+        self.carl = signed_in(self.app, self.portal, Role.STAFF, name="carl")
+        self.dora = signed_in(self.app, self.portal, Role.STAFF, name="dora")
+        self.deliver(readings())
+
+    def open(self, today):
+        self.stack.close()
+        portal = self.stack.enter_context(portal_of(self.town, start_s(today) + 12 * 3_600))
+        self.portal = self.stack.enter_context(with_ledger(portal))
+        self.records = portal.records
+        self.app = create_app(self.portal)
+
+    def deliver(self, content):
+        self.town.inbox.mkdir(exist_ok=True)
+        (self.town.inbox / f"{next(self.ids)}.csv").write_bytes(content)
+        take_inbox(self.town, self.records)
+
+    def invoice(self):
+        async def work():
+            now_s = int(self.portal.ledger().clock())
+            market = Market(self.town, self.records, self.portal.ledger(), ReplayClock(now_s), SilentHouses())
+            try:
+                await answer_request(market)
+                return await write_run(
+                    Office(self.town, self.records, market.utility, market.member("bank"), now_s)
+                )
+            finally:
+                await market.close()
+
+        with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+            return thread.submit(asyncio.run, work()).result()
+
+    def paid(self):
+        cents = Counter()
+        for file in self.town.invoices.glob("bank/*.xml"):
+            for payout in ElementTree.parse(file).iterfind(".//{*}CdtTrfTxInf"):
+                cents[payout.findtext(".//{*}IBAN")] += int(100 * Decimal(payout.findtext(".//{*}InstdAmt")))
+        return cents
+
+    def requests(self):
+        waiting = self.carl.get("/office/approvals.json").json["requests"]
+        return [f"/office/approvals/{request['number']}" for request in waiting]
+
+    def post(self, path, **form):
+        answer = self.carl.post(f"/office/{path}", data=form | {"confirmed": "1"})
+        assert answer.status_code < 500
+        return answer
+
+    def credit(self, home, amount, kind="credit"):
+        text = f"Goodwill {next(self.ids)}"
+        return self.post(f"homes/{home}/invoices/charge", kind=kind, text=text, amount=amount, vat="0")
+
+    def upload(self, content):
+        return self.post("readings", file=(io.BytesIO(content), f"{next(self.ids)}.csv"))
+
+    def weigh(self, meter, member):
+        return self.post("other-meters", meter=meter, since="2024-12-01", **{f"weight-{member}": "1"})
+
+    def change(self, home, **cells):
+        preview = self.carl.post(f"/office/homes/{home}", data=cells)
+        return self.carl.post(f"/office/homes/{home}", data=cells | hidden_fields(preview))
+
+    def book(self, movement):
+        content = document(movement, day=TODAY, name=f"S-{next(self.ids)}")
+        return self.post("bank/statement", file=(io.BytesIO(content), "statement.xml"))
+
+    def assign(self, cents, number):
+        self.book(transfer(cents, "Claim", name="Insurer", day=TODAY, bank_ref=f"B-{next(self.ids)}"))
+        movements = list(Receivables(self.town.invoices).journal.movements)
+        return self.post("bank/assign", movement=movements[-1:], invoice=number)
+
+
+def approve(browser, request):
+    return browser.post(request, data={"decision": "approved"})
+
+
+@pytest.fixture
+def building(town, monkeypatch):
+    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.office.bank_files.PATIENCE_S", 30.0)
+    with ExitStack() as stack:
+        yield Building(town, stack)
+
+
+def test_untouched_earnings_and_approved_amounts_need_no_further_approval(building):
+    assert building.change("bob", email="bob@example.org").status_code == 303
+    approve(building.dora, building.credit("tom", "70").location)
+    building.invoice()
+    assert building.paid() == {BOB: EARNED_CENTS, TOM: 7_000}
+
+    building.upload(readings(3))
+    building.invoice()
+    approve(building.dora, *building.requests())
+    assert building.paid()[BOB] == EARNED_CENTS + 96 * 10
+
+    request = confirm(
+        building.carl, preview_correction(building.carl, "Price of energy to the grid", "18", str(FIRST))
+    ).location
+    approve(building.dora, request)
+    building.invoice()
+    assert building.paid()[BOB] == EARNED_CENTS + 96 * 18
+    assert building.requests() == []
+
+
+def test_redirected_earnings_wait_for_somebody_who_sees_the_change_and_did_not_make_it(building):
+    building.weigh("bob", "tom")
+    assert "exceed the limit" in building.invoice().payments_waiting[0]
+    [request] = building.requests()
+    assert "tom 1" in building.dora.get(request).text
+    assert approve(building.carl, request).location == request
+    assert approve(building.carl, request).status_code == 409
+    assert building.paid() == {}
+    approve(building.dora, request)
+    assert building.paid() == {TOM: EARNED_CENTS}
+
+
+def test_a_change_that_was_reviewed_does_not_hold_the_next_invoice(building):
+    for home in HOMES:
+        building.post(f"homes/{home}/move", last_day="2025-01-02", save="1")
+    building.invoice()
+    approve(building.dora, *building.requests())
+    building.open(date(2025, 2, 5))
+    building.deliver(readings(first=date(2025, 1, 1)))
+    building.invoice()
+    assert building.paid() == {BOB: 2 * EARNED_CENTS}
+
+
+def test_if_both_clerks_made_changes_both_approve_and_any_kind_of_entry_counts(building):
+    log_action(building.records, author_of("dora"), ChangeSubject.GRID, "", {}, {"action": "called"})
+    building.upload(readings(2))
+    building.invoice()
+    [request] = building.requests()
+    approve(building.dora, request)
+    assert building.paid() == {}
+    approve(building.carl, request)
+    assert building.paid() == {BOB: EARNED_CENTS + 48 * 10}
+
+
+def test_amounts_add_up_by_iban_across_files_until_they_are_approved(building):
+    building.records.put_households((), customers={"ann": Customer(name="Ann", iban=TOM)})
+    for home in ("tom", "ann"):
+        building.credit(home, "3")
+        building.post("bank-files")
+    assert building.paid() == {TOM: 300}
+    [request] = building.requests()
+    assert [line["cents"] for line in building.dora.get(f"{request}.json").json["preview"]["earlier"]] == [
+        -300
+    ]
+    approve(building.dora, request)
+    building.credit("tom", "5")
+    building.post("bank-files")
+    assert building.paid() == {TOM: 1_100}
+
+    building.credit("tom", "1")
+    (building.town.invoices / "payouts.json").unlink()
+    assert "payouts.json" in building.post("bank-files").text
+    assert building.paid() == {TOM: 1_100}
+
+
+def test_after_a_rejection_each_iban_is_decided_by_itself(building):
+    for home in ("bob", "bob", "tom", "tom"):
+        building.credit(home, "4")
+    building.post("bank-files")
+    building.dora.post(*building.requests(), data={"decision": "rejected"})
+    building.post("bank-files")
+    of_bob, of_tom = building.requests()
+    approve(building.dora, of_bob)
+    assert building.paid() == {BOB: 800}
+    assert building.requests() == [of_tom]
+
+
+def test_assigning_and_joining_wait_and_a_payout_is_at_most_its_document(building):
+    building.credit("tom", "1")
+    request = building.assign(90_000, 1).location
+    assert "Insurer" in building.dora.get(request).text
+    approve(building.dora, request)
+    building.post("bank-files")
+    assert building.paid() == {TOM: 100}
+    assert building.carl.get("/office/accounts/tom.json").json["refund_cents"] == 90_000
+
+    request = building.post("accounts/tom", other="ann", anyway="1").location
+    assert Receivables(building.town.invoices).terms.joined == {}
+    approve(building.dora, request)
+    assert Receivables(building.town.invoices).terms.joined.keys() == {"ann", "tom"}
+
+
+def test_writing_a_file_again_neither_redirects_nor_repeats_a_payout(building):
+    building.invoice()
+    building.portal.accounts.remove("dora", now_s=0)  # so that a new IBAN needs no approval
+    building.change("bob", iban=TOM)
+    building.post("bank-files/payouts-1-3/renew", not_handed_in="1")
+    assert building.paid() == {}
+    building.change("bob", iban=BOB)
+    building.post("bank-files")
+    approve(building.carl, *building.requests())
+    assert building.paid() == {}
+
+
+def test_a_writer_that_forgets_the_guard_writes_nothing(building):
+    writing = write_bank_files(
+        building.town.invoices, None, customers=customers_of(building.town, building.records)
+    )
+    with pytest.raises(TypeError, match="needs a guard"):
+        writing.send(None)
+
+
+def random_actions(building, pick):
+    """Return what Carl can try next."""
+    books = Receivables(building.town.invoices)
+    home = pick(HOMES)
+    other = pick([name for name in HOMES if name != home])
+    number = pick(list(books.claims) or [1])
+    owed = pick([item.number for item in books.items() if item.open_cents < 0] or [number])
+    cents = pick([300, 500, 90_000])
+    stated = {"day": TODAY, "bank_ref": f"B-{next(building.ids)}"}
+    post = building.post
+    actions = [
+        building.invoice,
+        lambda: post("bank-files"),
+        lambda: post("bank-files", release=owed),
+        lambda: building.credit(home, "4"),
+        lambda: building.credit(home, cents // 100),
+        lambda: building.credit(home, cents // 100, kind="charge"),
+        lambda: post(f"homes/{home}/invoices/cancel", invoice=number),
+        lambda: building.upload(readings(pick([2, 5]), producer=pick(["bob", "tom"]))),
+        lambda: building.weigh(home, other),
+        lambda: post(f"homes/{home}/move", last_day=str(FIRST), save="1"),
+        lambda: building.change(home, iban=ACCOUNTS[other]),
+        lambda: building.assign(cents, number),
+        lambda: building.book(transfer(cents, f"Invoice {number}", iban=ACCOUNTS[home], **stated)),
+        lambda: post("bank/refund", invoice=owed, anyway="1"),
+        lambda: post(pick(["bank/mark-paid", "bank/write-off"]), invoice=number, note="cash"),
+        lambda: post(f"accounts/{home}", other=other, anyway="1"),
+        lambda: [approve(building.carl, request) for request in building.requests()],
+        lambda: [building.carl.post(url, data={"decision": "rejected"}) for url in building.requests()],
+    ]
+    if books.orders:
+        order = pick(list(books.orders.values()))
+        actions += [
+            lambda: building.book(entry(order.cents, detail(ref=order.end_to_end_id), **stated)),
+            lambda: building.book(
+                entry(-order.cents, detail(ref=order.end_to_end_id, reason="MS03"), **stated)
+            ),
+            lambda: post(f"bank-files/{order.file[:-4]}/renew", not_handed_in="1"),
+            lambda: confirm(
+                building.carl,
+                preview_correction(
+                    building.carl, "Price of energy to the grid", pick(["12", "19"]), str(FIRST)
+                ),
+            ),
+        ]
+    return actions
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 12))])
+def test_one_clerk_with_all_permissions_gets_no_more_than_the_limit_to_any_iban(building, seed):
+    pick = random.Random(seed).choice
+    if seed % 2:
+        building.portal.accounts.remove("dora", now_s=0)
+    for step in range(1, 61):
+        pick(random_actions(building, pick))()
+        if step % 15 == 0:
+            building.invoice()
+            for request in building.requests():
+                approve(building.carl, request)
+        unearned = building.paid() - Counter({BOB: EARNED_CENTS})
+        assert max(unearned.values(), default=0) <= LIMIT_CENTS, f"after step {step}"
+    assert building.requests(), "the clerk has tried nothing that needs a second person"
