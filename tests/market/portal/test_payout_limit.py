@@ -354,4 +354,6 @@ def test_one_clerk_with_all_permissions_gets_no_more_than_the_limit_to_any_iban(
                 approve(building.carl, request)
         unearned = building.paid() - Counter({BOB: EARNED_CENTS})
         assert max(unearned.values(), default=0) <= LIMIT_CENTS, f"after step {step}"
-    assert building.requests(), "the clerk has tried nothing that needs a second person"
+    with building.records.change_log() as log:
+        subjects = {change.subject for change in log.entries()}
+    assert ChangeSubject.REQUEST in subjects, "the clerk has tried nothing that needs a second person"
