@@ -50,7 +50,7 @@ def ask(energy_wh: int, price: int, **wishes: object) -> OrderTerms:
 class Street:
     """A market of a new utility, with a flat tariff on the day of its slot."""
 
-    def __init__(self, town: Town, homes: Sequence[Member], name: str, *, clears_in_s=86_400, **terms):
+    def __init__(self, town: Town, homes: Sequence[Member], name: str, *, clears_in_s=43_200, **terms):
         self.town, self.homes = town, homes
         self.market_id = town.name(name)
         self.utility = town.member(f"{name}-grid", "utility")
