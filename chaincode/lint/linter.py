@@ -8,6 +8,7 @@ import re
 import tokenize
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from chaincode.lint.dangers import REMEDIES, VERIFIERS_THIRD_PARTY, Code, Finding
@@ -50,15 +51,16 @@ def _allowed_code(rest: str) -> Code | None:
     return Code(allow["code"]) if allow is not None and allow["code"] in Code.__members__ else None
 
 
-RULES: tuple[Rule, ...] = (floats, uses, builtin_uses, module_state, recursion, set_order)
+RULES: tuple[Rule, ...] = (floats, uses, builtin_uses, module_state, recursion)
 
 
 def lint(paths: Sequence[Path] = (CHAINCODE,)) -> list[Finding]:
     """Check the files under `paths` and the `identity` modules they import; raise `FileNotFoundError`."""
     sources, findings = _read_all(python_files(paths))
     imports = ImportRule.over(sources)
+    sets = partial(set_order, modules={source.module: JudgedFile(source) for source in sources})
     for source in sources:
-        findings += _judge(source, (imports, *RULES))
+        findings += _judge(source, (imports, *RULES, sets))
     for source in _verifier_sources(sources):
         findings += _judge(source, (replace(imports, third_party=VERIFIERS_THIRD_PARTY), uses))
     return sorted(findings)

@@ -4,7 +4,7 @@
 """
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from chaincode.lint.dangers import Code, words
@@ -17,12 +17,27 @@ _SET_OPERATORS = (ast.BitOr, ast.BitAnd, ast.BitXor, ast.Sub)
 
 
 class SetTypes:
-    """Infers which expressions in one file are sets, using only that file's annotations and assignments."""
+    """Infers which expressions in one file are sets, from it and from the modules that it imports."""
 
-    def __init__(self, judged: JudgedFile) -> None:
-        self._results = frozenset(_functions_returning_sets(judged))
-        self._attributes = frozenset(_attributes_holding_sets(judged))
-        self._names: dict[int, set[str]] = {id(scope): _annotated(scope) for scope in judged.scopes}
+    def __init__(self, judged: JudgedFile, imported: Sequence[JudgedFile]) -> None:
+        files = [judged, *imported]
+        types = _set_types(files)
+        constants = {name for file in imported for name in _constant_sets(file, types)}
+        self._results = _with_aliases(
+            judged, {name for file in files for name in _functions_returning_sets(file, types)}
+        )
+        self._attributes = constants | {
+            name for file in files for name in _attributes_holding_sets(file, types)
+        }
+        self._classes = {
+            node.name: node
+            for file in reversed(files)
+            for node in file.source.tree.body
+            if isinstance(node, ast.ClassDef)
+        }
+        self._types = types
+        self._names: dict[int, set[str]] = {id(scope): _annotated(scope, types) for scope in judged.scopes}
+        self._names[id(judged.scopes[0])] |= _with_aliases(judged, constants) & judged.imported_names.keys()
         for scope in judged.scopes:
             self._learn(scope)
 
@@ -34,8 +49,9 @@ class SetTypes:
             case ast.Name(id=name):
                 binder = scope.binder(name)
                 return binder is not None and name in self._names[id(binder)]
-            case ast.Attribute(attr=attribute):
-                return attribute in self._attributes
+            case ast.Attribute(attr=attribute) if attribute in self._attributes:
+                declared = self._declared_type(node, scope)
+                return declared is None or _means_set(declared, self._types)
             case ast.NamedExpr(value=value):
                 return self.is_set(value, scope)
             case ast.IfExp(body=body, orelse=orelse):
@@ -47,6 +63,16 @@ class SetTypes:
             case ast.Call(func=function):
                 return self._makes_set(function, scope)
         return False
+
+    def _declared_type(self, node: ast.Attribute, scope: Scope) -> ast.expr | None:
+        """Return the annotation of an argument's field, since two records may use one name for a field."""
+        for argument in arguments_of(scope.node) if isinstance(scope.node, Function) else ():
+            if argument.annotation and argument.arg == ast.unparse(node.value):
+                owner = self._classes.get(ast.unparse(argument.annotation).rpartition(".")[2])
+                for field in owner.body if owner else ():
+                    if isinstance(field, ast.AnnAssign) and ast.unparse(field.target) == node.attr:
+                        return field.annotation
+        return None
 
     def _makes_set(self, function: ast.expr, scope: Scope) -> bool:
         match function:
@@ -76,57 +102,94 @@ def _assigned(scope: Scope) -> Iterator[tuple[str, ast.expr]]:
                 yield name, value
 
 
-def _annotated(scope: Scope) -> set[str]:
+def _imported(judged: JudgedFile, modules: Mapping[str, JudgedFile]) -> list[JudgedFile]:
+    """Return the linted files that a file imports, directly or through others."""
+    found = {judged.source.module: judged}
+    waiting = [judged]
+    while waiting:
+        for name in waiting.pop().imports:
+            if name in modules and name not in found:
+                found[name] = modules[name]
+                waiting.append(modules[name])
+    return list(found.values())[1:]
+
+
+def _with_aliases(judged: JudgedFile, names: Set[str]) -> set[str]:
+    """Return names together with those under which a file imports them."""
+    return {*names, *(local for local, name in judged.imported_names.items() if name in names)}
+
+
+def _set_types(files: Sequence[JudgedFile]) -> set[str]:
+    """Return the names of the set types, including aliases such as `Labels = set[str]`."""
+    types = set(_SET_TYPES)
+    for file in reversed(files):
+        for name, value in _assigned(file.scopes[0]):
+            if isinstance(value, ast.Subscript) and _means_set(value, types):
+                types.add(name)
+    return _with_aliases(files[0], types)
+
+
+def _constant_sets(judged: JudgedFile, types: Set[str]) -> Iterator[str]:
+    yield from _annotated(judged.scopes[0], types)
+    for name, value in _assigned(judged.scopes[0]):
+        match value:
+            case ast.Set() | ast.SetComp() | ast.Call(func=ast.Name(id="set" | "frozenset")):
+                yield name
+
+
+def _annotated(scope: Scope, types: Set[str]) -> set[str]:
     names = {
         node.target.id
         for node in scope.nodes
         if isinstance(node, ast.AnnAssign)
         and isinstance(node.target, ast.Name)
-        and _means_set(node.annotation)
+        and _means_set(node.annotation, types)
     }
     if isinstance(scope.node, Function):
-        names |= {a.arg for a in arguments_of(scope.node) if a.annotation and _means_set(a.annotation)}
+        names |= {a.arg for a in arguments_of(scope.node) if a.annotation and _means_set(a.annotation, types)}
     return names
 
 
-def _functions_returning_sets(judged: JudgedFile) -> Iterator[str]:
-    for node in judged.nodes:
-        if isinstance(node, ast.FunctionDef) and node.returns is not None and _means_set(node.returns):
+def _functions_returning_sets(judged: JudgedFile, types: Set[str]) -> Iterator[str]:
+    for node in judged.declarations:
+        if isinstance(node, ast.FunctionDef) and node.returns is not None and _means_set(node.returns, types):
             yield node.name
 
 
-def _attributes_holding_sets(judged: JudgedFile) -> Iterator[str]:
-    for node in judged.nodes:
+def _attributes_holding_sets(judged: JudgedFile, types: Set[str]) -> Iterator[str]:
+    for node in judged.declarations:
         match node:
             case ast.ClassDef(body=body):
-                yield from _fields(body)
+                yield from _fields(body, types)
             case ast.AnnAssign(target=ast.Attribute(attr=attribute), annotation=annotation):
-                if _means_set(annotation):
+                if _means_set(annotation, types):
                     yield attribute
 
 
-def _fields(body: list[ast.stmt]) -> Iterator[str]:
+def _fields(body: list[ast.stmt], types: Set[str]) -> Iterator[str]:
     for node in body:
         match node:
-            case ast.AnnAssign(target=ast.Name(id=name), annotation=annotation) if _means_set(annotation):
+            case ast.AnnAssign(target=ast.Name(id=name), annotation=annotation) if _means_set(
+                annotation, types
+            ):
                 yield name
             case ast.FunctionDef(name=name, decorator_list=[_, *_], returns=ast.expr() as returns):
-                if _means_set(returns):
+                if _means_set(returns, types):
                     yield name
 
 
-def _means_set(annotation: ast.expr) -> bool:
+def _means_set(annotation: ast.expr, types: Set[str]) -> bool:
     match annotation:
         case ast.Constant(value=str(text)):
-            return _means_set(ast.parse(text, mode="eval").body)
+            return _means_set(ast.parse(text, mode="eval").body, types)
         case ast.BinOp(left=left, right=right):
-            return _means_set(left) or _means_set(right)
+            return _means_set(left, types) or _means_set(right, types)
         case ast.Subscript(value=ast.Name(id="Annotated" | "Final" | "ClassVar" | "Optional"), slice=inner):
-            return _means_set(inner.elts[0] if isinstance(inner, ast.Tuple) else inner)
+            return _means_set(inner.elts[0] if isinstance(inner, ast.Tuple) else inner, types)
         case ast.Subscript(value=value):
-            return _means_set(value)
+            return _means_set(value, types)
         case ast.Name(id=name) | ast.Attribute(attr=name):
-            return name in _SET_TYPES
+            return name in types
     return False
 
 
@@ -145,9 +208,9 @@ _ORDERLESS_CALLS = words("sorted sum len any all set frozenset min max")
 _TIES_BY_ORDER = words("sorted min max")
 
 
-def set_order(judged: JudgedFile) -> Iterator[Verdict]:
-    """Find iterations over sets whose result could depend on their order."""
-    types = SetTypes(judged)
+def set_order(judged: JudgedFile, modules: Mapping[str, JudgedFile]) -> Iterator[Verdict]:
+    """Find iterations over sets whose result could depend on their order. `modules` are all linted files."""
+    types = SetTypes(judged, _imported(judged, modules))
     for scope in judged.scopes:
         finder = _Finder(types, scope, _orderless_comprehensions(scope))
         for node in scope.nodes:

@@ -2,8 +2,10 @@
 
 import ast
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
+from importlib.util import resolve_name
 from pathlib import Path
 from typing import Final
 
@@ -11,8 +13,8 @@ import chaincode
 from chaincode.lint.dangers import Code
 
 CHAINCODE: Final = Path(chaincode.__file__).parent
-OUTSIDE: Final = (CHAINCODE / "lint", CHAINCODE / "testing.py")
-"""Tools for contract authors. The linter skips them, and chaincode may not import them."""
+OUTSIDE: Final = (CHAINCODE / "lint", CHAINCODE / "plugins", CHAINCODE / "testing.py")
+"""Tools that check and run contracts. The linter skips them, and chaincode may not import them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +120,19 @@ def aliases_of(tree: ast.Module) -> dict[str, str]:
     return aliases
 
 
+def imported_modules(tree: ast.Module, package: str) -> list[str]:
+    """Return the full names in a file's imports. Some may name a function or class rather than a module."""
+    names = []
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            names += [alias.name for alias in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            with suppress(ImportError):  # a relative import that leaves the package
+                base = resolve_name("." * node.level + (node.module or ""), package)
+                names += [base, *(f"{base}.{alias.name}" for alias in node.names)]
+    return names
+
+
 def full_name(node: ast.expr, aliases: dict[str, str]) -> str:
     """Return the full dotted name of a name or attribute, or an empty string for other expressions."""
     if isinstance(node, ast.Name):
@@ -200,6 +215,23 @@ class JudgedFile:
     def aliases(self) -> dict[str, str]:
         """What each imported name stands for."""
         return aliases_of(self.source.tree)
+
+    @cached_property
+    def declarations(self) -> list[ast.AST]:
+        """The classes, functions and annotated assignments of the file."""
+        return [
+            node for node in self.nodes if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AnnAssign)
+        ]
+
+    @cached_property
+    def imported_names(self) -> dict[str, str]:
+        """The original name of everything that the file imports, by its local name."""
+        return {node.asname or node.name: node.name for node in self.nodes if isinstance(node, ast.alias)}
+
+    @cached_property
+    def imports(self) -> list[str]:
+        """The full names of the modules that the file may import."""
+        return imported_modules(self.source.tree, self.source.package)
 
     def dotted(self, node: ast.expr) -> str:
         """Return the full name of an expression, or the empty string."""

@@ -120,3 +120,33 @@ def test_an_allowance_that_has_become_needless_is_a_finding_at_the_comment(judge
 def test_findings_of_the_allowing_itself_are_not_allowed_away(judge):
     findings = judge("x = 1  # lint-chaincode: allow ALLOW a reason\n")
     assert [finding.code for finding in findings] == [Code.ALLOW]
+
+
+RECORDS = """
+Labels = frozenset[str]
+KINDS = {"sun", "wind"}
+
+class Request:
+    labels: Labels
+
+class Stored:
+    labels: list[str]
+
+def known() -> set[str]: ...
+"""
+
+
+@pytest.mark.parametrize(
+    ("value", "findings"),
+    [("request.labels", 1), ("ALL", 1), ("records.KINDS", 1), ("known()", 1), ("stored.labels", 0)],
+)
+def test_a_set_from_another_module_is_found(judge, value, findings):
+    judge(RECORDS, "records.py")
+    found = judge(f"""
+        import records
+        from records import KINDS as ALL, Request, Stored, known
+
+        def label(request: Request, stored: Stored):
+            return list({value})
+    """)
+    assert [finding.code for finding in found] == ["SET_ORDER"] * findings
