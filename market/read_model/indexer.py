@@ -7,6 +7,7 @@ may run at once.
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
@@ -26,7 +27,7 @@ from market.read_model.search import (
     head_of,
     term_of,
 )
-from network.client import Description, Event, Refused
+from network.client import Description, Event, Refused, UnexpectedAnswer
 
 MOST_BLOCKS: Final = 1_000
 """Blocks that are read and written together."""
@@ -123,8 +124,9 @@ def introduced_in(block: ReadBlock) -> Iterator[tuple[str, str]]:
             yield call.client_id, party_id
         for event in call.events:
             if (event.contract, event.name) == ("registry", "agent_authorised"):
-                agent = event.read(Client)
-                yield agent.client_id, agent.party_id
+                with suppress(UnexpectedAnswer):  # the keeper reports it
+                    agent = event.read(Client)
+                    yield agent.client_id, agent.party_id
 
 
 def entry_of(block: ReadBlock, call: BlockTransaction, signers: Mapping[str, str]) -> IndexEntry:

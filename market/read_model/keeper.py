@@ -5,8 +5,9 @@ where it was.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import aclosing
+from dataclasses import replace
 from typing import Final
 
 from chaincode.auction.messages import BookCleared, BookSettled, MarketRef
@@ -17,6 +18,8 @@ from market.read_model.database import ViewDatabase
 from market.read_model.events import EventWithRecords, blocks, with_records
 from market.read_model.writing import Writer
 from network.client import AsyncClient, Event
+from network.client.errors import ReleaseTooOld, UnexpectedAnswer
+from wattloom.logs import log
 
 LINGER_S: Final = 0.01
 """Time to wait for more blocks before writing, s."""
@@ -34,6 +37,7 @@ class Keeper:
     database : with its tables up to date, see `Database.migrate`
     archive : also answers for dropped periods; without it, a rebuilt read model lacks their sums
     market_id : another utility's market in which the homes order; its books are kept too
+    on_unreadable : is called with each event that is left out because it cannot be decoded
     """
 
     def __init__(
@@ -44,7 +48,9 @@ class Keeper:
         organisation: str,
         archive: LedgerClient | None = None,
         market_id: str | None = None,
+        on_unreadable: Callable[[Event], None] = lambda _: None,
     ) -> None:
+        self._on_unreadable = on_unreadable
         self._client = client
         self._archive = archive
         self._database = database
@@ -108,12 +114,12 @@ class Keeper:
             coming = asyncio.ensure_future(anext(stream))
             try:
                 while True:
-                    batch += [await self._with_records(event) for event in await coming]
+                    batch += [await self._readable_with_records(event) for event in await coming]
                     coming = asyncio.ensure_future(anext(stream))
                     more, _ = await asyncio.wait([coming], timeout=LINGER_S)
                     if more and len(batch) < MOST_EVENTS:
                         continue
-                    served = await asyncio.to_thread(self._apply, number, batch)
+                    served = await asyncio.to_thread(self._apply_readable, number, batch)
                     if served is None:
                         return
                     batch = []
@@ -121,6 +127,37 @@ class Keeper:
             finally:
                 coming.cancel()
                 await asyncio.wait([coming])
+
+    async def _readable_with_records(self, event: Event) -> EventWithRecords:
+        try:
+            return await self._with_records(event)
+        except UnexpectedAnswer as error:
+            return self._without_unreadable([EventWithRecords(event)], error)[0]
+
+    def _apply_readable(self, number: int, batch: Sequence[EventWithRecords]) -> tuple[int, int] | None:
+        while True:
+            try:
+                return self._apply(number, batch)
+            except UnexpectedAnswer as error:
+                batch = self._without_unreadable(batch, error)
+
+    def _without_unreadable(
+        self, batch: Sequence[EventWithRecords], error: UnexpectedAnswer
+    ) -> list[EventWithRecords]:
+        """Report the event that has caused an error, and blank it, so that its block still counts as applied.
+
+        Before rules 5, a faulty plug-in could emit such an event. Any other error is raised again.
+        """
+        for place, (event, _) in enumerate(batch):
+            is_cause = event.name and event.payload == error.data and event.tx_id == error.tx_id
+            if is_cause and not isinstance(error, ReleaseTooOld):
+                name = f"{event.contract}:{event.name}"
+                log.error(
+                    "an unreadable event is left out", name=name, height=event.height, reason=str(error)
+                )
+                self._on_unreadable(event)
+                return [*batch[:place], EventWithRecords(replace(event, name="")), *batch[place + 1 :]]
+        raise error
 
     async def _with_records(self, event: Event) -> EventWithRecords:
         """Read the records that an event refers to; for an order book, also cache its market's settings."""

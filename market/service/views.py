@@ -10,12 +10,13 @@ from market.read_model.database import ViewDatabase
 from market.town.folder import Town
 from market.town.proofs import keep_lineage
 from wattloom.databases import DatabaseUnusable
-from wattloom.health import Part
+from wattloom.health import Concern, Part, State
 from wattloom.supervision import Task, running
 
 if TYPE_CHECKING:
     from market.read_model.keeper import Keeper
     from market.service.market import Market
+    from network.client import Event
 
 READ_MODEL: Final = Task(
     Part.MARKET,
@@ -23,6 +24,13 @@ READ_MODEL: Final = Task(
     "All homes: the portal shows no new bills and trades. The market goes on.",
     "Remove the cause that the check names. The read model then catches up by itself.",
     does="follows the ledger",
+)
+
+UNREADABLE_EVENTS: Final = Concern(
+    Part.MARKET,
+    "unreadable_events",
+    "The homes that this event concerns: the portal does not show it.",
+    "Ask the ledger's operator to run `wattloom ledger verify`. Restarting the service clears this warning.",
 )
 
 CATCH_UP: Final = (
@@ -46,12 +54,18 @@ async def keeping_views(market: "Market") -> AsyncIterator["Keeper"]:
     database = ViewDatabase(market.town.views_url)
     tasks = market.tasks
     archive = WithArchive(market.utility, market.records)
+
+    def warn_of(event: "Event") -> None:
+        sentence = f"the event {event.contract}:{event.name} of block {event.height} cannot be read"
+        tasks.report(UNREADABLE_EVENTS.found(State.WARNING, sentence))
+
     keeper = Keeper(
         market.utility,
         database,
         organisation=market.settings.organisation,
         archive=archive,
         market_id=market.settings.market_id,
+        on_unreadable=warn_of,
     )
 
     async def follow() -> None:

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import zlib
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 
@@ -145,3 +146,26 @@ async def test_a_database_of_another_ledger_is_refused(town, make_database):
     async with town.endpoint.client(town.identities["grid"]) as client:
         with pytest.raises(OtherLedger):
             await Keeper(client, database, organisation=ORGANISATION).run()
+
+
+async def test_an_event_that_cannot_be_decoded_is_reported_and_all_others_are_applied(
+    town, kept, make_database, monkeypatch
+):
+    blocks = keepers.blocks
+    negative = b'{"amount_nano":-5,"payee":"a.b","payer":"a.c"}'
+
+    async def with_damage(client, from_height):
+        async for block in blocks(client, from_height):
+            if block[0].height == town.height:
+                block.insert(0, replace(block[0], contract="auction", name="book_cleared", payload=b"{}"))
+                block.append(replace(block[0], contract="accounts", name="transferred", payload=negative))
+            yield block
+
+    monkeypatch.setattr(keepers, "blocks", with_damage)
+    database = make_database()
+    reported = []
+    async with keeping(town, database) as keeper:
+        keeper._on_unreadable = reported.append
+        await keeper.reached(town.height)
+    assert [event.name for event in reported] == ["book_cleared", "transferred"]
+    assert contents(database) == contents(kept)
