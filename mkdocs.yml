@@ -71,6 +71,7 @@ nav:
       - how-to/operator/network.md
       - how-to/operator/identity.md
       - how-to/operator/stolen-ca.md
+      - how-to/operator/faulty-contract.md
       - how-to/operator/hold-node.md
       - how-to/operator/upgrade.md
       - how-to/operator/capacity.md
@@ -160,6 +161,7 @@ nav:
       - Operation:
           - reference/deployment.md
           - reference/ledger-operations.md
+          - reference/plugins.md
           - reference/network-operations.md
           - reference/identity-operations.md
           - reference/earlier-releases.md

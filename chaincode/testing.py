@@ -11,6 +11,10 @@ from chaincode.api.recall import Recall
 from chaincode.api.records import MAX_INT, Record, decode, encode, organisation_of
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.api.versions import NEWEST_RULES
+from chaincode.governance import plugins as plugin_rules
+from chaincode.governance.messages import SetPluginBudget
+from chaincode.governance.rules import OWN_NAMES
+from chaincode.plugins.guard import with_plugins
 from wattloom.moved import MOVED_FUNCTIONS
 
 R = TypeVar("R", bound=Record)
@@ -35,6 +39,11 @@ class Call(NamedTuple):
     argument: Record | None = None
 
 
+def _is_built_in(contract: Contract) -> bool:
+    modules = [function.call.__module__ for function in contract.functions.values()]
+    return contract.name in OWN_NAMES or all(module.startswith("chaincode.") for module in modules)
+
+
 class MemoryLedger:
     """An in-memory ledger for tests, with a manual clock; each call outside `run_block` is one block.
 
@@ -52,10 +61,16 @@ class MemoryLedger:
         keeps_dropped: bool = False,
     ) -> None:
         self.rules_version = rules_version
-        self.contracts = {
-            each.name: each if rules_version == NEWEST_RULES else each.under(rules_version)
-            for each in contracts
-        }
+        built_in = {}
+        plugins = []
+        for contract in contracts:
+            in_force = contract if rules_version == NEWEST_RULES else contract.under(rules_version)
+            if _is_built_in(contract):
+                built_in[contract.name] = in_force
+            else:
+                plugins.append(in_force)
+        self.contracts = with_plugins(built_in, plugins)
+        self._overruns: set[str] = set()
         self.committed = MemoryReader()
         self.keeps_dropped = keeps_dropped
         self.dropped = MemoryReader()
@@ -68,6 +83,15 @@ class MemoryLedger:
         """Let an organisation issue money, as the members' vote would."""
         overlay = Overlay(self.committed)
         issuing.set_issuing_limit(self._context(Caller.LEDGER, overlay), organisation, limit_nano)
+        self.committed.apply(overlay.changes)
+
+    def set_plugin_budget(
+        self, *, steps: int, call_depth: int = plugin_rules.DEFAULT_BUDGET.call_depth
+    ) -> None:
+        """Change the budget of each call of a plug-in, as the members' vote would."""
+        overlay = Overlay(self.committed)
+        ctx = self._context(Caller.LEDGER, overlay).within("governance")
+        plugin_rules.set_plugin_budget(ctx, SetPluginBudget(steps=steps, call_depth=call_depth))
         self.committed.apply(overlay.changes)
 
     def advance_to(self, time_s: int) -> None:
@@ -113,6 +137,7 @@ class MemoryLedger:
         return execute(self.contracts, ctx, call.function, arguments, kind=Kind.TRANSACTION)
 
     def _next_block(self) -> Overlay:
+        self._overruns.clear()
         overlay = Overlay(self.committed)
         for _, outcome in run_timers(self.contracts, overlay, self._block()):
             self.timer_outcomes.append(outcome)
@@ -145,6 +170,7 @@ class MemoryLedger:
             overlay=overlay,
             read_only=read_only,
             recall=Recall(self.dropped, is_whole=True) if read_only and self.keeps_dropped else None,
+            overruns=None if read_only else self._overruns,
         )
 
     @staticmethod

@@ -143,6 +143,14 @@ def prune_records(
     return len(due)
 
 
+def remove_record(batch: Batch, height: int) -> None:
+    """Remove a network node's results of a block. CometBFT keeps the block itself."""
+    record = read_record(batch, height)
+    if record is not None:
+        _remove_places(batch, height_key(height), record)
+        batch.delete(BLOCKS, height_key(height))
+
+
 def _remove_places(batch: Batch, key: bytes, record: ledger_pb2.BlockRecord) -> None:
     """Delete a block's entries from the transaction index, unless they now point to a later block."""
     height = int.from_bytes(key, "big")

@@ -16,7 +16,14 @@ from identity.parsing import parse
 from network.client import Client, ClientError, CommitUnknown, Receipt
 from network.describing.arguments import as_argument, read_object
 from network.describing.examples import example
-from network.describing.functions import explain_function, find_function, list_functions, tomorrow_s
+from network.describing.functions import (
+    explain_function,
+    explain_schema,
+    find_function,
+    installed_contracts,
+    list_functions,
+    tomorrow_s,
+)
 from network.describing.results import readable, show_result
 from network.ledger_options import LedgerOptions, with_ledger
 from network.transactions import MAX_TRANSACTION_BYTES
@@ -60,6 +67,7 @@ def submit(
     """Submit a transaction to a contract, and show its result once it is committed."""
     name, given, result_type = _call(Kind.TRANSACTION, function, argument)
     with ledger.client() as client:
+        _explain_if_incomplete(client, name, given)
         try:
             done = client.submit(name, given)
         except CommitUnknown as unknown:
@@ -89,6 +97,7 @@ def query(
     """Query a contract, and show its answer."""
     name, given, result_type = _call(Kind.QUERY, function, argument)
     with ledger.client() as client:
+        _explain_if_incomplete(client, name, given)
         found = client.evaluate(name, given, msgspec.Raw)
     _show(bytes(found), result_type, as_json=as_json, empty="nothing")
 
@@ -153,6 +162,16 @@ def _call(kind: Kind, name: str | None, text: str | None) -> tuple[str, Record |
         explain_function(name, function)
         raise typer.Exit
     return name, as_argument(given or {}, record, at_s=tomorrow_s()), function.result
+
+
+def _explain_if_incomplete(client: Client, name: str, given: object) -> None:
+    """Show a function's fields and exit, if it needs an argument and only the ledger knows its contract."""
+    if given is None and name.partition(":")[0] not in installed_contracts():
+        for contract in client.describe().contracts:
+            for function in contract["functions"]:
+                if function["name"] == name and function["argument"] is not None:
+                    explain_schema(function, contract["$defs"])
+                    fail(f"{name} needs a JSON object with these fields as its argument")
 
 
 def _read(text: str) -> bytes:

@@ -96,8 +96,12 @@ def serve(
 ) -> None:
     """Run the ledger and its gateway until interrupted."""
     import asyncio
+    from contextlib import ExitStack
+    from tempfile import TemporaryDirectory
 
     from identity.tls import TlsFolder
+    from network.application.rules import installed_rules
+    from network.application.watchdog import watching_calls
     from network.engine import HEARTBEAT_S
     from network.gateway import serve_gateway
     from network.solo.folder import LedgerFolder
@@ -105,7 +109,10 @@ def serve(
 
     logs.configure("info")
     ledger = LedgerFolder(folder)
-    with SoloEngine(ledger, heartbeat_s=heartbeat_s or HEARTBEAT_S) as engine:
+    with SoloEngine(ledger, heartbeat_s=heartbeat_s or HEARTBEAT_S) as engine, ExitStack() as stack:
+        if installed_rules().plugins:
+            scratch = stack.enter_context(TemporaryDirectory(prefix="wattloom-"))
+            stack.enter_context(watching_calls(Path(scratch, "calls")))
         tls = TlsFolder(ledger.tls_path)
         if newer := engine.newer_rules:
             command = f"wattloom ledger upgrade {quote(str(folder))}"
@@ -230,7 +237,8 @@ def verify(
 ) -> None:
     """Verify a ledger: replay the whole chain, and compare every stored byte.
 
-    This works for a solo ledger and for a network. The exit code is 1 at the first difference.
+    This works for a solo ledger and for a network. The exit code is 1 at the first difference, and if an
+    account cannot be read or the money does not add up.
     """
     from network.replay import LedgerRejected
     from network.verifying import verify_target
@@ -251,6 +259,10 @@ def verify(
                 as_json=as_json,
             )
             raise typer.Exit(1) from None
+    if found.money_faults:
+        damage = f"all blocks replay, but {'; '.join(found.money_faults)}"
+        show_facts({"clean": False, "height": found.height, "difference": damage}, as_json=as_json)
+        raise typer.Exit(1)
     if trusted is None:
         tell("note: the ledger's own genesis was taken on trust; give --genesis-hash to check it too")
     if found.checked_before:

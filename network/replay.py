@@ -10,6 +10,7 @@ from itertools import zip_longest
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from chaincode.accounts.invariants import faults_of_state
 from network.block_records import BLOCKS, TABLES, TRANSACTIONS, height_key
 from network.chain.block import SignedBlock
 from network.chain.errors import ChainError, ChainRejected, HeightMissing
@@ -17,6 +18,7 @@ from network.chain.genesis import Genesis
 from network.chain.verify import Tip, verify_block
 from network.checkpoints import Checkpoint, CheckpointFolder
 from network.state.dropped import kept_now, plain_rows, read_kept
+from network.state.history import StateReader
 from network.state.store import BUCKETS, DROPPED, META, OWN_TABLES, STATE, UNDO, Store
 from network.state.views import Snapshot
 from wattloom.errors import WattloomError
@@ -49,6 +51,7 @@ class Verified:
     not_compared : what was not stored, so that nothing could be compared
     checked_before : the heights up to this one were taken from a checkpoint, and not checked again
     checked_by : the release that wrote that checkpoint
+    money_faults : accounts that cannot be read and sums that do not add up, although all blocks replay
     """
 
     chain_id: str
@@ -59,6 +62,7 @@ class Verified:
     not_compared: tuple[str, ...] = ()
     checked_before: int = 0
     checked_by: str = ""
+    money_faults: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,6 +166,8 @@ class Replay(ABC):
         self.compared_height = self.height
         self._save((STATE, BUCKETS, META))
         resumed = self._scratch.resumed
+        with self._scratch.store.snapshot() as view:
+            money_faults = faults_of_state(StateReader(view))
         return Verified(
             chain_id=self._genesis.chain_id,
             genesis_hash=self._genesis.hash,
@@ -171,6 +177,7 @@ class Replay(ABC):
             not_compared=(*not_compared, *self._not_compared),
             checked_before=resumed.tip.height - 1 if resumed else 0,
             checked_by=resumed.release if resumed else "",
+            money_faults=tuple(money_faults),
         )
 
     def _save(self, tables: Sequence[str]) -> None:

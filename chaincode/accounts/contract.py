@@ -2,7 +2,7 @@
 
 from msgspec import UNSET
 
-from chaincode.accounts import debts, issuing, keys, transfers
+from chaincode.accounts import debts, deposits, issuing, keys, transfers
 from chaincode.accounts.records import (
     Account,
     Amount,
@@ -20,7 +20,7 @@ from chaincode.accounts.records import (
 )
 from chaincode.api import AlreadyExists, Context, Contract, Forbidden, InvalidArgument, Page
 from chaincode.api.records import organisation_of
-from chaincode.api.versions import DUES_RESERVED
+from chaincode.api.versions import DUES_RESERVED, PLUGINS_GUARDED
 
 accounts = Contract("accounts", summary="Balances of the members in whole nano-units of the currency.")
 
@@ -247,6 +247,7 @@ def list_debts(ctx: Context, request: PageOfOrganisations) -> Page[Debt]:
 accounts.transaction(roles=["settlement-agent"])(issuing.confirm_debt_paid)
 accounts.query(roles=OVERSEERS, since=3)(debts.read_debt_statement)
 accounts.transaction(roles=["settlement-agent"], since=3)(debts.book_debt_statement)
+accounts.timer(deposits.expire_deposit, since=PLUGINS_GUARDED)
 
 
 def _require_same_organisation(ctx: Context, party_id: str) -> None:

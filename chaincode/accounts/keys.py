@@ -38,3 +38,8 @@ def debt(first: str, second: str) -> str:
 def of_pair(kind: str, first: str, second: str, day: int) -> str:
     """`<kind>/<organisation>/<organisation>/<day>`, in the order of their names; days since 1970."""
     return keys.join(kind, first, second, keys.number(day))
+
+
+def deposit(contract: str, deposit_id: str) -> str:
+    """`deposit/<contract>/<id>`: money that a plug-in holds. The ID may itself be a key of several parts."""
+    return keys.join("deposit", contract, *deposit_id.split(keys.SEPARATOR))

@@ -191,6 +191,8 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
     scheduled: list[Scheduled] = msgspec.field(default_factory=list)
     timer_work: TimerWork | None = None
     recall: Recall | None = None
+    overruns: set[str] | None = None
+    """The functions of plug-ins that have used up their budget in this block."""
 
     @property
     def state(self) -> State:

@@ -85,6 +85,9 @@ class Contract:
     still executes the older blocks. Wattloom's own contracts change by `chaincode.api.versions`.
     """
 
+    is_plugin = False
+    """Whether this is a member's contract inside the ledger's guard; see `chaincode.plugins`."""
+
     def __init__(self, name: str, *, summary: str, version: int = 1) -> None:
         self.name = name
         self.summary = summary
@@ -147,6 +150,16 @@ class Contract:
         """Register a fallback for calls of functions that the contract does not have."""
         self._unknown = fallback
         return fallback
+
+    def callables(self) -> list[Callable[..., object]]:
+        """Return the Python functions behind all functions and hooks."""
+        fallbacks = [] if self._unknown is None else [self._unknown]
+        return [
+            *(function.call for function in self.functions.values()),
+            *self._before,
+            *self._after,
+            *fallbacks,
+        ]
 
     def invoke(self, ctx: Context, name: str, arguments: bytes, *, kind: Kind) -> bytes:
         """Run one function with its hooks and return the canonical JSON of its result.

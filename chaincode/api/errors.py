@@ -9,6 +9,8 @@ ChaincodeError              refused by the rules: roll back, record the code, go
 |   +-- UnreadableArgument  they are not even the record that it takes (same code)
 |-- UnknownFunction         no such contract or function
 |-- WrongKind               a query was submitted, a transaction evaluated, a timer called from outside
+|-- BudgetExceeded          a plug-in's call has taken too many steps, or nested its calls too deeply
+|-- InvalidValue            a plug-in has produced a value that would damage the ledger
 +-- (each contract's own)
 
 Anything else raised by a contract is a bug: `INTERNAL` on every validator alike. `MachineFault` is for what
@@ -122,3 +124,25 @@ class WrongKind(ChaincodeError):
         super().__init__(
             f"{function} is a {kind} and cannot be called in this way", function=function, kind=kind
         )
+
+
+class BudgetExceeded(ChaincodeError):
+    """A plug-in's call has used up its budget of steps or of call depth."""
+
+    code = "PLUGIN_BUDGET_EXCEEDED"
+
+    def __init__(self, *, function: str, resource: str) -> None:
+        super().__init__(
+            f"{function} has used up its budget of {resource}: look for an endless loop, or do less at once",
+            function=function,
+        )
+
+
+class InvalidValue(ChaincodeError):
+    """A plug-in has stored, emitted, scheduled or passed on a value that is out of range."""
+
+    code = "PLUGIN_INVALID_VALUE"
+
+    def __init__(self, *, function: str, what: str, reason: str) -> None:
+        # The reason may quote the JSON library, whose words can change, so the ledger does not store it.
+        super().__init__(f"{function} has produced an invalid {what}: {reason}", function=function, what=what)

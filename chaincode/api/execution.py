@@ -13,10 +13,10 @@ import msgspec
 from chaincode.api import keys
 from chaincode.api.context import Block, BlockFull, Caller, Context, Event, Position, Scheduled, TimerWork
 from chaincode.api.contract import Contract, Kind
-from chaincode.api.errors import ChaincodeError, ResultTooLarge, UnknownFunction
+from chaincode.api.errors import BudgetExceeded, ChaincodeError, InvalidValue, ResultTooLarge, UnknownFunction
 from chaincode.api.records import Record, decode, encode
 from chaincode.api.state import Overlay
-from chaincode.api.versions import EACH_CONTRACT_RUNS_A_TIMER
+from chaincode.api.versions import EACH_CONTRACT_RUNS_A_TIMER, PLUGINS_GUARDED
 from wattloom.errors import MachineFault
 
 LEDGER = "ledger"
@@ -55,6 +55,12 @@ def earliest_timer_s(overlay: Overlay) -> int | None:
         for contract in _contracts_with_timers(overlay)
     )
     return min((int(key.split(keys.SEPARATOR)[2]) for key, _ in firsts), default=None)
+
+
+def has_timer_until(overlay: Overlay, contract: str, time_s: int) -> bool:
+    """Tell whether a contract has a pending timer for this time or an earlier one."""
+    start, _ = keys.prefix_range("timer", contract)
+    return any(overlay.scan(LEDGER, start, keys.join("timer", contract, keys.number(time_s + 1))))
 
 
 def _contracts_with_timers(overlay: Overlay) -> Iterator[str]:
@@ -162,6 +168,7 @@ def apply(
         read_only=ctx.read_only,
         timer_work=ctx.timer_work,
         recall=ctx.recall,
+        overruns=ctx.overruns,
     )
     data = contract.invoke(trial, name, arguments, kind=kind)
     if len(data) > MAX_RESULT_BYTES:
@@ -200,11 +207,17 @@ def run_timers(
     block's remaining budget waits for the next block, where the oldest timers run first. From rules 3 on, the
     oldest timer of each contract always runs. Otherwise a large timer would have to wait for all older
     timers.
+
+    From rules 5 on, a plug-in's timer that fails through a mistake is suspended; see `resume_timers`. If it
+    has used up its budget, the plug-in's other timers wait for the next block.
     """
+    exhausted = set[str]()
     work = TimerWork()
     served = set[str]()
     for number, (key, due) in enumerate(due_timers(overlay, time_s=block.time_s)):
         contract = due.function.partition(":")[0]
+        if contract in exhausted:
+            continue
         work.must_fit = block.rules_version >= EACH_CONTRACT_RUNS_A_TIMER and contract not in served
         served.add(contract)
         ctx = Context(
@@ -221,4 +234,41 @@ def run_timers(
         except BlockFull:
             continue
         overlay.put(LEDGER, key, None)
+        if (
+            outcome.code in MISTAKES
+            and block.rules_version >= PLUGINS_GUARDED
+            and contracts[contract].is_plugin
+        ):
+            outcome = _suspend_timer(overlay, key, due, outcome)
+        if outcome.code == BudgetExceeded.code:
+            exhausted.add(contract)
         yield due, outcome
+
+
+MISTAKES = (BudgetExceeded.code, InvalidValue.code, INTERNAL)
+"""The codes with which a plug-in's call fails although its author did not mean to refuse it."""
+
+SUSPENDED = "suspended"
+"""The prefix of a suspended timer's key, which continues with the error code and the timer's former key."""
+
+
+class TimerSuspended(Record, frozen=True, kw_only=True):
+    """Event: a plug-in's timer has failed, and waits for a new version of the plug-in or a new budget."""
+
+    function: str
+    at_s: int
+    code: str
+
+
+def _suspend_timer(overlay: Overlay, key: str, due: Scheduled, outcome: Outcome) -> Outcome:
+    overlay.put(LEDGER, f"{SUSPENDED}/{outcome.code}/{key}", encode(due))
+    report = TimerSuspended(function=due.function, at_s=due.at_s, code=outcome.code)
+    event = Event(contract=LEDGER, name="timer_suspended", payload=encode(report))
+    return msgspec.structs.replace(outcome, events=[event])
+
+
+def resume_timers(overlay: Overlay, code: str, *contract: str) -> None:
+    """Let the timers that failed with `code` run again: those of one contract, or of all if none is named."""
+    for key, value in list(overlay.scan(LEDGER, *keys.prefix_range(SUSPENDED, code, "timer", *contract))):
+        overlay.put(LEDGER, key, None)
+        overlay.put(LEDGER, key.removeprefix(f"{SUSPENDED}/{code}/"), value)

@@ -137,6 +137,14 @@ MARKET_CAS_LIMITED: Final = 4
 
 # Rules 5 (not released yet)
 
+PLUGINS_GUARDED: Final = 5
+"""A plug-in's calls have a budget, its sets have a fixed order, and what it writes is checked.
+It can hold deposits, and a timer that fails through its mistake is kept for a later attempt.
+"""
+
+VOTING_POWER_DOUBLED: Final = 5
+"""Each validator has a voting power of 2, so that fewer than a third of them cannot set the block time."""
+
 ORDINARY_METER_CHAINS: Final = 5
 """Manufacturers' certificates may follow the usual X.509 profiles, including that of IEEE 2030.5."""
 

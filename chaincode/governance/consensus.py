@@ -11,6 +11,7 @@ from chaincode.api import Block, Caller, Context, InvalidArgument, Position, Sta
 from chaincode.api.context import Event
 from chaincode.api.execution import TIMERS_PER_BLOCK
 from chaincode.api.state import Overlay, Reader
+from chaincode.api.versions import VOTING_POWER_DOUBLED
 from chaincode.governance import keys, observers, quorum, rules, seats
 from chaincode.governance.errors import UpgradePlanned
 from chaincode.governance.messages import ValidatorsBelowMinimum
@@ -95,8 +96,25 @@ def _suspend(ctx: Context, suspended: Seat) -> None:
 
 
 def active_validators(reader: Reader) -> dict[bytes, int]:
-    """Return the power of each active validator by public key; empty on a solo ledger."""
+    """Return the votes of each active validator by public key; empty on a solo ledger."""
     return {seat.public_key: seat.power for seat in seats.active_seats(seats.governance_of(reader))}
+
+
+def voting_power(rules_version: int) -> int:
+    """Return the power that every active validator has in the engine.
+
+    CometBFT 0.39 rounds half of the signers' power down when it takes the median of their times. With a
+    power of 1, it therefore takes the earliest of three votes. An even power leaves nothing to round.
+    """
+    return 2 if rules_version >= VOTING_POWER_DOUBLED else 1
+
+
+def voting_powers(reader: Reader, height: int) -> dict[bytes, int]:
+    """Return the engine's power of each active validator, by public key, under the rules of a height."""
+    validators = active_validators(reader)
+    if not validators:
+        return {}
+    return dict.fromkeys(validators, voting_power(rules_at(reader, height).version))
 
 
 def consensus_params(reader: Reader) -> ConsensusLimits | None:

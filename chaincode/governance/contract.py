@@ -4,13 +4,14 @@ The vote that passes a proposal also carries it out.
 """
 
 from chaincode.api import Context, Contract, Page
-from chaincode.api.versions import CAS_REPLACEABLE, MANUFACTURERS_REMOVABLE
+from chaincode.api.versions import CAS_REPLACEABLE, MANUFACTURERS_REMOVABLE, PLUGINS_GUARDED
 from chaincode.governance import (
     admission,
     authorities,
     clock,
     keys,
     later_actions,
+    plugins,
     proposals,
     quorum,
     rules,
@@ -147,6 +148,7 @@ governance.transaction(roles=[ADMIN])(validators.take_seat)
 governance.transaction(roles=[ADMIN])(rules.declare_software)
 governance.transaction(roles=[ADMIN], since=3)(clock.move_clock)
 governance.transaction(roles=[ADMIN], since=CAS_REPLACEABLE)(authorities.approve_authority)
+governance.transaction(roles=[ADMIN], since=PLUGINS_GUARDED)(plugins.declare_packages)
 governance.timer(proposals.expire)
 governance.timer(validators.lapse)
 governance.query()(read_proposal)
@@ -157,3 +159,5 @@ governance.query()(list_misbehaviour)
 governance.query()(read_parameters)
 governance.query()(list_observers)
 governance.query()(read_upgrade)
+governance.query(since=PLUGINS_GUARDED)(plugins.read_plugin_budget)
+governance.query()(plugins.read_builds)  # under all rules, because operators need it before an upgrade

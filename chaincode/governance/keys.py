@@ -11,6 +11,7 @@ LAST = "last"
 CONSENSUS = "parameters/consensus"
 MARKET = "parameters/market"
 EXISTENCE = "parameters/existence"
+PLUGIN_BUDGET = "parameters/plugins"
 
 CLOCK = "clock"
 """The key of a test ledger's simulated clock. It is stored in the ledger's own part of the state."""
@@ -47,6 +48,11 @@ ROLL_CALL = "roll-call"
 def software(organisation: str) -> str:
     """`software/<organisation>`: the rules versions and plug-ins installed on its validators."""
     return keys.join("software", organisation)
+
+
+def packages(organisation: str) -> str:
+    """`packages/<organisation>`: the digests of the plug-ins' packages on its validators."""
+    return keys.join("packages", organisation)
 
 
 def newcomer(organisation: str) -> str:

@@ -19,6 +19,7 @@ from chaincode.governance.messages import (
     ProposedAction,
     RemoveManufacturer,
     SetParameters,
+    SetPluginBudget,
 )
 from chaincode.registry import removals
 
@@ -36,6 +37,8 @@ def record_action(ctx: Context, number: int, request: Propose) -> tuple[Action, 
         case RemoveManufacturer(manufacturer=name):
             meters = removals.count_meters(ctx, name)
             summary = f"remove_manufacturer {name}, meters affected: {meters}"
+        case SetPluginBudget():
+            summary = f"set_plugin_budget steps {action.steps} call_depth {action.call_depth}"
     text = f"{summary} ({request.text})" if request.text else summary
     if len(text) > MAX_TEXT_CHARS:
         raise InvalidArgument(reason=f"text is {len(text) - MAX_TEXT_CHARS} characters too long")

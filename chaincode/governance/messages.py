@@ -11,7 +11,7 @@ from msgspec import Meta, field
 from chaincode.api import Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import AmountNano, Name, PartyId, TimeS
-from chaincode.api.versions import MANUFACTURERS_REMOVABLE, since
+from chaincode.api.versions import MANUFACTURERS_REMOVABLE, PLUGINS_GUARDED, since
 from chaincode.governance.records import (
     Admission,
     ConsensusLimits,
@@ -127,6 +127,13 @@ class CancelUpgrade(Record, frozen=True, kw_only=True, tag="cancel_upgrade"):
     """Cancel the planned upgrade."""
 
 
+class SetPluginBudget(Record, frozen=True, kw_only=True, tag="set_plugin_budget"):
+    """Set how many steps one call of a plug-in may take, and how deeply it may nest its functions."""
+
+    steps: Annotated[int, Meta(ge=10_000, le=100_000_000), since(PLUGINS_GUARDED)]
+    call_depth: Annotated[int, Meta(ge=10, le=100)]
+
+
 Action = (
     AddOrganisation
     | RemoveOrganisation
@@ -142,7 +149,7 @@ Action = (
 )
 """The actions that a `Proposal` can hold. Released programs read it, so this union must not grow."""
 
-LaterAction = RemoveManufacturer
+LaterAction = RemoveManufacturer | SetPluginBudget
 """The actions of `later_actions`. Each needs a required field with `since`, so earlier rules refuse it."""
 
 AnyAction = Action | LaterAction

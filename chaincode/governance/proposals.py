@@ -12,7 +12,16 @@ from msgspec.structs import replace
 from chaincode.api import ChaincodeError, Context, Forbidden
 from chaincode.api.keys import number as number_part
 from chaincode.api.state import Overlay
-from chaincode.governance import admission, keys, later_actions, messages, observers, rules, validators
+from chaincode.governance import (
+    admission,
+    keys,
+    later_actions,
+    messages,
+    observers,
+    plugins,
+    rules,
+    validators,
+)
 from chaincode.governance.errors import AlreadyVoted, ProposalClosed, TooFewSigning, TooManyProposals
 from chaincode.governance.messages import (
     AnyAction,
@@ -37,6 +46,7 @@ ACTIONS: dict[type[AnyAction], Callable[[Context, Any], None]] = {
     messages.SetObservers: observers.set_observers,
     messages.SetParameters: rules.set_parameters,
     messages.SetIssuingLimit: admission.set_issuing_limit,
+    messages.SetPluginBudget: plugins.set_plugin_budget,
     messages.Upgrade: rules.plan_upgrade,
     messages.CancelUpgrade: rules.cancel_upgrade,
 }

@@ -11,7 +11,7 @@ from chaincode.api.records import HexDigest, Name, PartyId, TimeS
 from wattloom import DAY_S
 
 POWER = 1
-"""Voting power of every active seat in the consensus."""
+"""The votes of an active seat. Its power in the engine is `consensus.voting_power`."""
 
 NODE_ID_CHARS = 40
 
@@ -66,7 +66,7 @@ class Seat(Record, frozen=True, kw_only=True):
 
     @property
     def power(self) -> int:
-        """Voting power in the consensus; zero while suspended."""
+        """The seat's number of votes; zero while suspended."""
         return POWER if self.status is SeatStatus.ACTIVE else 0
 
 

@@ -6,8 +6,10 @@ which versions apply from which block height on.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import product
 
 from chaincode.api import Context, InvalidArgument, State
+from chaincode.api.execution import MISTAKES, resume_timers
 from chaincode.governance import keys, seats
 from chaincode.governance.errors import NothingPlanned, TooFarAhead, UpgradePlanned, UpgradeTooSoon
 from chaincode.governance.messages import CancelUpgrade, SetParameters, Support, Upgrade
@@ -107,10 +109,14 @@ def planned_rules(state: State, height: int) -> Rules | None:
 
 
 def announce_rules(ctx: Context) -> None:
-    """Emit an event in the first block under new rules."""
+    """In the first block under new rules, emit an event and resume the timers of upgraded plug-ins."""
     rules = rules_in_force(ctx.state, ctx.block.height)
     if rules.from_height == ctx.block.height:
         _emit_upgraded(ctx, rules)
+        before = rules_in_force(ctx.state, max(ctx.block.height - 1, 0))
+        upgraded = [name for name, version in rules.plugins.items() if version != before.plugins.get(name)]
+        for name, code in product(upgraded, MISTAKES):
+            resume_timers(ctx.overlay, code, name)
 
 
 def plan_upgrade(ctx: Context, action: Upgrade) -> None:

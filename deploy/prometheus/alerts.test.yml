@@ -131,3 +131,32 @@ tests:
             exp_annotations:
               summary: soon has less than 30 days left
               description: Run `wattloom network status` on the machine of a, which names the remedy.
+
+  - name: faulty contracts are named
+    interval: 1m
+    input_series:
+      - {series: 'wattloom_plugin_call_stuck{height="7", function="shop:buy"}', values: 1x5}
+      - {series: 'wattloom_results_differ{height="8", function="shop:sell"}', values: 1x5}
+      - {series: 'wattloom_timers_suspended{instance="a", function="shop:close"}', values: 2x5}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: WattloomContractCallStuck
+        exp_alerts:
+          - exp_labels: {severity: critical, height: "7", function: "shop:buy"}
+            exp_annotations:
+              summary: shop:buy does not end at block 7
+              description: &recovery See "Recover from a faulty contract" in the manual.
+      - eval_time: 2m
+        alertname: WattloomResultsDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical, height: "8", function: "shop:sell"}
+            exp_annotations:
+              summary: nodes disagree on block 8, which called shop:sell
+              description: *recovery
+      - eval_time: 2m
+        alertname: WattloomTimerSuspended
+        exp_alerts:
+          - exp_labels: {severity: warning, function: "shop:close"}
+            exp_annotations:
+              summary: shop:close has failed as a timer, and is suspended
+              description: *recovery

@@ -91,3 +91,28 @@ groups:
         annotations:
           summary: "{{ $labels.certificate }} has less than 30 days left"
           description: Run `wattloom network status` on the machine of {{ $labels.instance }}, which names the remedy.
+
+      - alert: WattloomContractCallStuck
+        expr: wattloom_plugin_call_stuck == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.function }} does not end at block {{ $labels.height }}"
+          description: &recovery See "Recover from a faulty contract" in the manual.
+
+      - alert: WattloomResultsDiffer
+        expr: wattloom_results_differ == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "nodes disagree on block {{ $labels.height }}, which called {{ $labels.function }}"
+          description: *recovery
+
+      - alert: WattloomTimerSuspended
+        expr: max by (function) (wattloom_timers_suspended) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.function }} has failed as a timer, and is suspended"
+          description: *recovery

@@ -13,11 +13,12 @@ from chaincode.api.execution import LEDGER, apply, earliest_timer_s, resolve
 from chaincode.api.recall import Recall
 from chaincode.api.records import decode, encode
 from chaincode.api.state import Overlay, Reader
-from chaincode.api.versions import OLD_RECORDS_DROPPED
+from chaincode.api.versions import OLD_RECORDS_DROPPED, PLUGINS_GUARDED
 from chaincode.genesis import CLOCK, GenesisState, write_genesis
 from chaincode.governance import consensus
 from chaincode.governance.consensus import ConsensusLimits
 from chaincode.governance.records import Rules
+from chaincode.plugins.guard import GuardedPlugin
 from chaincode.registry.errors import CertificateExpired, ClientRevoked
 from chaincode.registry.membership import REGISTRY, Client, admit, find_client
 from network.application.admission import Admission
@@ -277,7 +278,7 @@ class Application:
                 clock=clock,
                 rules_version=rules.version,
             )
-            seats = consensus.active_validators(overlay)
+            seats = consensus.voting_powers(overlay, block.height - 1)
             limits = consensus.consensus_params(overlay)
             begun = consensus.begin_block(overlay, ledger_block, block.misbehaviour)
             execution = BlockExecution(self.rules.contracts(rules), self._admission, overlay, ledger_block)
@@ -294,7 +295,7 @@ class Application:
                 app_hash=prepared.root,
                 rules_version=rules_after.version,
                 time_s=ledger_block.time_s,
-                validator_updates=_updates(seats, consensus.active_validators(overlay)),
+                validator_updates=_updates(seats, consensus.voting_powers(overlay, block.height)),
                 limits=limits_after if limits_after != limits else None,
             )
             clock = clock and _clock(overlay)  # a transaction may have moved it
@@ -501,7 +502,10 @@ class Application:
             client = self._judge_question(overlay, tx)
         else:
             client = self._judge_signer(overlay, tx, time_s=time_s)
-        function.admit(client.caller(), tx.arguments)
+        if isinstance(contract, GuardedPlugin) and self._facts.rules.version >= PLUGINS_GUARDED:
+            contract.admit(function, client.caller(), tx.arguments, overlay)
+        else:
+            function.admit(client.caller(), tx.arguments)
         return client
 
     def _judge_question(self, overlay: Overlay, tx: SignedTransaction) -> Client:

@@ -8,7 +8,7 @@ import msgspec
 from chaincode.api.context import Block, Caller, Context, Event, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError
-from chaincode.api.execution import LEDGER, Outcome, Status, execute, refused, run_timers
+from chaincode.api.execution import LEDGER, MISTAKES, Outcome, Status, execute, refused, run_timers
 from chaincode.api.recall import Recall
 from chaincode.api.records import Record
 from chaincode.api.state import Overlay
@@ -98,6 +98,7 @@ class BlockExecution:
         self._overlay = overlay
         self._block = block
         self._machine_s = block.machine_s(block.time_s)
+        self._overruns: set[str] = set()
         self.events: list[LedgerEvent] = []
 
     def run(self, raws: Sequence[bytes]) -> list[Delivered]:
@@ -121,8 +122,14 @@ class BlockExecution:
         except ChaincodeError as error:
             return b"", refused(error)
         outcome = self._execute(index, tx)
-        if outcome.status is Status.INTERNAL:
-            log.error("contract bug", function=tx.function, tx_id=tx.tx_id.hex(), reason=outcome.log)
+        if outcome.code in MISTAKES:
+            log.error(
+                "contract bug",
+                function=tx.function,
+                height=self._block.height,
+                tx_id=tx.tx_id.hex(),
+                reason=outcome.log,
+            )
         self._note(tx.tx_id, outcome)
         return tx.tx_id, outcome
 
@@ -141,7 +148,7 @@ class BlockExecution:
             return refused(error)
         trial.merge_into(self._overlay)  # a certificate's first use stays, whatever the contract says
         position = Position(height=block.height, index=index)
-        ctx = context_of(self._overlay, block, position, client.caller(), tx)
+        ctx = context_of(self._overlay, block, position, client.caller(), tx, overruns=self._overruns)
         outcome = execute(self._contracts, ctx, tx.function, tx.arguments, kind=Kind.TRANSACTION)
         _remember(self._overlay, tx, outcome)
         return outcome
@@ -159,6 +166,7 @@ def context_of(
     *,
     read_only: bool = False,
     recall: Recall | None = None,
+    overruns: set[str] | None = None,
 ) -> Context:
     """Return the context of a signed call; the contract is set when it is resolved."""
     return Context(
@@ -170,6 +178,7 @@ def context_of(
         overlay=overlay,
         read_only=read_only,
         recall=recall,
+        overruns=overruns,
     )
 
 

@@ -12,6 +12,7 @@ import warnings
 from collections.abc import Iterable, Mapping
 from functools import cache, cached_property
 from importlib.metadata import EntryPoint, entry_points
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -23,6 +24,8 @@ from chaincode.governance.consensus import rules_at
 from chaincode.governance.records import Plugins, Rules
 from chaincode.governance.rules import OWN_NAMES
 from chaincode.installed import RULES
+from chaincode.plugins.guard import with_plugins
+from chaincode.plugins.loading import add_counters, counting_imports, location_of, modules_of
 from network.state.history import StateReader, read_version
 from network.state.store import Store
 from network.state.world import WorldState
@@ -60,8 +63,13 @@ class RuleBook:
 
     @cached_property
     def plugins(self) -> dict[tuple[str, int], str]:
-        """The digest of each installed plug-in by name and version; nodes compare these digests."""
+        """The digest of each installed plug-in by name and version; votes depend on these digests."""
         return {key: _digest(contract) for key, contract in sorted(self._plugins.items())}
+
+    @cached_property
+    def packages(self) -> dict[tuple[str, int], str]:
+        """The digest of each installed plug-in's source and data files, by name and version."""
+        return {key: _package_digest(contract) for key, contract in sorted(self._plugins.items())}
 
     @property
     def newest_plugins(self) -> dict[str, int]:
@@ -113,10 +121,8 @@ class RuleBook:
                 f"the ledger's next block needs contract {' and '.join(missing)}, which is not installed: "
                 "install the package that brings it and try again"
             )
-        return {
-            **self._versions[rules.version],
-            **{name: self._plugins[name, version] for name, version in rules.plugins.items()},
-        }
+        plugins = [self._plugins[name, version] for name, version in rules.plugins.items()]
+        return with_plugins(self._versions[rules.version], plugins)
 
 
 @cache
@@ -127,7 +133,9 @@ def installed_rules() -> RuleBook:
     ------
     PluginRejected : an entry does not load or is no contract, or its name is taken
     """
-    return RuleBook(plugins=load_plugins(entry_points(group=GROUP)))
+    book = RuleBook(plugins=load_plugins(entry_points(group=GROUP)))
+    _ = book.plugins, book.packages  # now, because another build may be installed while the node runs
+    return book
 
 
 def as_rule_book(rules: RuleBook | Mapping[int, Mapping[str, Contract]] | None) -> RuleBook:
@@ -148,8 +156,11 @@ def load_plugins(entries: Iterable[EntryPoint]) -> list[Contract]:
     """Load the contracts of these entry points. May raise `PluginRejected`."""
     found: dict[tuple[str, int], EntryPoint] = {}
     contracts = []
+    entries = list(entries)
+    modules = [entry.value.partition(":")[0].strip() for entry in entries]
     for entry in entries:
-        contract = _load(entry)
+        with counting_imports(modules):
+            contract = _load(entry)
         name, version = contract.name, contract.version
         try:
             msgspec.convert({name: version}, Plugins)
@@ -164,11 +175,16 @@ def load_plugins(entries: Iterable[EntryPoint]) -> list[Contract]:
     return contracts
 
 
-def open_state(store: Store, rules: RuleBook) -> WorldState:
-    """Open a ledger's state; raise `WrongRules` where its next block needs other rules."""
+def require_rules(store: Store, rules: RuleBook) -> None:
+    """Raise `WrongRules` unless the rule book has all contracts that a ledger's next block needs."""
     with store.snapshot() as view:
         standing = read_version(view)
         rules.at(StateReader(view), standing.height + 1 if standing else 1)
+
+
+def open_state(store: Store, rules: RuleBook) -> WorldState:
+    """Open a ledger's state; raise `WrongRules` where its next block needs other rules."""
+    require_rules(store, rules)
     return WorldState(store, rules.stores)
 
 
@@ -179,6 +195,8 @@ def _told(entry: EntryPoint) -> str:
 def _load(entry: EntryPoint) -> Contract:
     try:
         contract = entry.load()
+        if isinstance(contract, Contract):
+            add_counters(contract)
     except (Exception, SystemExit) as error:  # whatever the package's own code meets
         raise PluginRejected(entry, f"cannot be loaded: {type(error).__name__}: {error}") from error
     if not isinstance(contract, Contract):
@@ -197,3 +215,20 @@ def _digest(contract: Contract) -> str:
     return hashlib.sha256(
         msgspec.json.encode([contract.metadata(), texts], order="deterministic")
     ).hexdigest()
+
+
+def _package_digest(contract: Contract) -> str:
+    """Return the SHA-256 of all source and data files in the packages that hold a contract's modules."""
+    places = {location_of(module.__name__) for module in modules_of(contract)}
+    digests = {}
+    for place in filter(None, places):
+        for file in [place, *place.rglob("*")]:
+            name = file.relative_to(place.parent)
+            if file.is_file() and not _is_local(name):
+                digests[name.as_posix()] = hashlib.sha256(file.read_bytes()).hexdigest()
+    return hashlib.sha256(msgspec.json.encode(digests, order="sorted")).hexdigest()
+
+
+def _is_local(file: Path) -> bool:
+    """Tell whether a file was left by Python or another tool, and is no part of its package."""
+    return any(part == "__pycache__" or part.startswith(".") for part in file.parts)

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from enum import StrEnum
 from typing import Any, Generic, TypeVar
 
@@ -131,6 +131,7 @@ class Description:
         digest, the same on two nodes that have the same contract
     market_clock : only test ledgers have one; `block_time_s` is what it shows, and transactions are signed by
         the machines' time all the same
+    packages : for each of `plugins`, the digest of all files of its package; none from release 0.5.0
     """
 
     chain_id: str
@@ -145,6 +146,7 @@ class Description:
     plugins: Mapping[tuple[str, int], str]
     market_clock: MarketClock | None = None
     newest_block_s: int = 0
+    packages: Mapping[tuple[str, int], str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -294,6 +296,11 @@ def read_description(response: wire.DescribeResponse) -> Description:
         plugins={(each.name, each.version): each.digest for each in response.plugins},
         market_clock=_read_clock(response.market_clock) if response.HasField("market_clock") else None,
         newest_block_s=response.newest_block_s or response.block_time_s,
+        packages={
+            (plugin.name, plugin.version): plugin.package_digest
+            for plugin in response.plugins
+            if plugin.package_digest
+        },
     )
 
 

@@ -1,4 +1,4 @@
-"""Runs `cometbft` as a child process: to run a node, or to inspect or compact a stopped node's stores.
+"""Runs `cometbft` as a child process: to run a node, or to read or repair a stopped node's stores.
 
 Inspecting runs in a scratch home, so that nothing in the node's folder changes: a store's tables, which the
 engine never rewrites, are linked there, and its other files, which are small, are copied.
@@ -6,6 +6,7 @@ engine never rewrites, are linked there, and its other files, which are small, a
 
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 import threading
@@ -48,16 +49,29 @@ CAUSES = {
 
 KEPT_CHARS = 400
 
+OTHER_RESULTS = (b"wrong Block.Header.AppHash", b"wrong Block.Header.LastResultsHash")
+"""CometBFT logs these if a block does not continue from this node's results of the block before it."""
+
 
 class EngineProcess:
     """A running `cometbft start` process. `on_end` is called with each reason for an unexpected exit.
 
     It is called from a separate thread, with the root cause first. CometBFT does not always exit when its
     application goes away, so the operating system kills it when the thread that started it ends. Start it
-    from the main thread.
+    from the main thread. `on_disagreement` is called when another node turns out to have other results,
+    with the height of their block if the engine names it.
     """
 
-    def __init__(self, program: Path, home: Path, log_path: Path, *, on_end: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        program: Path,
+        home: Path,
+        log_path: Path,
+        *,
+        on_end: Callable[[str], None],
+        on_disagreement: Callable[[int | None], None] = lambda _: None,
+    ) -> None:
+        self._on_disagreement = on_disagreement
         self._on_end = on_end
         self._stopping = False
         self._log = log_path.open("ab", buffering=0)
@@ -93,6 +107,9 @@ class EngineProcess:
                     OSError
                 ):  # a full disk: the log loses lines, and the engine's end is still heard
                     self._log.write(line)
+                if any(words in line for words in OTHER_RESULTS):
+                    proposal = re.search(rb'"height":(\d+)', line)
+                    self._on_disagreement(int(proposal[1]) - 1 if proposal else None)
                 for words, lost in LOST_PARTS.items():
                     if words in line:
                         self._tell(lost, line)
@@ -184,6 +201,21 @@ def compact_stores(data: Path) -> tuple[int, int]:
                     f"{data} was not compacted, and holds all it did: {said[-SHOWN_LOG_CHARS:]}"
                 )
     return before, sum(_bytes_in(data / name) for name in STORES)
+
+
+def roll_back_engine(data: Path) -> int:
+    """Make the engine of a stopped node execute its last block again; return the height before that block.
+
+    It changes nothing if that block is not executed yet. Source: CometBFT 0.39, `state/rollback.go`.
+    """
+    with TemporaryDirectory(prefix="wattloom-rollback-") as home:
+        Path(home, "data").symlink_to(data.absolute())
+        command = tied_to_this_thread(find_engine(), "rollback", "--home", home)
+        done = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)  # noqa: S603
+    found = re.search(r"Rolled back state to height (\d+)", done.stdout)
+    if found is None:
+        raise NodeUnreadable(f"{data} was not rolled back: {done.stderr.strip()[-SHOWN_LOG_CHARS:]}")
+    return int(found[1])
 
 
 def _bytes_in(store: Path) -> int:

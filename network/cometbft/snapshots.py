@@ -6,7 +6,7 @@ all of them must make the state root that the light client found for the height.
 
 import shutil
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
 from pathlib import Path
@@ -83,7 +83,15 @@ class _Accepted:
 class SnapshotRestorer:
     """Restores one snapshot at a time, from a single thread. A new offer cancels the previous one."""
 
-    def __init__(self, application: Application, store: Store, *, genesis_hash: bytes) -> None:
+    def __init__(
+        self,
+        application: Application,
+        store: Store,
+        *,
+        genesis_hash: bytes,
+        on_unknown_contract: Callable[[str], None],
+    ) -> None:
+        self._on_unknown_contract = on_unknown_contract
         self._application = application
         self._store = store
         self._genesis_hash = genesis_hash
@@ -112,6 +120,7 @@ class SnapshotRestorer:
             return OfferAnswer.REJECT_SENDER
         except ContractUnknown as error:
             log.error("another version of this software is needed", height=info.height, reason=str(error))
+            self._on_unknown_contract(error.contract)
             return OfferAnswer.REJECT
         self._accepted = _Accepted(info, head, app_hash, restore)
         return OfferAnswer.ACCEPT
@@ -177,6 +186,7 @@ class Snapshots:
     ----------
     every_blocks : heights that it divides get a snapshot, on every node alike; 0 for none
     genesis_hash : of the document in the node's folder, which a restored state is marked with
+    on_unknown_contract : is called with the name of a contract that a snapshot needs and this node lacks
     """
 
     def __init__(
@@ -188,12 +198,15 @@ class Snapshots:
         genesis_hash: bytes,
         every_blocks: int,
         keep: int = KEPT,
+        on_unknown_contract: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._folder = SnapshotFolder(folder)
         self._store = store
         self._every_blocks = every_blocks
         self._keep = keep
-        self._restorer = SnapshotRestorer(application, store, genesis_hash=genesis_hash)
+        self._restorer = SnapshotRestorer(
+            application, store, genesis_hash=genesis_hash, on_unknown_contract=on_unknown_contract
+        )
         self._taking = threading.Lock()
         self._closing = threading.Event()
         self._worker: threading.Thread | None = None

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from identity.errors import IdentityError
 from identity.parsing import load_certificate, to_seconds
 from identity.tls import TlsIdentity
+from network.application.rules import installed_rules, require_rules
 from network.block_records import read_genesis_hash
 from network.chain.errors import ValidatorKeyRejected
 from network.chain.validator_key import ValidatorKey
@@ -37,6 +38,7 @@ def require_restartable(node: NodeFolder) -> None:
     """Run the preflight checks for a node that may still be running. May raise `NotReady`."""
     _require_engine()
     require_node(node)
+    _require_contracts(node)
     settings = node.settings()
     if not resolves(settings.host):
         raise NotReady(f"{node.name}: its own host {settings.host} cannot be resolved: correct the DNS first")
@@ -47,6 +49,17 @@ def require_restartable(node: NodeFolder) -> None:
     for use, host, port in listened(settings):
         if port not in held:
             _require_free(f"{node.name}: ports.{use}", host, port)
+
+
+def _require_contracts(node: NodeFolder) -> None:
+    """Check that the installed plug-ins load, and include all that the node's next block needs."""
+    try:
+        rules = installed_rules()
+        if (node.state_path / "data.mdb").exists():
+            with Store(node.state_path, read_only=True) as store:
+                require_rules(store, rules)
+    except MachineFault as error:
+        raise NotReady(f"{node.name} could not start again: {error}") from error
 
 
 def resolves(host: str) -> bool:

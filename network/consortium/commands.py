@@ -214,7 +214,7 @@ app = Commands(
         "Found with each organisation's own keys": ("prepare", "assemble", "review", "confirm"),
         "Join a running network": ("invite", "apply", "admit", "join"),
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs", "renew", "set-host"),
-        "Backup and disk": ("backup", "restore", "use-snapshot", "compact"),
+        "Backup and disk": ("backup", "restore", "use-snapshot", "rollback", "compact"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
         "Replace a stolen CA": ("replace-ca", "approve-ca", "adopt-ca"),
     },
@@ -392,6 +392,18 @@ def compact(network: Network, node: NodeName, as_json: AsJson = False) -> None:
     tell(f"compacting {node}")
     before, after = compact_stores(found.engine_data_path)
     show_facts({"node": node, "bytes_before": before, "bytes_after": after}, as_json=as_json)
+
+
+@app.command()
+def rollback(network: Network, node: NodeName) -> None:
+    """Make a stopped node execute its last block again, after you have corrected a faulty contract.
+
+    It discards only the node's results of that block. All blocks and votes stay, and repeating it is safe.
+    """
+    from network.consortium.rollback import roll_back
+
+    height = roll_back(NetworkFolder.open(network).node(node))
+    typer.echo(f"{node} will execute block {height} when it starts")
 
 
 @app.command("install-engine")

@@ -18,8 +18,9 @@ from chaincode.api.context import MarketClock
 from chaincode.api.records import encode
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.genesis import GenesisEntry, GenesisSeat, GenesisState, clock_entries
+from chaincode.governance.consensus import voting_power
 from chaincode.governance.keys import OBSERVERS, observer
-from chaincode.governance.records import POWER, ConsensusLimits, Observer, Observers
+from chaincode.governance.records import ConsensusLimits, Observer, Observers
 from chaincode.governance.seats import GOVERNANCE
 from chaincode.registry.records import Organisation
 from identity import files
@@ -145,7 +146,8 @@ def make_genesis(
         chain_id=spec.chain_id,
         genesis_time=Timestamp.of_ns(now_ns),
         validators=tuple(
-            GenesisValidator(keys[node.name].validator_key, POWER, name=node.name) for node in seated
+            GenesisValidator(keys[node.name].validator_key, voting_power(rules_version), name=node.name)
+            for node in seated
         ),
         params=ConsensusParams(
             block_max_bytes=spec.parameters.block_max_bytes,

@@ -149,6 +149,10 @@ class NodeFolder:
         self.log_path = self.run_path / "node.log"
         self.engine_log_path = self.run_path / "engine.log"
         self.stopped_path = self.run_path / "stopped.json"
+        self.calls_path = self.run_path / "calls"
+        self.disagreement_path = self.run_path / "disagreement.json"
+        self.plugins_path = self.run_path / "plugins.json"
+        self.refused_snapshot_path = self.run_path / "refused-snapshot"
 
     @property
     def sockets_path(self) -> Path:

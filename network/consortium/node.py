@@ -18,6 +18,7 @@ from network.abci import AbciServer
 from network.abci.address import remove_stale
 from network.application.application import Application
 from network.application.rules import RuleBook
+from network.application.watchdog import watching_calls
 from network.block_records import TABLES, require_no_later_block
 from network.cometbft.engine import CometEngine
 from network.cometbft.engine_process import EngineProcess
@@ -29,7 +30,8 @@ from network.consortium.errors import NotReady
 from network.consortium.housekeeping import Housekeeping
 from network.consortium.layout import NodeFolder, write_whole
 from network.consortium.new_node import write_config
-from network.consortium.node_metrics import NodeMetrics
+from network.consortium.node_metrics import NodeMetrics, PluginMetrics
+from network.consortium.plugin_alarms import record_disagreement, record_installed
 from network.consortium.processes import (
     Stopped,
     keep_room_for_reason,
@@ -145,6 +147,9 @@ def _run(
             folder.pid_path, ProcessIdentity.of(os.getpid())
         )  # also for `backup`, if a service manager started it
         application = Application(store, rules, keeps_dropped=settings.archive)
+        record_installed(folder, application.rules)
+        if application.rules.plugins:
+            stack.enter_context(watching_calls(folder.calls_path))
         engine = CometEngine(
             application, store, genesis, rpc_address=f"unix://{folder.rpc_socket}", peers=settings.peers
         )
@@ -157,6 +162,7 @@ def _run(
             application,
             genesis_hash=genesis.hash,
             every_blocks=settings.snapshot_every_blocks,
+            on_unknown_contract=lambda name: write_whole(folder.refused_snapshot_path, name.encode()),
         )
         stack.callback(snapshots.close)
         engine.snapshot_heights = lambda: [each.height for each in snapshots.list()]
@@ -178,9 +184,9 @@ def _run(
             on_end=lambda error: ending.because(f"the application failed: {error}"),
         )
         stack.enter_context(server)
-        process = Redialling(partial(_start_engine, program, folder, ending), folder, engine, store)
+        process = Redialling(partial(_start_engine, program, folder, ending, store), folder, engine, store)
         stack.callback(process.stop)
-        engine.collectors = [NodeMetrics(folder, process)]
+        engine.collectors = [NodeMetrics(folder, process), PluginMetrics(folder, store)]
         gateway = serve_gateway(
             engine,
             tls=tls,
@@ -194,9 +200,15 @@ def _run(
             raise NodeStopped(ending.reason) from None
 
 
-def _start_engine(program: Path, folder: NodeFolder, ending: _Ending) -> EngineProcess:
+def _start_engine(program: Path, folder: NodeFolder, ending: _Ending, store: Store) -> EngineProcess:
     remove_stale(folder.rpc_socket)  # a killed engine leaves it, and the next one would not start
-    return EngineProcess(program, folder.path, folder.engine_log_path, on_end=ending.because)
+    return EngineProcess(
+        program,
+        folder.path,
+        folder.engine_log_path,
+        on_end=ending.because,
+        on_disagreement=lambda height: record_disagreement(folder, height or _height(store)),
+    )
 
 
 async def _serve(

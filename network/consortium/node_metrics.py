@@ -1,14 +1,18 @@
-"""The Prometheus metrics in which a node reports the validators, its links and its member's certificates."""
+"""The Prometheus metrics in which a node reports the validators, its links, certificates and plug-ins."""
 
 from collections.abc import Iterator
 
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
+from network.application.watchdog import long_calls
 from network.consortium.expiry import certificate_ends
 from network.consortium.layout import NetworkFolder, NodeFolder
+from network.consortium.plugin_alarms import disagreement_at, suspended_timers
 from network.consortium.redialling import Redialling
 from network.signing import spare_validators
+from network.state.history import read_version
+from network.state.store import Store
 
 
 class NodeMetrics(Collector):
@@ -51,3 +55,35 @@ class NodeMetrics(Collector):
         for certificate in certificate_ends(network, [self._folder]):
             ends.add_metric([certificate.name], certificate.end_s)
         yield ends
+
+
+class PluginMetrics(Collector):
+    """Reports the trouble that plug-ins cause. Each metric has values only while its trouble lasts."""
+
+    def __init__(self, folder: NodeFolder, store: Store) -> None:
+        self._folder = folder
+        self._store = store
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        """Yield the metrics."""
+        labels = ["height", "function"]
+        stuck = GaugeMetricFamily("wattloom_plugin_call_stuck", "1 if a call does not end.", labels=labels)
+        for place in {(str(call.height), *call.functions) for call in long_calls(self._folder.calls_path)}:
+            stuck.add_metric(place, 1)
+        yield stuck
+
+        differ = GaugeMetricFamily(
+            "wattloom_results_differ", "1 if nodes disagree on a block.", labels=labels
+        )
+        with self._store.snapshot() as view:
+            version = read_version(view)
+        if version is not None and (found := disagreement_at(self._folder, version.height)):
+            differ.add_metric([str(found.height), ", ".join(found.functions) or "no plug-in"], 1)
+        yield differ
+
+        timers = GaugeMetricFamily(
+            "wattloom_timers_suspended", "Failed timers of plug-ins.", labels=["function"]
+        )
+        for function, count in suspended_timers(self._store).items():
+            timers.add_metric([function], count)
+        yield timers

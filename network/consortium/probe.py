@@ -15,6 +15,7 @@ from network.chain.encoding import Timestamp
 from network.cometbft.rpc import RpcClient, RpcError
 from network.cometbft.survey import Survey, Surveyor, highest_peer_height, read_seats
 from network.consortium.layout import NodeFolder, NodeSettings
+from network.consortium.plugin_alarms import disagreement_at
 from network.consortium.processes import Stopped, process_of, why_stopped
 from network.state.history import StateVersion, read_version, steps_back
 from network.state.store import Store
@@ -60,6 +61,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     running_s : seconds since it was started
     seats, survey, peers_height : the active validators, its view of the others, and the newest block that a
         peer has; only `survey_node` fills these in
+    is_disputed : whether a proposer has other results of this node's last block
     """
 
     settings: NodeSettings
@@ -73,6 +75,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     seats: Sequence[Seat] = ()
     survey: Survey | None = None
     peers_height: int = 0
+    is_disputed: bool = False
 
     @property
     def name(self) -> str:
@@ -95,6 +98,7 @@ def probe_node(node: NodeFolder) -> Probe:
         running_s=_unchanged_s(node.pid_path),
         stopped=why_stopped(node),
         snapshots=snapshot_heights(node),
+        is_disputed=bool(stored and disagreement_at(node, stored[0].height)),
     )
 
 

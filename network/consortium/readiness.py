@@ -1,14 +1,16 @@
 """Checks whether the nodes are ready for an upgrade, by asking each gateway which rules it supports."""
 
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
+from chaincode.api.versions import PLUGINS_GUARDED
 from chaincode.governance.messages import Support, UpgradeView, Validators
+from chaincode.governance.plugins import Build, Builds, Packages
 from chaincode.governance.records import InstalledPlugin, Rules, SeatStatus, Software
 from network.client import Client, Description, NotAnswered, Refused
+from network.consortium.builds import BuildComparison, Digests
 from network.consortium.errors import FolderError
 from network.consortium.governance import (
     administrator_client,
@@ -61,6 +63,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     elsewhere : validators whose folders are not here, so that they were not asked
     is_ready : whether a validator was asked, and all that were are ready
     markets : the programs of members' markets, which `is_ready` leaves out; None if they could not be asked
+    differences : sentences about organisations whose builds of a plug-in differ, or could not be compared
     """
 
     rules: int
@@ -71,6 +74,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     elsewhere: list[str]
     is_ready: bool
     markets: list[MarketReadiness] | None = None
+    differences: Sequence[str] = ()
 
 
 def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readiness:
@@ -96,21 +100,28 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
     described = [answer for answer in answers.values() if answer]
     planned = upgrade.planned if upgrade else None
     wanted = rules or (planned.version if planned else _newest(described))
-    plugins = _usual_plugins(described, planned)
+    installed = sorted({key for answer in described for key in answer.plugins})
+    plugins = planned.plugins if planned else dict(installed)
+    declared = _ask_builds(network, answering) if plugins and seated is not None else None
+    builds = BuildComparison(plugins, declared)
+    for node, answer in answers.items():
+        if answer is not None:
+            builds.add_node(node.settings().organisation, answer)
     nodes = [
-        _readiness(node, answer, wanted, plugins, is_validator=_is_validator(node, seated))
+        _readiness(node, answer, wanted, builds, is_validator=_is_validator(node, seated))
         for node, answer in answers.items()
     ]
     validators = [node for node in nodes if node.validator]
     return Readiness(
         rules=wanted,
-        plugins=dict(plugins.keys()),
+        plugins=plugins,
         planned=planned,
         support=upgrade.support if upgrade else None,
         nodes=nodes,
         elsewhere=sorted((seated or set()) - {node.name for node in folders}),
         is_ready=bool(validators) and all(node.ready for node in validators),
         markets=None if seated is None else ask_markets(network, answering, wanted, patience_s=PATIENCE_S),
+        differences=list(builds.differences()),
     )
 
 
@@ -140,15 +151,24 @@ def _declare(client: Client, found: Mapping[str, Description | None]) -> str:
     first = answered[0]
     software = Software(
         versions=[each for each in first.known_rules if all(each in node.known_rules for node in answered)],
-        plugins=[
-            InstalledPlugin(name=name, version=version, digest=digest)
-            for (name, version), digest in first.plugins.items()
-            if all(node.plugins.get((name, version)) == digest for node in answered)
-        ],
+        plugins=_common([node.plugins for node in answered]),
     )
     client.submit("governance:declare_software", software)
+    if software.plugins and first.rules_version >= PLUGINS_GUARDED:
+        client.submit(
+            "governance:declare_packages", Packages(plugins=_common([node.packages for node in answered]))
+        )
     rules = f"rules {', '.join(map(str, software.versions))}"
     return "; ".join(["declares " + rules, *(f"{each.name} {each.version}" for each in software.plugins)])
+
+
+def _common(digests_by_node: Sequence[Digests]) -> list[InstalledPlugin]:
+    """Return the plug-ins for which all nodes have the same digest."""
+    return [
+        InstalledPlugin(name=name, version=version, digest=digest)
+        for (name, version), digest in digests_by_node[0].items()
+        if all(digests.get((name, version)) == digest for digests in digests_by_node)
+    ]
 
 
 def readiness_row(node: NodeReadiness) -> tuple[str, ...]:
@@ -194,16 +214,16 @@ def _newest(described: Sequence[Description]) -> int:
     return max((max(each.known_rules) for each in described), default=0)
 
 
-def _usual_plugins(described: Sequence[Description], planned: Rules | None) -> dict[tuple[str, int], str]:
-    """Return the digest that most nodes have for each needed plug-in; empty without a majority."""
-    found = sorted({key for each in described for key in each.plugins})
-    needed = planned.plugins if planned else dict(found)
-    usual = {}
-    for key in needed.items():
-        digests = Counter(each.plugins[key] for each in described if key in each.plugins)
-        digest, nodes = max(digests.items(), key=lambda counted: counted[1], default=("", 0))
-        usual[key] = digest if 2 * nodes > digests.total() else ""
-    return usual
+def _ask_builds(network: NetworkFolder, answering: Sequence[NodeFolder]) -> list[Build] | None:
+    """Return the builds that organisations have declared, or None if the ledger cannot be asked."""
+    try:
+        client = any_administrator_client(network, answering, patience_s=PATIENCE_S)
+        if client is None:
+            return None
+        with client:
+            return client.evaluate("governance:read_builds", None, Builds).builds
+    except (NotAnswered, Refused):
+        return None
 
 
 def _is_validator(node: NodeFolder, seated: set[str] | None) -> bool:
@@ -216,12 +236,12 @@ def _readiness(
     node: NodeFolder,
     answer: Description | None,
     wanted: int,
-    plugins: Mapping[tuple[str, int], str],
+    builds: BuildComparison,
     *,
     is_validator: bool,
 ) -> NodeReadiness:
     stopped = None if answer else why_stopped(node)
-    obstacle = _obstacle(answer, wanted, plugins)
+    obstacle = _obstacle(answer, wanted, builds)
     return NodeReadiness(
         node=node.name,
         validator=is_validator,
@@ -236,15 +256,10 @@ def _readiness(
     )
 
 
-def _obstacle(answer: Description | None, wanted: int, plugins: Mapping[tuple[str, int], str]) -> str:
+def _obstacle(answer: Description | None, wanted: int, builds: BuildComparison) -> str:
     """Return why a node cannot execute blocks under these rules; empty if it can."""
     if answer is None:
         return "it does not answer"
     if wanted not in answer.known_rules:
         return f"it does not know rules {wanted}"
-    for (name, version), digest in plugins.items():
-        if (name, version) not in answer.plugins:
-            return f"{name} {version} is not installed"
-        if answer.plugins[name, version] != digest:
-            return f"its {name} {version} differs from other nodes'"
-    return ""
+    return builds.obstacle(answer)

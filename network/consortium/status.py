@@ -11,6 +11,7 @@ from network.cometbft.survey import STALLED_AFTER_S
 from network.consortium.expiry import certificate_ends, end_of
 from network.consortium.layout import SAFE_VALIDATORS, NetworkFolder, NodeFolder, NodeKind
 from network.consortium.link_alarms import link_alarms
+from network.consortium.plugin_alarms import plugin_alarms
 from network.consortium.probe import Answer, Probe, active_validators, app_hash_of, probe_node, survey_node
 from network.signing import ValidatorHealth, describe_signing, spare_validators
 
@@ -22,7 +23,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     ----------
     state : running (also at rest), catching up, stalled (a block is owed and does not come), silent (a
         process that does not answer), stopped, or failed (stopped by itself)
-    agrees : whether its newest state that a signed header covers is the chain's; None where there is none
+    agrees : whether its newest state that a signed header covers is the chain's; None where there is none.
+        It is also False while nodes disagree about the results of its last block.
     certificate_ends_s : end of its TLS certificate, Unix seconds; 0 where it has none
     """
 
@@ -83,6 +85,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
         validators=validators,
         nodes=nodes,
         alarms=[
+            *_plugin_alarms(folders, probes),
             *_node_alarms(nodes, probes),
             *([] if all(each.signs for each in seats) else [describe_signing(seats)]),
             *(alarm for probe in probes for alarm in link_alarms(probe, except_nodes=down)),
@@ -131,6 +134,8 @@ def _status(probe: Probe, roots: Mapping[int, str], ends_s: int) -> NodeStatus:
     answer = probe.answer
     height, root = next(((reached.height, reached.root) for reached in probe.state_roots), (0, ""))
     signed = [each.root == roots[each.height] for each in probe.state_roots if each.height in roots]
+    if probe.is_disputed and height not in roots:
+        signed = [False]
     return NodeStatus(
         node=probe.name,
         organisation=probe.settings.organisation,
@@ -177,11 +182,18 @@ def _roots(probes: Sequence[Probe]) -> dict[int, str]:
     return found
 
 
+def _plugin_alarms(folders: Sequence[NodeFolder], probes: Sequence[Probe]) -> list[str]:
+    alarms: list[str] = []
+    for folder, probe in zip(folders, probes, strict=True):
+        alarms += plugin_alarms(folder, is_running=probe.running)
+    return list(dict.fromkeys(alarms))  # all nodes have the same suspended timers
+
+
 def _node_alarms(nodes: Sequence[NodeStatus], probes: Sequence[Probe]) -> list[str]:
     diverged = [
         f"{node.node}: its state at height {node.height} is not the chain's: other rules, or a damaged store"
-        for node in nodes
-        if node.agrees is False
+        for node, probe in zip(nodes, probes, strict=True)
+        if node.agrees is False and not (probe.is_disputed and probe.running)
     ]
     troubles = map(_trouble, nodes, probes)
     return diverged + [f"{node.node}: {what}" for node, what in zip(nodes, troubles, strict=True) if what]
@@ -205,6 +217,8 @@ def _trouble(node: NodeStatus, probe: Probe) -> str:
 
 def _cause_of_stall(node: NodeStatus, probe: Probe) -> str:
     survey = probe.survey
+    if probe.is_disputed:
+        return "the validators disagree about the results of the last block"
     if survey is None:
         return "its engine does not say why; see `wattloom network logs --engine`"
     if not any(map(survey.hears, survey.quiet_s)):

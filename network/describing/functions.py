@@ -4,6 +4,7 @@ import time
 from collections.abc import Mapping
 from difflib import get_close_matches
 from shlex import quote
+from typing import Any
 
 import typer
 
@@ -94,6 +95,18 @@ def explain_function(name: str, function: Function) -> None:
         )
     call = quote(as_json(example(argument, at_s=at_s)))
     typer.echo(f"For example:\nwattloom {COMMANDS[function.kind]} {name} {call}")
+
+
+def explain_schema(function: Mapping[str, Any], definitions: Mapping[str, Any]) -> None:
+    """Print a function's fields from the JSON schema that a gateway has sent."""
+    typer.echo(f"{function['name']}, for {', '.join(function['roles']) or 'any member'}\n")
+    typer.echo(function["summary"])
+    record = definitions.get(function["argument"].get("$ref", "").rpartition("/")[2], {})
+    rows = []
+    for name, schema in record.get("properties", {}).items():
+        required = "yes" if name in record.get("required", ()) else "no"
+        rows.append((name, schema.get("type") or as_json(schema), required, schema.get("description", "")))
+    show_table(("field", "type", "required", "meaning"), rows)
 
 
 def tomorrow_s() -> int:

@@ -366,7 +366,9 @@ class GatewayService:
             rules_version=rules.version,
             known_rules=known.versions,
             plugins=[
-                wire.Plugin(name=name, version=version, digest=digest)
+                wire.Plugin(
+                    name=name, version=version, digest=digest, package_digest=known.packages[name, version]
+                )
                 for (name, version), digest in known.plugins.items()
             ],
             market_clock=None if clock is None else wire.MarketClock(**msgspec.structs.asdict(clock)),

@@ -56,6 +56,15 @@ def write_dropped(batch: Batch, height: int, records: Mapping[tuple[str, str], b
         write_kept(batch, Kept(height, kept.is_whole))
 
 
+def roll_back_dropped(batch: Batch, height: int) -> None:
+    """Forget what the last block has dropped."""
+    for key in [key for key, row in batch.items(DROPPED) if _height_of(row) == height]:
+        batch.delete(DROPPED, key)
+    kept = read_kept(batch)
+    if kept is not None and kept.height == height:
+        write_kept(batch, Kept(height - 1, kept.is_whole))
+
+
 def copy_dropped(batch: Batch, rows: Iterable[tuple[bytes, bytes]], *, up_to: int) -> None:
     """Copy in rows dropped up to height `up_to`, but keep any key that a later block dropped again."""
     for key, row in rows:

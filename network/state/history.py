@@ -74,6 +74,12 @@ def write_step(batch: Batch, version: StateVersion, undo: bytes | None, *, kept_
         batch.delete(UNDO, key)
 
 
+def remove_step(batch: Batch, before: StateVersion) -> None:
+    """Make `before` the state's version again, and delete the undo record of the height after it."""
+    batch.put(META, _VERSION, _encode(before))
+    batch.delete(UNDO, _key(before.height + 1))
+
+
 def encode_undo(before: StateVersion, hashes: dict[str, PastHashes], entries: list[Entry]) -> bytes:
     """Encode the undo record of a height."""
     return _encode(Undo(before, hashes, entries))

@@ -23,6 +23,7 @@ from network.state.history import (
     go_back,
     oldest_kept,
     read_version,
+    remove_step,
     require_kept,
     state_key,
     steps_back,
@@ -139,6 +140,23 @@ class WorldState:
         _write(batch, BUCKETS, sorted(prepared.records.items()))
         write_step(batch, prepared.after.version, prepared.undo, kept_heights=self._history_heights)
         batch.on_durable(lambda: self._follow(prepared))
+
+    def roll_back(self, batch: Batch) -> None:
+        """Write the state of the height before the last. Open the state again to use it.
+
+        Raises
+        ------
+        StateCorrupt : the undo record is missing, or does not lead to that height's root
+        """
+        _, undo = next(steps_back(batch, self.height, self.height - 1))
+        changes: Changes = {}
+        undo.put_back(changes)
+        earlier = self.prepare(changes, height=self.height + 1, contracts=undo.before.contracts)
+        if earlier.root != undo.before.root:
+            raise StateCorrupt(f"height {self.height}", "its undo record does not make the earlier root")
+        _write(batch, STATE, earlier.rows)
+        _write(batch, BUCKETS, sorted(earlier.records.items()))
+        remove_step(batch, undo.before)
 
     def committed(self) -> Reader:
         """Return a reader of the current durable state; its snapshot closes when the reader is freed."""

@@ -15,8 +15,9 @@ from network.cometbft.survey import Survey
 from network.consortium import processes, spec
 from network.consortium.layout import NodeFolder
 from network.consortium.new_node import ENGINE_SETTINGS
-from network.consortium.node_metrics import NodeMetrics
+from network.consortium.node_metrics import NodeMetrics, PluginMetrics
 from network.gateway.load import Metrics
+from network.state.store import Store
 from tests.docs.pages import ROOT, Page
 
 TEXT = Page(ROOT / "docs/reference/network-operations.md").text
@@ -91,7 +92,9 @@ def test_every_metric_of_a_node_on_the_page_exists(tmp_path):
         Mock(survey=Survey(), peers=(), seats=()),
     )
     registry.register(NodeMetrics(NodeFolder(tmp_path / "nodes" / "a-1"), links))
-    served = generate_latest(registry).decode()
+    with Store(tmp_path / "state") as store:
+        registry.register(PluginMetrics(NodeFolder(tmp_path), store))
+        served = generate_latest(registry).decode()
     assert named
     assert named <= set(re.findall(r"^# HELP (\w+)", served, re.MULTILINE))
 

@@ -157,6 +157,7 @@ def seats(out):
         block = ledger.submit(*admin, "governance:vote", CastVote(number=opened.number, approve=True))
     statement = seat_statement("seats", organisation="north", node=node, block_hash=block.hash.hex())
     ledger.submit(*admin, "governance:take_seat", TakeSeat(node=node, signature=key.sign(statement)))
+    ledger.submit(*admin, "governance:declare_packages", {"plugins": []})
     ledger.wait(OFFER_S + 1)
     new = Authority.create("next", organisation="north", not_before_s=ledgers.START_S).certificate
     asked = {"organisation": "north", "ca_certificate": new, "until_s": ledger.now_s + DAY_S}

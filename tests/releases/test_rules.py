@@ -39,7 +39,8 @@ def test_stored_ledgers_verify_and_call_every_transaction_and_timer(stored, rele
     for path in (stored / "conformance", stored / "seats", *archiving, *clocked):
         verify_ledger(LedgerFolder(path), rules=RuleBook({**RULES, version: watched}))
     of_rules_2 = {"escrow:refund"}  # rules 3 set another timer in its place; their recorded calls have it
-    assert called == reachable(released) - (of_rules_2 if version > 2 else set())
+    of_plugins = {"accounts:expire_deposit"}  # only a plug-in sets this timer; the recorded calls have it
+    assert called == reachable(released) - of_plugins - (of_rules_2 if version > 2 else set())
 
 
 def test_stored_calls_have_the_same_results_events_and_writes(stored, released):

@@ -191,6 +191,9 @@ def effect_of(action: actions.AnyAction, *, meters: int = 0) -> str:
         actions.RemoveManufacturer: gettext(
             "Meters of the manufacturer %(manufacturer)s are no longer trusted. Past bills stay valid."
         ),
+        actions.SetPluginBudget: gettext(
+            "A call of a member's contract may take %(steps)s steps, at a call depth of up to %(call_depth)s."
+        ),
         actions.AddValidator: gettext(
             "The node %(node)s of %(organisation)s is offered a validator's seat, and with it a vote."
         ),

@@ -6,8 +6,9 @@ from importlib.metadata import entry_points
 import pytest
 from typer.testing import CliRunner
 
+from chaincode.api.errors import BudgetExceeded
 from chaincode.api.records import Record, encode
-from chaincode.governance.messages import CastVote, Propose, Upgrade
+from chaincode.governance.messages import CastVote, Propose, SetPluginBudget, Upgrade
 from chaincode.governance.records import InstalledPlugin, Software
 from network.application.rules import (
     GROUP,
@@ -17,6 +18,7 @@ from network.application.rules import (
     installed_rules,
     load_plugins,
 )
+from network.consortium.plugin_alarms import suspended_timers
 from tests.network.application.bench import Bench
 from tests.network.packages import contract, install
 from wattloom.cli import app
@@ -46,8 +48,8 @@ def make(tmp_path, community):
     """Make an application over a new ledger."""
     made = []
 
-    def make(rules, plugins=None):
-        made.append(Bench(tmp_path / f"data{len(made)}", community, rules=rules, plugins=plugins))
+    def make(rules, plugins=None, **genesis):
+        made.append(Bench(tmp_path / f"data{len(made)}", community, rules=rules, plugins=plugins, **genesis))
         return made[-1]
 
     yield make
@@ -179,3 +181,66 @@ def test_a_digest_tells_other_rules_behind_the_same_interface(site, monkeypatch)
         monkeypatch.delitem(sys.modules, "board1", raising=False)
         digests.append(installed().plugins["board", 1])
     assert digests[0] == digests[1] != digests[2]
+
+
+ALARM = """
+@board.transaction()
+def set_alarm(ctx: Context, request: Word) -> None:
+    ctx.schedule(ctx.block_time_s, "ring", request)
+
+@board.timer
+def ring(ctx: Context, request: Word) -> None:
+    while {is_endless}:
+        pass
+    ctx.emit("rung", request)
+"""
+
+
+def test_a_suspended_timer_runs_again_after_votes_for_a_budget_and_for_a_new_version(site, make):
+    def pass_vote(number, action):
+        govern("propose", Propose(action=action))
+        govern("vote", CastVote(number=number, approve=True))
+
+    def govern(function, argument):
+        done = bench.block(bench.sign("admin", f"governance:{function}", argument, signer=admin))
+        assert done.outcomes[0].code == ""
+
+    def next_events():
+        return [happened.event.name for happened in bench.block().events]
+
+    corrected = contract(version=2) + ALARM.format(is_endless=False)
+    install(site, "town-board", board1=contract() + ALARM.format(is_endless=True), board2=corrected)
+    bench = make(installed(), plugins={"board": 1}, rules_version=5)
+    admin = bench.community.member("admin", role="consortium-admin")
+    pass_vote(1, SetPluginBudget(steps=10_000, call_depth=10))
+    bench.block(bench.sign("ann", "board:set_alarm", Word(word="up")))
+    assert next_events() == ["timer_suspended"]
+    assert suspended_timers(bench.store) == {"board:ring": 1}
+    pass_vote(2, SetPluginBudget(steps=20_000, call_depth=10))
+    assert next_events() == ["timer_suspended"]
+    pass_vote(3, Upgrade(plugins={"board": 2}, from_height=35))
+    plugin = InstalledPlugin(name="board", version=2, digest="0" * 64)
+    govern("declare_software", Software(versions=[5], plugins=[plugin]))
+    assert [name for _ in range(30) for name in next_events()] == ["upgraded", "rung"]
+    assert suspended_timers(bench.store) == {}
+
+
+def test_an_endless_check_of_an_argument_is_refused_before_any_block(site, make):
+    endless = "word: str\n    def __post_init__(self):\n        while True: 'a' * 10**5"
+    install(site, "town-board", board1=contract().replace("word: str", endless))
+    bench = make(installed(), plugins={"board": 1}, rules_version=5)
+    with pytest.raises(BudgetExceeded):
+        bench.application.check(bench.sign("ann", "board:say", Word(word="x")).raw)
+
+
+def test_a_data_file_changes_only_the_digest_of_the_package(site):
+    install(site, "town-board", board1="import board_fees\n" + contract())
+    (site / "board_fees").mkdir()
+    (site / "board_fees/__init__.py").touch()
+    digests = []
+    for fee in ("1", "2"):
+        (site / "board_fees/fee.txt").write_text(fee)
+        book = installed()
+        digests.append((book.plugins, book.packages))
+    assert digests[0][0] == digests[1][0]
+    assert digests[0][1] != digests[1][1]

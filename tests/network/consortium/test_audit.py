@@ -97,7 +97,7 @@ def test_a_running_network_is_clean(day, known):
 
 def test_validators_and_limits_changed_on_the_way(known):
     joined = known.results[known.joined - 1].validator_updates
-    assert [each.power for each in joined] == [1]
+    assert [each.power for each in joined] == [2]
     signers = {len(each.commit.signatures) for each in known.blocks}
     assert signers == {4, 5}
     assert known.results[known.limited - 1].consensus_param_updates.block.max_bytes == 2 << 20

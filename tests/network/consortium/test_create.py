@@ -8,7 +8,7 @@ import yaml
 from chaincode.api.records import decode
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.genesis import GenesisAccount, GenesisState, write_genesis
-from chaincode.governance.consensus import active_validators, anybody_may_follow, observer_admitted
+from chaincode.governance.consensus import anybody_may_follow, observer_admitted, voting_powers
 from identity.certificates import Authority
 from identity.credentials import ClientIdentity
 from identity.parsing import parse
@@ -40,7 +40,7 @@ def test_every_node_starts_from_the_one_genesis_which_seats_its_key(made):
     keys = {node.name: ValidatorKey.load(node.validator_key_path).public_key for node in made.nodes()}
     assert all(node.genesis() == genesis for node in made.nodes())
     assert {each.name: each.public_key for each in genesis.validators} == keys
-    assert active_validators(written(made)) == {each.public_key: each.power for each in genesis.validators}
+    assert voting_powers(written(made), 0) == {each.public_key: each.power for each in genesis.validators}
 
 
 def test_seats_name_organisation_and_node_id(made):

@@ -8,7 +8,7 @@ from chaincode.api.execution import LEDGER
 from chaincode.api.records import decode
 from chaincode.api.state import Overlay
 from chaincode.genesis import GenesisState
-from chaincode.governance.consensus import active_validators
+from chaincode.governance.consensus import voting_powers
 from identity.certificates import Authority
 from identity.tls import TlsAuthority
 from network.application.application import Application
@@ -123,7 +123,7 @@ def test_a_transaction_of_the_old_ledger_is_a_duplicate_on_the_new_one(ledger, a
 def test_the_new_validators_are_seated(network, application):
     _, store = application
     with store.snapshot() as view:
-        seated = active_validators(WorldState(store, application[0].rules.stores).reader(view))
+        seated = voting_powers(WorldState(store, application[0].rules.stores).reader(view), 0)
     assert seated == {each.public_key: each.power for each in network.genesis().validators}
     assert len(seated) == 3
 

@@ -1,11 +1,15 @@
 """Which nodes have the contracts that an upgrade needs, by what their gateways say."""
 
+from dataclasses import replace
+
 import pytest
 
 from chaincode.governance.messages import UpgradeView
-from chaincode.governance.records import Rules
+from chaincode.governance.plugins import Build
+from chaincode.governance.records import InstalledPlugin, Rules
 from network.client import Description, Program
 from network.consortium import readiness
+from network.consortium.builds import BuildComparison
 from network.consortium.markets import judge_markets, market_row, market_warnings
 from network.consortium.readiness import network_readiness
 
@@ -84,3 +88,16 @@ def test_markets_that_are_too_old_or_have_not_said_are_warned_of():
     assert "no release is known of the market of west" in silent
     assert list(market_warnings(markets[:1], 4)) == []
     assert "not asked" in next(market_warnings(None, 4))
+
+
+@pytest.mark.parametrize(("code", "files", "part"), [(OTHER, BOARD, "code"), (BOARD, OTHER, "package files")])
+def test_a_build_is_compared_with_what_other_organisations_have_declared(code, files, part):
+    usual = [InstalledPlugin(name="board", version=1, digest=BOARD)]
+    declared = [Build(organisation=name, plugins=usual, packages=usual) for name in ("east", "north", "west")]
+    builds = BuildComparison({"board": 1}, declared)
+    node = replace(describe(board_1=code), packages={("board", 1): files})
+    builds.add_node("west", node)
+    assert builds.obstacle(node) == "its board 1 differs from other nodes'"
+    assert list(builds.differences()) == [
+        f"the builds of board 1 differ in their {part}: aaaaaaaa at east, north; bbbbbbbb at west"
+    ]

@@ -51,6 +51,8 @@ class Books:
         self.places[tx.tx_id] = (self.height, index, result.status)
         self.valid_until_s[tx.tx_id] = tx.valid_until_s
         asked = json.loads(tx.arguments)
+        if not tx.function.startswith("accounts:"):
+            return  # it must not move money, which `check` would notice
         if tx.function == "accounts:open":
             expected = self._open(asked["party_id"])
         else:

@@ -31,6 +31,7 @@ class Network:
         *,
         observers: Admission = Admission.LISTED,
         rules_version=NEWEST_RULES,
+        plugins=(),
         **parameters: int,
     ) -> None:
         spec = NetworkSpec(
@@ -42,7 +43,9 @@ class Network:
                 GenesisAccount(party_id=f"{ORGANISATION}.{name}", free_nano=WEALTH_NANO) for name in ACCOUNTS
             ],
         )
-        self.folder: NetworkFolder = create_network(with_free_ports(spec), path, rules_version=rules_version)
+        self.folder: NetworkFolder = create_network(
+            with_free_ports(spec), path, rules_version=rules_version, plugins=dict(plugins)
+        )
         self.nodes = [Node(folder) for folder in self.folder.nodes()]
         self.community = Community(Authority.load(self.folder.organisation_path(ORGANISATION)))
         self.ca_pem = TlsAuthority.load(self.folder.tls_path).ca_pem

@@ -31,6 +31,9 @@ class Node:
     def __init__(self, folder: NodeFolder, program: Sequence[str] = STOCK) -> None:
         self.folder, self.program = folder, program
         self.name, self.settings = folder.name, folder.settings()
+        self.python = sys.executable
+        self.source = REPOSITORY
+        self.environment: dict[str, str] = {}
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -57,8 +60,9 @@ class Node:
         self.folder.make_run_folders()
         with self.folder.log_path.open("ab") as log:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", *self.program, self.folder.path],
-                cwd=REPOSITORY,
+                [self.python, "-m", *self.program, self.folder.path],
+                cwd=self.source,
+                env=os.environ | self.environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -1,0 +1,149 @@
+"""Runs each call of a plug-in within a budget, and refuses it if it would damage the ledger."""
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final, TypeVar
+
+from chaincode.accounts.invariants import faults_of_changes
+from chaincode.api.context import BlockFull, Caller, Context
+from chaincode.api.contract import Contract, Function, Kind
+from chaincode.api.errors import BudgetExceeded, ChaincodeError, InvalidValue, UnreadableArgument
+from chaincode.api.execution import LEDGER, MAX_RESULT_BYTES, Refusal, is_bug, refused
+from chaincode.api.records import decode
+from chaincode.api.state import Reader
+from chaincode.api.versions import PLUGINS_GUARDED
+from chaincode.governance.plugins import plugin_budget
+from chaincode.governance.rules import OWN_NAMES
+from chaincode.plugins import running
+from chaincode.plugins.budget import CURRENT, Aborted, Budget
+from chaincode.plugins.context import PluginContext, is_text
+from chaincode.plugins.loading import add_counters
+from wattloom.errors import MachineFault
+
+T = TypeVar("T")
+
+REPEATED_OVERRUN_DIVISOR: Final = 100
+"""After a function has used up its budget, its further transactions in that block get this much less."""
+
+
+def with_plugins(built_in: Mapping[str, Contract], plugins: Iterable[Contract]) -> dict[str, Contract]:
+    """Return all contracts of a ledger by name, with a guard around each plug-in."""
+    by_name = {plugin.name: plugin for plugin in plugins}
+    return {**built_in, **{name: GuardedPlugin(name, by_name, built_in) for name in by_name}}
+
+
+class GuardedPlugin(Contract):
+    """A plug-in as a ledger runs it. Before rules 5, its calls are only recorded as running."""
+
+    is_plugin = True
+
+    def __init__(self, name: str, plugins: Mapping[str, Contract], built_in: Mapping[str, Contract]) -> None:
+        self._plugin = plugins[name]
+        add_counters(self._plugin)
+        vars(self).update(vars(self._plugin))
+        self._contracts = {**built_in, **plugins}
+        self._built_in = OWN_NAMES.union(built_in).difference(plugins)
+        self._stores = self._built_in.union(plugins) - {LEDGER}
+        others = (plugin for plugin in plugins.values() if plugin.name != name)
+        self._other_plugins = {function.call for plugin in others for function in plugin.functions.values()}
+
+    def invoke(self, ctx: Context, name: str, arguments: bytes, *, kind: Kind) -> bytes:
+        """Run a function with its hooks; raise `BudgetExceeded`, `InvalidValue` or its own refusal."""
+        function = f"{self.name}:{name}"
+        slot = running.begin(function, ctx.block.height, in_block=kind is not Kind.QUERY)
+        try:
+            if ctx.block.rules_version < PLUGINS_GUARDED:
+                return self._plugin.invoke(ctx, name, arguments, kind=kind)
+            budget = self._budget(function, ctx.overlay)
+            if ctx.overruns and function in ctx.overruns:
+                budget.steps //= REPEATED_OVERRUN_DIVISOR
+            checked = PluginContext.of(ctx, budget, self._built_in)
+            return _run_counted(budget, lambda: self._invoke_and_check(checked, name, arguments, kind))
+        except BudgetExceeded:
+            if ctx.overruns is not None:
+                ctx.overruns.add(function)
+            raise
+        finally:
+            running.end(slot)
+
+    def admit(self, function: Function, caller: Caller, arguments: bytes, state: Reader) -> None:
+        """Check a call before it enters a block. Decoding its argument can run a record's `__post_init__`."""
+        budget = self._budget(f"{self.name}:{function.name}", state)
+        try:
+            _run_counted(budget, lambda: function.admit(caller, arguments))
+        except Exception as error:
+            if isinstance(error, ChaincodeError) or not is_bug(error):
+                raise
+            raise UnreadableArgument(reason=f"{budget.function} raised {type(error).__name__}") from error
+
+    def _budget(self, function: str, state: Reader) -> Budget:
+        limits = plugin_budget(state)
+        return Budget(function, limits.steps, limits.call_depth, self._other_plugins)
+
+    def _invoke_and_check(self, ctx: PluginContext, name: str, arguments: bytes, kind: Kind) -> bytes:
+        result = self._plugin.invoke(ctx, name, arguments, kind=kind)
+        for store in ctx.overlay.changes:
+            if store not in self._stores:
+                ctx.budget.reject("record", f"this ledger has no contract named {store}")
+        for due in ctx.scheduled:
+            self._check_timer(ctx.budget, due.function, due.arguments)
+        if "accounts" in ctx.overlay.changes:
+            for fault in faults_of_changes(ctx.overlay):
+                ctx.budget.reject("payment", fault)
+        return result
+
+    def _check_timer(self, budget: Budget, function: str, arguments: bytes) -> None:
+        contract, _, name = function.partition(":")
+        timer = self._contracts[contract].functions.get(name) if contract in self._contracts else None
+        if timer is None or timer.kind is not Kind.TIMER:
+            budget.reject("timer", f"this ledger has no timer {function}")
+        try:
+            timer.admit(Caller.LEDGER, arguments)
+        except ChaincodeError as error:
+            budget.reject("timer", f"{function} would be refused, because {error}")
+
+
+def _run_counted(budget: Budget, call: Callable[[], T]) -> T:
+    """Run a plug-in's code, and let no exception of its own stop the node. Call depth counts from here."""
+    token = CURRENT.set(budget)
+    try:
+        result = call()
+    except BaseException as error:
+        if _is_for_the_node(error):
+            raise
+        outcome = budget.refusal or _as_outcome(error, budget.function)
+        if outcome is error:
+            raise
+        raise outcome from error
+    finally:
+        CURRENT.reset(token)
+    if budget.refusal is not None:
+        raise budget.refusal
+    return result
+
+
+def _is_for_the_node(error: BaseException) -> bool:
+    is_system_error = isinstance(error, OSError) and isinstance(error.errno, int)
+    return is_system_error or isinstance(error, BlockFull | MachineFault | KeyboardInterrupt)
+
+
+def _as_outcome(error: BaseException, function: str) -> Exception:
+    """Return the refusal or the bug that a plug-in's exception stands for."""
+    if isinstance(error, RecursionError):
+        return BudgetExceeded(function=function, resource="call depth")
+    if isinstance(error, ChaincodeError):
+        if _can_be_recorded(error):
+            return error
+        reason = f"{type(error).__name__} needs a string as its code, and integers or strings as details"
+        return InvalidValue(function=function, what="refusal", reason=reason)
+    if isinstance(error, OSError) or not isinstance(error, Exception):
+        return RuntimeError(f"{function} raised {type(error).__name__}; refuse a call with a ChaincodeError")
+    return error
+
+
+def _can_be_recorded(error: ChaincodeError) -> bool:
+    try:
+        outcome = refused(error)
+        decode(outcome.data, Refusal)
+    except (Exception, Aborted):  # noqa: BLE001 - the class is the plug-in's own
+        return False
+    return is_text(outcome.log) and len(outcome.data) + len(outcome.log) <= MAX_RESULT_BYTES
