@@ -88,7 +88,7 @@ def network(make_network, site, release):
         node.source = release
         node.environment = {"PYTHONPATH": str(site), "PYTHONHASHSEED": str(number)}
         if number % 2:
-            node.python = os.environ.get("WATTLOOM_OTHER_PYTHON", sys.executable)
+            node.python = os.environ.get("WATTLOOM_OTHER_PYTHON") or sys.executable
     network.nodes[-1].environment["HOLDS_LOCK"] = "1"
     network.start()
     for node in network.nodes:
