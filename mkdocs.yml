@@ -164,6 +164,7 @@ nav:
           - reference/plugins.md
           - reference/network-operations.md
           - reference/identity-operations.md
+          - reference/meter-certificates.md
           - reference/earlier-releases.md
           - reference/changes-for-programs.md
           - reference/load-tests.md

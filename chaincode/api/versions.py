@@ -163,6 +163,9 @@ PLANNED_DAYS_KEEP_CHARTER: Final = 5
 REMOVED_MEMBERS_LEAVE_CHARTERS: Final = 5
 """An organisation that was voted out leaves its joint community."""
 
+SHARED_ENERGY_ITEMISED: Final = 5
+"""Debts for shared energy are recorded by delivery day, and a correction has energy and compensation."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

@@ -9,7 +9,7 @@ from itertools import islice
 from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
-from chaincode.api.versions import JOINT_COMMUNITIES
+from chaincode.api.versions import JOINT_COMMUNITIES, SHARED_ENERGY_ITEMISED
 from chaincode.metering import (
     across,
     archive,
@@ -278,4 +278,4 @@ metering.query(roles=[UTILITY, AUDITOR], since=3)(official_split.list_split_bill
 metering.query(since=JOINT_COMMUNITIES)(charters.list_charters)
 metering.query(since=JOINT_COMMUNITIES)(charters.read_community)
 metering.query(since=JOINT_COMMUNITIES)(matching.read_match)
-metering.query(since=joint_debts.SHARED_ENERGY_ITEMISED)(joint_debts.read_joint_entries)
+metering.query(since=SHARED_ENERGY_ITEMISED)(joint_debts.read_joint_entries)

@@ -13,13 +13,11 @@ from chaincode.accounts.debts import LAST_DAY, Day
 from chaincode.accounts.records import COMPENSATION, CORRECTED, CORRECTED_ENERGY, ENERGY, SHARED
 from chaincode.api import Context, InvalidArgument, Record
 from chaincode.api.records import Name, TimeS, decode
+from chaincode.api.versions import SHARED_ENERGY_ITEMISED
 from chaincode.metering import keys
 from chaincode.metering.joint_records import FlowTotals, JointFlow
 from chaincode.metering.joint_sharing import totals_of
 from wattloom import DAY_S
-
-SHARED_ENERGY_ITEMISED: Final = 5
-"""Debts for shared energy are recorded by delivery day, and a correction has energy and compensation."""
 
 MOST_DAYS: Final = 32
 

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import COMPENSATION, CORRECTED, CORRECTED_ENERGY, ENERGY, SHARED, DebtLine
 from chaincode.api import NotFound
-from chaincode.api.versions import JOINT_COMMUNITIES
+from chaincode.api.versions import JOINT_COMMUNITIES, SHARED_ENERGY_ITEMISED
 from chaincode.metering.errors import Archived
-from chaincode.metering.joint_debts import SHARED_ENERGY_ITEMISED, JointEntries, JointEntry, JointMonth
+from chaincode.metering.joint_debts import JointEntries, JointEntry, JointMonth
 from chaincode.metering.joint_records import FlowTotals, JointFlow, JointMatch, PageOfCharters, SignedCharter
 from chaincode.metering.joint_sharing import totals_of
 from chaincode.metering.records import PeriodRef

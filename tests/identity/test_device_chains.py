@@ -12,6 +12,8 @@ from identity.parsing import describe
 from tests.docs import pages
 from tests.identity.openssl_chains import CA, FACTORY, LEAF, MADE_S, PROFILES, ROOT, SIGNS, make_meter, with_s
 
+pytestmark = pytest.mark.long  # they need the program openssl
+
 LATER_S = MADE_S + 20 * 365 * 86_400
 
 
