@@ -42,7 +42,7 @@ def location_of(module: str) -> Path | None:
         spec = find_spec(_top_name(module))
     except ValueError:  # a script
         return Path(getattr(sys.modules[module], "__file__", module)).absolute()
-    places = [*(spec.submodule_search_locations or [spec.origin])] if spec else []
+    places = [*(spec.submodule_search_locations or [spec.origin or ""])] if spec else []
     return Path(places[0]).absolute() if places and places[0] else None
 
 

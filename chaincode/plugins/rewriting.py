@@ -30,9 +30,9 @@ _UNCHANGED_FIELDS: Final = ("annotation", "returns", "pattern")
 
 def compile_counted(source: str | bytes, filename: str) -> CodeType:
     """Return the code of a module, with counters."""
-    tree = _Rewriter().visit(ast.parse(source, filename))
-    code: CodeType = compile(ast.fix_missing_locations(tree), filename, "exec", dont_inherit=True)
-    return code
+    tree = ast.parse(source, filename)
+    _Rewriter().visit(tree)
+    return compile(ast.fix_missing_locations(tree), filename, "exec", dont_inherit=True)
 
 
 def _call(function: str, place: ast.AST, *arguments: ast.expr) -> ast.expr:

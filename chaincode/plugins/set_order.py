@@ -4,6 +4,7 @@ A fixed hash seed would not be enough, because the hashes of records, and of `No
 on memory addresses.
 """
 
+import copy
 import dataclasses
 from enum import Enum
 from typing import Any
@@ -71,7 +72,7 @@ def printable(value: Any) -> Any:
     if budget is None:
         return value
     budget.spend(2)
-    kind = type(value)
+    kind: Any = type(value)
     if kind in SETS and value:
         members = "{" + ", ".join(repr(printable(member)) for member in ordered(value)) + "}"
         return _Text(members if kind is set else f"frozenset({members})")
@@ -80,7 +81,7 @@ def printable(value: Any) -> Any:
     if kind is dict:
         return {printable(key): printable(item) for key, item in value.items()}
     if isinstance(value, Struct) and kind.__repr__ is Struct.__repr__ and kind.__str__ is object.__str__:
-        shown = value.__copy__()  # type: ignore[attr-defined]
+        shown = copy.copy(value)
         for name in value.__struct_fields__:
             structs.force_setattr(shown, name, printable(getattr(value, name)))
         return shown

@@ -126,6 +126,8 @@ def _audit(
         if state is not None and stored_height:
             _require_unpruned(state, replay.compared_height)
             replay.compare(state)
+        if 0 < stored_height == last - 1:
+            replay.discarded_height = last
         replay.run(last, progress)
         return replay.finish(*(() if state is not None else ("the node's own state",)), *replay.not_stored)
 
@@ -170,6 +172,8 @@ class _NetworkReplay(Replay):
         self._blocks = reader.blocks(max(self.height, genesis.initial_height), last_height)
         self._results = _results(reader, self.tip.height, last_height)
         self._has_events: bool | None = None
+        self.discarded_height = 0
+        """A block that the node will execute again, as after a rollback, so its old results do not count."""
 
     @property
     def not_stored(self) -> tuple[str, ...]:
@@ -185,7 +189,7 @@ class _NetworkReplay(Replay):
         header = signed.block.header
         stored = next(self._results)
         answer = self._node.finalize_block(_finalize_request(signed.block))
-        if stored is not None:
+        if stored is not None and header.height != self.discarded_height:
             self._compare(header.height, stored, answer)
         self._node.commit(abci.RequestCommit())
         updates = {each.pub_key.ed25519: each.power for each in answer.validator_updates}
