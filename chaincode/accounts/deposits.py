@@ -9,6 +9,8 @@ from chaincode.api.records import AmountNano, PartyId, TimeS
 from wattloom import DAY_S
 
 RECHECK_S = 60
+MAX_WAIT_S = 14 * DAY_S
+"""How long a refund waits for a suspended timer, so that the members can vote for a correction."""
 
 
 class Deposit(Record, frozen=True, kw_only=True):
@@ -31,15 +33,17 @@ class DepositDue(Record, frozen=True, kw_only=True):
 def expire_deposit(ctx: Context, due: DepositDue) -> None:
     """Return what is left of a plug-in's deposit to its payer.
 
-    Timers that the plug-in has set for the deadline or earlier run first, for up to a day.
+    Timers that the plug-in has set for the deadline or earlier run first, for up to 14 days.
     """
     key = keys.deposit(due.contract, due.deposit_id)
     deposit = ctx.state.find(key, Deposit)
     if deposit is None or deposit.until_s != due.until_s:
         return
     since_s = due.waits_since_s or ctx.block_time_s
-    if ctx.block_time_s < since_s + DAY_S and has_timer_until(ctx.overlay, due.contract, due.until_s):
-        ctx.schedule(ctx.block_time_s + RECHECK_S, "expire_deposit", replace(due, waits_since_s=since_s))
+    waited_s = ctx.block_time_s - since_s
+    if waited_s < MAX_WAIT_S and has_timer_until(ctx.overlay, due.contract, due.until_s):
+        pause_s = min(RECHECK_S + waited_s, DAY_S, MAX_WAIT_S - waited_s)
+        ctx.schedule(ctx.block_time_s + pause_s, "expire_deposit", replace(due, waits_since_s=since_s))
         return
     transfers.unlock(ctx, deposit.payer, deposit.amount_nano)
     ctx.state.delete(key)

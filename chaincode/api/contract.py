@@ -169,13 +169,18 @@ class Contract:
         UnknownFunction, WrongKind, Forbidden, InvalidArgument : see `errors`
         ChaincodeError : the function's own refusals
         """
+        result = self.run(ctx, name, arguments, kind=kind)
+        return b"{}" if result is None else encode(result)
+
+    def run(self, ctx: Context, name: str, arguments: bytes, *, kind: Kind) -> Record | None:
+        """Run one function with its hooks, and return its result as a record."""
         function = self.find(name, kind=kind)
         for before in self._before:
             before(ctx, name)
         result = function.run(ctx, arguments)
         for after in self._after:
             after(ctx, name, result)
-        return b"{}" if result is None else encode(result)
+        return result
 
     def find(self, name: str, *, kind: Kind) -> Function:
         """Return the function of a call; the `unknown` fallback is called as a transaction.

@@ -58,9 +58,9 @@ def earliest_timer_s(overlay: Overlay) -> int | None:
 
 
 def has_timer_until(overlay: Overlay, contract: str, time_s: int) -> bool:
-    """Tell whether a contract has a pending timer for this time or an earlier one."""
-    start, _ = keys.prefix_range("timer", contract)
-    return any(overlay.scan(LEDGER, start, keys.join("timer", contract, keys.number(time_s + 1))))
+    """Tell whether a contract has a pending or suspended timer for this time or an earlier one."""
+    prefixes = [f"timer/{contract}/", *(f"{SUSPENDED}/{code}/timer/{contract}/" for code in MISTAKES)]
+    return any(any(overlay.scan(LEDGER, start, start + keys.number(time_s + 1))) for start in prefixes)
 
 
 def _contracts_with_timers(overlay: Overlay) -> Iterator[str]:

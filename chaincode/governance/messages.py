@@ -131,7 +131,7 @@ class SetPluginBudget(Record, frozen=True, kw_only=True, tag="set_plugin_budget"
     """Set how many steps one call of a plug-in may take, and how deeply it may nest its functions."""
 
     steps: Annotated[int, Meta(ge=10_000, le=100_000_000), since(PLUGINS_GUARDED)]
-    call_depth: Annotated[int, Meta(ge=10, le=100)]
+    call_depth: Annotated[int, Meta(ge=10, le=120)]
 
 
 Action = (

@@ -21,7 +21,7 @@ class PluginBudget(Record, frozen=True, kw_only=True):
     call_depth: int
 
 
-DEFAULT_BUDGET: Final = PluginBudget(steps=1_500_000, call_depth=50)
+DEFAULT_BUDGET: Final = PluginBudget(steps=1_500_000, call_depth=100)
 
 
 def plugin_budget(reader: Reader) -> PluginBudget:

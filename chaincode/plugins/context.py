@@ -11,6 +11,7 @@ from chaincode.api.recall import WithDropped
 from chaincode.api.records import Record
 from chaincode.api.state import Overlay, State
 from chaincode.plugins.budget import Budget
+from chaincode.plugins.set_order import require_sortable
 
 READ_STEPS: Final = 10
 READ_BYTES_PER_STEP: Final = 32
@@ -50,10 +51,7 @@ class PluginContext(Context, frozen=True, kw_only=True):
         if not is_text(name) or len(name) > MAX_NAME_CHARS:
             self.budget.reject("event", f"its name must be a string of at most {MAX_NAME_CHARS} characters")
         Context.emit(self, name, payload)
-        data = self.events[-1].payload
-        if not data.startswith(b"{"):
-            self.budget.reject("event", f"the payload of {name} must be a record")
-        self.check_written("event", payload, data)
+        self.check_written("event", payload, self.events[-1].payload)
 
     def schedule(self, at_s: int, function: str, arguments: Record) -> None:
         """Schedule a timer. The guard checks its function at the end of the call."""
@@ -76,6 +74,7 @@ class PluginContext(Context, frozen=True, kw_only=True):
         self.count(WRITE_STEPS + len(data) // WRITTEN_BYTES_PER_STEP)
         if self.contract in self.built_in and not kind.__module__.startswith("chaincode."):
             self.budget.reject(what, f"{kind.__name__} is no record of {self.contract}; use your own context")
+        require_sortable(self.budget, what, record, data)
         self.budget.require_readable(what, data, kind)
 
     def count(self, steps: int) -> None:

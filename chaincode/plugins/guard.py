@@ -1,5 +1,6 @@
 """Runs each call of a plug-in within a budget, and refuses it if it would damage the ledger."""
 
+import errno
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, TypeVar
 
@@ -8,7 +9,7 @@ from chaincode.api.context import BlockFull, Caller, Context
 from chaincode.api.contract import Contract, Function, Kind
 from chaincode.api.errors import BudgetExceeded, ChaincodeError, InvalidValue, UnreadableArgument
 from chaincode.api.execution import LEDGER, MAX_RESULT_BYTES, Refusal, is_bug, refused
-from chaincode.api.records import decode
+from chaincode.api.records import decode, encode
 from chaincode.api.state import Reader
 from chaincode.api.versions import PLUGINS_GUARDED
 from chaincode.governance.plugins import plugin_budget
@@ -17,9 +18,12 @@ from chaincode.plugins import running
 from chaincode.plugins.budget import CURRENT, Aborted, Budget
 from chaincode.plugins.context import PluginContext, is_text
 from chaincode.plugins.loading import add_counters
+from chaincode.plugins.set_order import require_sortable
 from wattloom.errors import MachineFault
 
 T = TypeVar("T")
+
+_MACHINE_ERRORS: Final = (errno.EDQUOT, errno.EIO, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOSPC)
 
 REPEATED_OVERRUN_DIVISOR: Final = 100
 """After a function has used up its budget, its further transactions in that block get this much less."""
@@ -58,7 +62,9 @@ class GuardedPlugin(Contract):
                 budget.steps //= REPEATED_OVERRUN_DIVISOR
             checked = PluginContext.of(ctx, budget, self._built_in)
             return _run_counted(budget, lambda: self._invoke_and_check(checked, name, arguments, kind))
-        except BudgetExceeded:
+        except BudgetExceeded as refusal:
+            if ctx.overruns and function in ctx.overruns:
+                refusal.args = (f"an earlier call of {function} has used up this block's budget: try again",)
             if ctx.overruns is not None:
                 ctx.overruns.add(function)
             raise
@@ -80,7 +86,9 @@ class GuardedPlugin(Contract):
         return Budget(function, limits.steps, limits.call_depth, self._other_plugins)
 
     def _invoke_and_check(self, ctx: PluginContext, name: str, arguments: bytes, kind: Kind) -> bytes:
-        result = self._plugin.invoke(ctx, name, arguments, kind=kind)
+        result = self._plugin.run(ctx, name, arguments, kind=kind)
+        data = b"{}" if result is None else encode(result)
+        require_sortable(ctx.budget, "result", result, data)
         for store in ctx.overlay.changes:
             if store not in self._stores:
                 ctx.budget.reject("record", f"this ledger has no contract named {store}")
@@ -89,7 +97,7 @@ class GuardedPlugin(Contract):
         if "accounts" in ctx.overlay.changes:
             for fault in faults_of_changes(ctx.overlay):
                 ctx.budget.reject("payment", fault)
-        return result
+        return data
 
     def _check_timer(self, budget: Budget, function: str, arguments: bytes) -> None:
         contract, _, name = function.partition(":")
@@ -122,7 +130,7 @@ def _run_counted(budget: Budget, call: Callable[[], T]) -> T:
 
 
 def _is_for_the_node(error: BaseException) -> bool:
-    is_system_error = isinstance(error, OSError) and isinstance(error.errno, int)
+    is_system_error = isinstance(error, OSError) and error.errno in _MACHINE_ERRORS
     return is_system_error or isinstance(error, BlockFull | MachineFault | KeyboardInterrupt)
 
 

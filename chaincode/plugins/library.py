@@ -14,10 +14,12 @@ from operator import itemgetter
 from types import BuiltinMethodType, FunctionType, MethodType
 from typing import Any, Final
 
+import msgspec
+
 from chaincode.api.context import Context
 from chaincode.api.records import Int64Array, Record, encode
 from chaincode.plugins.budget import CURRENT, Budget, steps_for
-from chaincode.plugins.set_order import SETS, ordered, printable
+from chaincode.plugins.set_order import SETS, ordered, printable, replace_sets
 
 CALL_STEPS: Final = 3
 LIBRARY_STEPS: Final = 6
@@ -97,6 +99,8 @@ def _call_contract(budget: Budget, function: Function, /, *args: Any, **options:
 
 
 def _iterates_first(_: Budget, function: Function, /, *args: Any, **options: Any) -> Any:
+    if function in (enumerate, collections.deque) and "iterable" in options:
+        options["iterable"] = items(options["iterable"])
     return function(*map(items, args[:1]), *args[1:], **options)
 
 
@@ -106,6 +110,34 @@ def _iterates_second(_: Budget, function: Function, /, *args: Any, **options: An
 
 def _iterates_all(_: Budget, function: Function, /, *args: Any, **options: Any) -> Any:
     return function(*map(items, args), **options)
+
+
+def _orders(_: Budget, function: Function, value: Any, /, *args: Any) -> Any:
+    return function(ordered(value), *args)
+
+
+def _serialises(_: Budget, function: Function, value: Any, /, **options: Any) -> Any:
+    return function(replace_sets(value, _as_list), **options)
+
+
+def _as_list(members: Any) -> object:
+    return replace_sets(list(ordered(members)), _as_list)
+
+
+def _deep_copy(budget: Budget, function: Function, value: Any, /, memo: Any = None) -> Any:
+    replace_sets(
+        value, lambda members: budget.spend(len(members)), enters=lambda part: isinstance(part, Record)
+    )
+    return function(value, memo)
+
+
+def _intersects(budget: Budget, method: Any, /, *others: Any) -> Any:
+    budget.spend(min(map(steps_for, (method.__self__, *others))))
+    return method(*(other if isinstance(other, SETS) else items(other) for other in others))
+
+
+def _best(budget: Budget, function: Function, /, n: int, iterable: Any, key: Any = None) -> Any:
+    return _sorted(budget, sorted, iterable, key=key, reverse=function is heapq.nlargest)[: max(n, 0)]
 
 
 def _map(_: Budget, function: Function, mapped: Function, /, *iterables: Any) -> Any:
@@ -140,11 +172,15 @@ def _sort_in_place(budget: Budget, method: Any, /, **options: Any) -> None:
     method.__self__[:] = _sorted(budget, sorted, method.__self__, **options)
 
 
-def _pop(_: Budget, method: Any, /, *args: Any, **options: Any) -> Any:
+def _pop(budget: Budget, method: Any, /, *args: Any, **options: Any) -> Any:
     members = method.__self__
     if not isinstance(members, set) or not members or args:
         return method(*args, **options)
-    first = next(iter(ordered(members)))
+    if set(map(type, members)) in ({str}, {int}) and not budget.is_import:
+        budget.spend(len(members) // 16)
+        first = min(members)
+    else:
+        first = next(iter(ordered(members)))
     members.remove(first)
     return first
 
@@ -203,7 +239,9 @@ def _cached_for_one_call(decorate: Function, function: Function) -> Function:
         return current()(*args, **options)
 
     vars(cached).update(
-        cache_clear=lambda: current().cache_clear(), cache_info=lambda: current().cache_info()
+        cache_clear=lambda: current().cache_clear(),
+        cache_info=lambda: current().cache_info(),
+        cache_parameters=shared.cache_parameters,
     )
     return cached
 
@@ -214,22 +252,26 @@ def _named(module: object, names: str) -> list[object]:
 
 _FUNCTIONS: Final[dict[Function, list[Any]]] = {
     _iterates_first: [
-        *(all, any, bytearray, bytes, dict, enumerate, frozenset, iter, list, set, sum, tuple),
-        *(Int64Array, math.prod),
+        *(all, any, bytearray, bytes, dict, enumerate, frozenset, list, set, sum, tuple),
+        *(Int64Array, math.prod, getattr(itertools, "batched", list)),
         *_named(collections, "Counter OrderedDict deque"),
         *_named(itertools, "accumulate combinations combinations_with_replacement cycle groupby"),
         *_named(itertools, "islice pairwise permutations tee"),
     ],
     _iterates_second: [
-        *(filter, functools.reduce, heapq.nlargest, heapq.nsmallest, collections.defaultdict, str.join),
+        *(filter, functools.reduce, collections.defaultdict, str.join),
         *_named(itertools, "dropwhile filterfalse starmap takewhile"),
     ],
     _iterates_all: [zip, heapq.merge, *_named(itertools, "chain compress product zip_longest")],
     _map: [map],
+    _orders: [iter],
+    _best: [heapq.nlargest, heapq.nsmallest],
+    _serialises: [msgspec.json.encode, msgspec.msgpack.encode, msgspec.to_builtins],
+    _deep_copy: [copy.deepcopy],
     _extreme: [min, max],
     _sorted: [sorted],
     _prints: [ascii, format, repr, str],
-    _copies: [copy.copy, copy.deepcopy, divmod, encode, hashlib.sha256, pow],
+    _copies: [copy.copy, divmod, encode, hashlib.sha256, heapq.heapify, pow],
     _cache: [functools.cache, functools.lru_cache],
 }
 _STAND_INS: Final = {id(function): stand_in for stand_in, group in _FUNCTIONS.items() for function in group}
@@ -237,12 +279,13 @@ _STAND_INS: Final = {id(function): stand_in for stand_in, group in _FUNCTIONS.it
 _CONTAINERS: Final = (*SETS, bytearray, bytes, collections.deque, dict, itertools.chain, list, str, tuple)
 _METHODS: Final[dict[str, Function]] = {
     **dict.fromkeys(["extend", "extendleft", "subtract", "update"], _iterates_all),
-    **dict.fromkeys(["difference", "intersection", "join", "union"], _joins),
+    **dict.fromkeys(["difference", "join", "union"], _joins),
     **dict.fromkeys(["copy", "count", "find", "index", "insert", "most_common", "reverse"], _scans_itself),
     **dict.fromkeys(["decode", "encode", "hex", "lower", "replace", "split", "upper"], _scans_itself),
     "format": _prints,
     "from_iterable": _flatten,
     "fromkeys": _iterates_first,
+    "intersection": _intersects,
     "pop": _pop,
     "remove": _remove,
     "sort": _sort_in_place,

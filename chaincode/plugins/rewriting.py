@@ -94,6 +94,8 @@ def _prepare_operands(node: ast.AST) -> None:
             node.value = _wrapped("ordered", node.value)
         case ast.Compare(ops=[*_, ast.In() | ast.NotIn()]):
             node.comparators[-1] = _wrapped("searched", node.comparators[-1])
+        case ast.Compare(ops=[ast.Eq() | ast.NotEq()], comparators=[ast.Name() | ast.Attribute()]):
+            node.comparators[0] = _wrapped("copied", node.comparators[0])
         case ast.FormattedValue():
             node.value = _wrapped("copied", _wrapped("printable", node.value))
 

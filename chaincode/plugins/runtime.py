@@ -59,7 +59,7 @@ def rows(iterable: Any) -> Any:
 
 
 def copied(value: Any) -> Any:
-    """Count the size of a value that has just been built."""
+    """Count the size of a value that has just been built, or will be compared."""
     budget = CURRENT.get()
     if budget is not None:
         budget.spend(1 + steps_for(value))
@@ -106,6 +106,10 @@ def _copying_steps(name: str, left: Any, right: Any) -> int:
         for sequence, times in ((left, right), (right, left)):
             if isinstance(sequence, _SEQUENCES) and isinstance(times, int):
                 return len(sequence) * max(times, 0) // 16
+    if name in ("and_", "iand"):
+        return min(steps_for(left), steps_for(right))
+    if name == "sub" and isinstance(left, set | frozenset):
+        return steps_for(left)
     if name.startswith("i") and isinstance(left, set | dict | bytearray):
         return steps_for(right)  # these change in place
     return steps_for(left) + steps_for(right)

@@ -344,6 +344,10 @@ def verify_value_proof(
             raise ProofRefused(
                 f"the header has height {header.height}, but the request was for {height or 'the last'}"
             )
+        if header.validators_hash != validators.hash:  # rules 5 double all powers, which changes no majority
+            validators = validators.updated(
+                {signer.public_key: 2 * signer.power for signer in validators.validators}
+            )
         if header.validators_hash != validators.hash:  # (3) signed by whom we trust
             raise ProofRefused(f"height {header.height} is not signed by the trusted validators")
         commit = Commit.decode(answer.commit)

@@ -66,7 +66,8 @@ def _write_event(written: wire.Event, event: Event) -> None:
     """Write an event as `contract.name`: one indexed attribute per plain field, and its payload whole."""
     written.type = f"{event.contract}.{event.name}"
     add = written.attributes.add
-    for name, value in _decode_fields(event.payload).items():
+    fields = _decode_fields(event.payload) if event.payload.startswith(b"{") else {}
+    for name, value in fields.items():
         if isinstance(value, str | int) and len(text := str(value)) <= MAX_INDEXED_CHARS:
             add(key=name, value=text, index=True)
     add(key="payload", value=event.payload.decode(), index=False)

@@ -17,7 +17,7 @@ BEN = caller("south.ben", "home")
 DEPOSIT_NANO = 1_000
 
 TEMPLATE = """
-import collections, contextlib, dataclasses, enum, functools, itertools
+import collections, contextlib, dataclasses, enum, functools, heapq, itertools, msgspec
 from typing import Any
 from chaincode.accounts import payments, transfers
 from chaincode.accounts.contract import transfer

@@ -6,7 +6,7 @@ import pytest
 
 from chaincode.api import Record
 from chaincode.api.errors import BudgetExceeded
-from chaincode.testing import Call
+from chaincode.testing import Call, MemoryLedger
 from tests.chaincode.plugins.samples import ANN, ledger_with, plugin
 
 ENDLESS = {
@@ -59,6 +59,20 @@ def test_a_helper_module_is_counted_even_if_a_function_imports_it(tmp_path, monk
     ledger = ledger_with(plugin(tmp_path, f"import {helper}\n{helper}.Lots.split()", as_node=as_node))
     with pytest.raises(BudgetExceeded):
         ledger.submit(ANN, "shop:run")
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "left = set(range(2_000))\nwhile left: left.pop()",
+        "every = set(range(5_000))\nfor n in range(3_000): {n} & every; {n}.intersection(every)",
+        "left = dict.fromkeys(range(5_000))\nwhile left: del left[next(iter(left))]",
+        "@functools.cache\ndef best(slot): return slot and best(slot - 1)\nbest(96)",
+        "for n in range(10_000): ctx.state.put(f'lot/{n}', ctx.state.find(f'lot/{n}', Lot) or Lot())",
+    ],
+)
+def test_heavy_but_correct_code_fits_into_the_default_budget(tmp_path, body):
+    assert MemoryLedger([plugin(tmp_path, body)]).submit(ANN, "shop:run") == b"{}"
 
 
 def test_hooks_and_queries_are_counted(tmp_path):
@@ -130,7 +144,7 @@ return Box(value=[rest, {str(k): sorted(v) for k, v in table.items()}, rows, kep
     all(n for n in rest), collections.Counter({"a": 2}), bytes(2).hex(),
     functools.reduce(set.union, [], {1})])
 """
-MIXED_STEPS = 10_371
+MIXED_STEPS = 10_668
 
 
 def test_counted_code_gives_the_same_result_as_its_source(tmp_path):
@@ -164,6 +178,11 @@ def test_call_depth_counts_functions_but_not_comprehensions(tmp_path):
     [
         "list(LABELS)",
         "AT_IMPORT",
+        "msgspec.to_builtins(Box(value=LABELS))['value']",
+        "heapq.nsmallest(9, LABELS, key=bool)",
+        "str(collections.defaultdict(None, {1: LABELS})).split(chr(39))[1::2]",
+        "str(dataclasses.make_dataclass('Bag', ['labels'])(LABELS)).split(chr(39))[1::2]",
+        "[bag.label for bag in {*map(dataclasses.make_dataclass('Bag', ['label'], eq=False), LABELS)}]",
         "[*LABELS]",
         "[label for label in LABELS]",
         "' '.join(LABELS).split()",

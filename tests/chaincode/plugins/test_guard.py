@@ -33,7 +33,8 @@ MISTAKES = {
         "ctx.state.put(('a', 'b'), Lot())",
         "ctx.state.put('€' * 200, Lot())",
         "ctx.emit('sold', Lot(energy_wh=10**13))",
-        "ctx.emit('sold', [Lot()])",
+        "ctx.emit('sold', Box(value={frozenset('az'), frozenset('bz')}))",
+        "return Box(value={frozenset('az'), frozenset('bz')})",
         "ctx.emit(Lot(), 'sold')",
         "ctx.schedule(ctx.block_time_s * 1_000, 'later', Lot())",
         "ctx.schedule(5, 'latter', Lot())",
@@ -41,7 +42,7 @@ MISTAKES = {
         "ctx.schedule(5, 'later', Lot(energy_wh=-1))",
         "raise ChaincodeError('no', who=ctx)",
     ],
-    "INTERNAL": ["raise PermissionError('not yours')", "raise SystemExit", "1 // 0"],
+    "INTERNAL": ["raise PermissionError('not yours')", "raise SystemExit", "1 // 0", "open('missing.csv')"],
     "INVALID_ARGUMENT": [
         "payments.pay(ctx, payee='south.ben', amount_nano=-5)",
         "payments.hold(ctx, 'd', amount_nano=5, until_s=5)",
@@ -118,6 +119,8 @@ def test_endless_timers_are_reported_one_in_each_block_and_the_deposit_comes_bac
     for reports in (1, 2, 2):
         ledger.advance_to(ledger.time_s + 61)
         assert [event.name for event in ledger.events].count("timer_suspended") == reports
+    assert account_of(ledger, ANN).locked_nano == 300
+    ledger.advance_to(ledger.time_s + 14 * 86_400)
     assert account_of(ledger, ANN).free_nano == 1_000
 
 

@@ -134,6 +134,8 @@ def test_all_powers_double_in_one_block_and_the_release_verifies_later_proofs(ne
         assert [validator["voting_power"] for validator in found["validators"]] == [power] * 4
     with network.client(identity=network.community.member("home-5")) as client:
         proof = client.prove_state([("accounts", "account/hills.home-5")])
+        genesis_set = network.folder.genesis().validator_set
+        assert client.prove("accounts", "supply", validators=genesis_set).height > network.rules_5_height
     assert len(proof.lineage.handovers) == 1
     checked_by = subprocess.check_output(
         [sys.executable, "-c", CHECK_PROOF], input=encode(proof), cwd=release
@@ -159,7 +161,7 @@ def test_members_declare_their_packages_and_a_restart_without_the_plugin_stops_n
         network.wait_blocks(1)
         builds = client.evaluate("governance:read_builds", None, dict)["builds"]
         digest = client.describe().packages["board", 1]
-        assert client.evaluate("governance:read_plugin_budget", None, dict)["call_depth"] == 50
+        assert client.evaluate("governance:read_plugin_budget", None, dict)["call_depth"] == 100
     assert [build["packages"][0]["digest"] for build in builds] == [digest] * 4
     refused = run("restart", network.folder.path, network.nodes[0].name)
     assert "needs contract board 1" in refused.output
