@@ -26,6 +26,7 @@ from identity.signatures import VerifyingKey, low_s, to_wire
 
 _ECDSA_SHA256 = ec.ECDSA(hashes.SHA256())
 _URI = b"pkcs11:"
+_DER_START = b"\x30\x82"
 
 
 class SigningKey:
@@ -223,9 +224,14 @@ def is_in_token(key_file: Path) -> bool:
 
 def load_pem(path: Path) -> tuple[bytes, ...]:
     """Read all certificates of a PEM file as DER; raise `KeyFileError` if there are none."""
+    content = files.read_public(path)
     try:
         with malformed_is_ours():
-            loaded = x509.load_pem_x509_certificates(files.read_public(path))
+            # PowerShell writes UTF-16. Dropping its zero bytes also reads a chain joined from mixed files.
+            loaded = x509.load_pem_x509_certificates(content.replace(b"\0", b""))
     except IdentityRejected as error:
-        raise KeyFileError(f"{path}: holds no readable PEM certificates") from error
+        problem = f"{path}: holds no readable PEM certificates"
+        if content.startswith(_DER_START):
+            problem += "; convert a binary certificate with `openssl x509 -inform DER -in FILE -out NEW.pem`"
+        raise KeyFileError(problem) from error
     return tuple(certificate.public_bytes(Encoding.DER) for certificate in loaded)

@@ -4,7 +4,7 @@ import pytest
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from identity.certificates import Authority
-from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
+from identity.credentials import ClientIdentity, MeterIdentity, SigningKey, load_pem, to_pem
 from identity.digests import client_id
 from identity.errors import KeyFileError
 
@@ -63,6 +63,19 @@ def test_a_file_without_certificates_is_refused(tmp_path, client, content):
     (tmp_path / "client.pem").write_bytes(content)
     with pytest.raises(KeyFileError, match="no readable PEM"):
         ClientIdentity.load(tmp_path)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
+def test_certificates_saved_on_windows_are_read_even_when_joined_to_others(tmp_path, client, encoding):
+    first = to_pem(client.chain[:1]).decode().replace("\n", "\r\n")
+    (tmp_path / "chain.pem").write_bytes(first.encode(encoding) + to_pem(client.chain[1:]))
+    assert load_pem(tmp_path / "chain.pem") == client.chain
+
+
+def test_a_binary_certificate_is_refused_with_the_command_that_converts_it(tmp_path, client):
+    (tmp_path / "root.cer").write_bytes(client.certificate)
+    with pytest.raises(KeyFileError, match="openssl x509 -inform DER"):
+        load_pem(tmp_path / "root.cer")
 
 
 def test_a_client_id_is_the_hash_of_its_certificate(client):
