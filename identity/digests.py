@@ -45,12 +45,17 @@ def canonical_certificate(certificate: bytes) -> bytes:
 
     Anybody can replace s by n - s without the issuer's key, so both forms must count as one certificate.
     """
+    return _with_s(certificate, high=False)
+
+
+def _with_s(certificate: bytes, *, high: bool) -> bytes:
     try:
         tbs, algorithm, signature = der.read(certificate).parts()
         r, s = signature_numbers(signature)
     except ValueError:
         return certificate
-    numbers = der.tlv(der.SEQUENCE, der.encode_integer(r) + der.encode_integer(min(s, P256_ORDER - s)))
+    s = max(s, P256_ORDER - s) if high else min(s, P256_ORDER - s)
+    numbers = der.tlv(der.SEQUENCE, der.encode_integer(r) + der.encode_integer(s))
     return der.tlv(der.SEQUENCE, tbs.encoded + algorithm.encoded + der.tlv(der.BIT_STRING, b"\x00" + numbers))
 
 
@@ -60,6 +65,11 @@ def lfdi(certificate: bytes) -> str:
     Source: IEEE 2030.5-2018, 6.3.4. Unlike the standard, we hash the `canonical_certificate`.
     """
     return sha256(canonical_certificate(certificate)).digest()[:LFDI_BYTES].hex()
+
+
+def high_s_lfdi(certificate: bytes) -> str:
+    """Return the LFDI on the label of a device whose manufacturer signed this certificate with a high s."""
+    return sha256(_with_s(certificate, high=True)).digest()[:LFDI_BYTES].hex()
 
 
 def sfdi(lfdi: str) -> str:

@@ -3,12 +3,12 @@
 from collections.abc import Collection
 
 import msgspec
-from sqlalchemy import delete, insert, select
+from sqlalchemy import Connection, delete, insert, select
 
-from identity.digests import LFDI_BYTES
+from identity.digests import LFDI_BYTES, high_s_lfdi
 from identity.service import statements
 from identity.service.batch import barred_among, known_meters
-from identity.service.database import Database, audit, barred_meters, certificates
+from identity.service.database import Database, audit, barred_meters, certificates, meters
 from identity.service.enrolment import require_length
 from identity.service.errors import NotFound
 from identity.service.nonces import Challenges, Nonce, use_nonce
@@ -38,15 +38,13 @@ def check_bar(
 
 def apply_bar(database: Database, permit: BarPermit, *, now_s: int) -> wire.BarResponse:
     """Bar a meter and revoke its certificate, or lift the bar. May raise `NonceRefused` or `NotFound`."""
-    lfdi = permit.lfdi
-    unrevoked = select(certificates.c.certificate_id).where(
-        certificates.c.lfdi == lfdi, certificates.c.revoked_at_s.is_(None)
-    )
+    unrevoked = select(certificates.c.certificate_id).where(certificates.c.revoked_at_s.is_(None))
     with database.writing() as connection:
         # READ
+        enrolled_as = _find_enrolled(connection, permit.lfdi)
+        lfdi = enrolled_as or permit.lfdi
         is_barred = lfdi in barred_among(connection, [lfdi])
-        has_enrolled = lfdi in known_meters(connection, [lfdi])
-        certificate_id = connection.scalar(unrevoked)
+        certificate_id = connection.scalar(unrevoked.where(certificates.c.lfdi == lfdi))
         # CHECK
         use_nonce(connection, permit.nonce)
         if permit.lift and not is_barred:
@@ -67,4 +65,15 @@ def apply_bar(database: Database, permit: BarPermit, *, now_s: int) -> wire.BarR
                 at_s=now_s, action=action, subject=lfdi, actor=permit.actor.party_id, detail=""
             )
         )
-    return wire.BarResponse(has_enrolled=has_enrolled, revoked_certificate_id=certificate_id or b"")
+    return wire.BarResponse(has_enrolled=bool(enrolled_as), revoked_certificate_id=certificate_id or b"")
+
+
+def _find_enrolled(connection: Connection, lfdi: str) -> str | None:
+    """Return the ID of the enrolled meter that has this LFDI, either as its ID or on its label."""
+    if known_meters(connection, [lfdi]):
+        return lfdi
+    for meter in connection.execute(select(meters.c.lfdi, meters.c.chain)).all():
+        chain = msgspec.msgpack.decode(meter.chain, type=tuple[bytes, ...])
+        if high_s_lfdi(chain[0]) == lfdi:
+            return str(meter.lfdi)
+    return None

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 from sqlalchemy import Connection, bindparam, func, insert, select, update
 
-from identity.digests import leaf_hash
+from identity.digests import high_s_lfdi, leaf_hash
 from identity.parsing import load_certificate, to_seconds
 from identity.service.announcements import Announcement, Consent, Event
 from identity.service.database import audit, barred_meters, certificates, meters, outbox
@@ -81,7 +81,10 @@ class Batch:
         lfdis = {order.meter.lfdi for order in orders if order.meter}
         lfdis |= {row["lfdi"] for row in self._renewed.values()}
         self._meters = known_meters(connection, lfdis)
-        self._barred = barred_among(connection, lfdis)
+        self._labels = {
+            order.meter.lfdi: high_s_lfdi(order.meter.chain[0]) for order in orders if order.meter
+        }
+        self._barred = barred_among(connection, [*lfdis, *self._labels.values()])
         self._stored = frozenset(self._meters)
         self._lately = _issued_since(connection, lfdis, now_s - DAY_S)
         self.rows: list[Row] = []
@@ -97,8 +100,9 @@ class Batch:
         """
         self._nonces.use(order.nonce)
         facts, before = self._meter_of(order)
-        if facts.lfdi in self._barred:
-            raise MeterBarred(lfdi=facts.lfdi)
+        for lfdi in (facts.lfdi, self._labels.get(facts.lfdi, facts.lfdi)):
+            if lfdi in self._barred:
+                raise MeterBarred(lfdi=lfdi)
         lately = self._lately.get(facts.lfdi, 0)
         if lately >= self._per_day:
             raise TooOften(limit=f"{self._per_day} certificates of one meter in a day", retry_after_s=3_600)

@@ -2,6 +2,7 @@
 
 import time
 from contextlib import ExitStack
+from hashlib import sha256
 from itertools import cycle, islice
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -104,6 +105,23 @@ def test_a_barred_meter_enrols_in_neither_encoding_until_the_bar_is_lifted(utili
     with pytest.raises(RefusedByLedger, match="revoked"):
         utility.read_meter(meter, identity)
     assert [record.barred for record in utility.service.list(utility.registrar)] == [True]
+
+
+def test_a_meter_with_a_high_s_can_be_barred_by_the_lfdi_on_its_label(utility):
+    [meter] = utility.serve(["Z 17/3"])
+    label = sha256(with_s(meter, high=True).certificate).digest()[:20]
+    utility.service.bar(utility.registrar, label)
+    for high in (False, True):
+        with pytest.raises(Refused, match=f"{label.hex()} is barred"):
+            utility.enrol(with_s(meter, high=high))
+    utility.service.bar(utility.registrar, label, lift=True)
+    identity = utility.enrol(with_s(meter, high=False))
+
+    assert utility.service.bar(utility.registrar, label).revoked_certificate_id.hex() == identity.client_id
+    with pytest.raises(Refused, match="is barred"):
+        utility.enrol(meter)
+    utility.service.bar(utility.registrar, label, lift=True)
+    assert [record.barred for record in utility.service.list(utility.registrar)] == [False]
 
 
 def test_the_service_certifies_no_meter_of_a_manufacturer_that_was_voted_out(utility):
