@@ -4,6 +4,7 @@ import math
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from shlex import quote
 from typing import Annotated, NoReturn
 
 import typer
@@ -263,10 +264,7 @@ def run(
     if master:
         master.check_address()
         host = "THIS_MACHINE" if master.host == ANYWHERE else master.host
-        tell(
-            f"start each worker with: locust -f - --worker --master-host {host} --master-port {master.port} "
-            "--ledger NETWORK_FOLDER --organisation CA_FOLDER"
-        )
+        tell(f"start each worker with: {worker_command(scenario, host, master.port)}")
     with show_progress() as shown:
         found = run_scenario(
             setup, due, seconds=seconds, per_s=rate, tell=shown.begin, target=target, master=master
@@ -420,6 +418,21 @@ def size(
         f"One ledger ({costs.ledger}) carries about {most:,} such homes. Cores hold while they order.\n"
         f"The costs are from machines that verify a signature in {costs.town.verification_us:.0f} µs (town) "
         f"and {costs.verification_us:.0f} µs (orders)."
+    )
+
+
+def worker_command(scenario: str, host: str, port: int) -> str:
+    """Return the command that starts a worker.
+
+    It avoids `-f -`, because a worker holds a CA's key, and Locust does not authenticate the master.
+    """
+    from loadtest.runs.scenario import USERS
+
+    installed = f'"$(wattloom loadtest locustfile {scenario})"'
+    file = installed if scenario in USERS else quote(Path(scenario).name)
+    return (
+        f"locust -f {file} --worker --master-host {host} --master-port {port} "
+        "--ledger NETWORK_FOLDER --organisation CA_FOLDER"
     )
 
 

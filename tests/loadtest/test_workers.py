@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from loadtest.commands import app
+from loadtest.commands import app, worker_command
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.process import Load, Master
 from loadtest.report.records import Kind, read_report
@@ -87,6 +87,14 @@ def test_workers_get_every_due_time_once_and_no_more_users_than_they_have():
     parts = Load(users=3, seconds=1, due_s=[0.1, 0.2, 0.3]).divide([1, 0, 2])
     assert [(part.users, part.due_s) for part in parts] == [(1, [0.1, 0.3]), (0, None), (2, [0.2])]
     assert [part.users for part in Load(users=1, seconds=1).divide([2, 2])] == [1, 0]
+
+
+@pytest.mark.parametrize(
+    ("scenario", "file"),
+    [("orders", '"$(wattloom loadtest locustfile orders)"'), ("mine/my saver.py", "'my saver.py'")],
+)
+def test_the_suggested_worker_runs_its_own_file_and_no_code_from_the_network(scenario, file):
+    assert worker_command(scenario, "127.0.0.1", 5557).startswith(f"locust -f {file} --worker ")
 
 
 def test_a_master_port_that_is_in_use_is_named():
