@@ -4,9 +4,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from market.backup.archive import BackupError
+from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import read_gap
+from market.billing.invoicing.numbering import issued_numbers, read_gap
 from market.billing.invoicing.ranges import NumberRanges, last_serials, read_printed
 from market.office.customers import customers_in_file
 from market.town.folder import Town
@@ -17,7 +18,7 @@ def count_lost(town: Town, last_printed: Sequence[str], copied: Sequence[IssuedI
 
     Raises
     ------
-    BackupError : a number is of no range or too low, or a range that is in use is not named
+    BackupError : a number is of no range or too low, or a range or a year is not named
     """
     stored = [numbers.text for numbers in read_printed(town.invoices).values()]
     stored += [invoice.printed_number for invoice in copied]
@@ -35,13 +36,16 @@ def count_lost(town: Town, last_printed: Sequence[str], copied: Sequence[IssuedI
             raise BackupError(
                 f"{option}: {prefix}-{year}-{highest:04} exists already; name that or a later one"
             )
-    needed = (current & used) or current
-    if missing := sorted(needed - {prefix for prefix, _ in named}):
-        year = max(year for _, year in named)
-        serial = known.get((missing[0], year), 0)
+    years = _years_in_doubt(town, {year for _, year in named}, copied)
+    if missing := [
+        (prefix, year) for year in years for prefix in sorted(current) if (prefix, year) not in named
+    ]:
+        unchanged = ", ".join(
+            f"{prefix}-{year}-{known.get((prefix, year), 0):04}" for prefix, year in missing
+        )
         raise BackupError(
-            f"--last-invoice: repeat the option with the last number of the range {missing[0]}; if nothing "
-            f"was written in it since the backup, that is {missing[0]}-{year}-{serial:04}"
+            "--last-invoice: repeat the option with the last number of each range and year; if nothing was "
+            f"written in the missing ones since the backup, add {unchanged}"
         )
     return sum(serial - known.get(key, 0) for key, serial in named.items())
 
@@ -52,6 +56,14 @@ def next_printed(town: Town, number: int, year: int) -> str:
         if written := customers_in_file(town):
             return NumberRanges(town.invoices, written.utility).upcoming(number, year)
     return ""
+
+
+def _years_in_doubt(town: Town, named: set[int], copied: Sequence[IssuedInvoice]) -> range:
+    """Return the years from the one in which the newest known document was written to the last one named."""
+    newest = copied or read_invoices(town.invoices, sorted(issued_numbers(town.invoices))[-1:])
+    last = max(named)
+    first = max((invoice.issued_on.year for invoice in newest), default=last)
+    return range(min(first, last), last + 1)
 
 
 def _prefixes(town: Town) -> set[str]:

@@ -18,6 +18,8 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
+from market.backup.archive import BackupError
+from market.backup.printed_numbers import count_lost
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import pdf_of, read_issued
@@ -355,3 +357,13 @@ def test_a_restore_continues_after_the_last_printed_number_of_each_range(town, s
         written = [desk.charge(ANN, text, 100, write=True)[0] for text in ("Key", "Copy")]
     assert [invoice.printed_number for invoice in written] == ["RE-2025-0008", "RE-2025-0009"]
     assert written[0].number == 3 + 7 + 2 + 1
+
+
+def test_a_restore_asks_for_ranges_and_years_that_only_lost_documents_may_have_used(town, portal, staff):
+    DocumentDesk(town, portal.records, TODAY).charge(ANN, "Key", 100, write=True)
+    with pytest.raises(BackupError, match="GS-2025-0000"):
+        count_lost(town, ["RE-2025-0002"])
+    new_year = ["RE-2026-0001", "GS-2026-0000"]
+    with pytest.raises(BackupError, match="GS-2025-0000, RE-2025-0001"):
+        count_lost(town, new_year)
+    assert count_lost(town, [*new_year, "RE-2025-0004", "GS-2025-0002"]) == 6
