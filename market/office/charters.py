@@ -40,6 +40,9 @@ DEFAULT_MOST_KW: Final = 1_000
 FIRST_DAY_WITHIN: Final = 366
 """The first day of a new charter lies at most this many days ahead."""
 
+SESSION_ITERATIONS: Final = 300
+"""Enough for a price to move by 30 cents in an hour in which inflexible homes almost balance."""
+
 LEAVING_MARGIN_S: Final = 600
 """A day whose session opens this soon counts as planned, because the ledger's last block may be older."""
 
@@ -265,6 +268,7 @@ def draft_charter(
         energy_nano_per_wh=_energy_price(client, energy_cents_per_kwh),
         planning=JointPlanning(
             lead_s=day_start_s(today + timedelta(days=1), settings.zone) - session_s,
+            max_iterations=SESSION_ITERATIONS,
             may_raise_peak=settings.trading.may_raise_peak,
         ),
     )
