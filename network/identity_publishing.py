@@ -187,10 +187,13 @@ class LedgerPublisher:
             receipt = await self._client.submit("registry:enrol_meters", request, EnrolledMeters)
         except Exception as error:  # noqa: BLE001 - told to each who waits
             for _, told in part:
-                told.set_exception(error)
+                if not told.cancelled():
+                    told.set_exception(error)
             return
         refused = {each.place: each for each in receipt.result.refused}
         for place, (_, told) in enumerate(part):
+            if told.cancelled():  # the other meters still wait for their answers
+                continue
             if place in refused:
                 code, details = refused[place].code, refused[place].details
                 told.set_exception(Refused(code, details, str(details), tx_id=receipt.tx_id))

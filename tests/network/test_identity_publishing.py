@@ -231,3 +231,33 @@ async def test_a_meter_that_the_ledger_refuses_does_not_hold_up_the_others(servi
     assert done[0] is None
     assert isinstance(done[1], NotPublished)
     assert done[1].final
+
+
+def test_a_cancelled_announcement_does_not_fail_the_others_of_its_batch(
+    service, ledger, community, monkeypatch
+):
+    announcements = []
+    publish = LedgerPublisher.publish
+
+    async def record(publisher, announcement):
+        announcements.append(announcement)
+
+    monkeypatch.setattr(LedgerPublisher, "publish", record)
+    with reached(service) as client:
+        enrolled(client, "cancelled")
+        meter, _ = enrolled(client, "waiting")
+    service[0].drain()
+
+    async def cancel_the_first():
+        address, reach = ledger
+        async with AsyncClient(
+            [address], identity=community.member("office", "registrar"), **reach
+        ) as client:
+            publisher = LedgerPublisher(client)
+            first, second = [asyncio.create_task(publish(publisher, each)) for each in announcements]
+            await asyncio.sleep(0)
+            first.cancel()
+            await asyncio.wait_for(second, 30)
+            return await publisher.registration(meter.lfdi)
+
+    assert asyncio.run(cancel_the_first()) is not None
