@@ -110,8 +110,9 @@ def _billing_steps(signed_day: date | None) -> list[TourStep]:
             name="invoices",
             title=gettext("Invoices and the bank"),
             text=gettext(
-                "The ledger bills each day. When a month is over, the utility writes the invoices, and "
-                "matches the payments on its bank statement to them."
+                "The ledger bills each day. On the 2nd of each month, the utility writes the invoices, and "
+                "it then matches the payments on its bank statement to them. Both lists are empty until the "
+                "market has reached such a day."
             ),
             links=[
                 _family(gettext("See your bills"), "/money"),
@@ -161,7 +162,7 @@ def _ledger_steps() -> list[TourStep]:
             title=gettext("A load test with Locust"),
             text=gettext(
                 "This command starts a separate ledger, and measures how many orders it takes from simulated "
-                "users. In a checkout, you can also type “make loadtest”."
+                "users. In a checkout, type “make loadtest” instead, which also installs Locust."
             ),
             command=LOAD_TEST,
         ),
