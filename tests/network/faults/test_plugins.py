@@ -189,7 +189,9 @@ def test_a_call_that_halts_the_network_is_named_and_a_corrected_build_recovers(
     height = wait_for(first.height, "its height")
     block_hash = wait_for(lambda: first.block_hash(height), "its last block")
     assert f"block {height}" in status.alarms[0]
-    assert function == "board:wait" or [node.agrees for node in status.nodes] == [False] * 4
+    if function == "board:draw":
+        # Ask again, because a node may have raised its alarm just after it was probed.
+        assert [node.agrees for node in network.status().nodes] == [False] * 4
     assert f'{metric}{{function="{function}",height="{height}"}} 1.0' in metrics_of(first)
     lines = wait_for(
         lambda: [line for line in network.nodes[-1].log().splitlines() if logged in line], logged
