@@ -22,6 +22,12 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 # A validator looks for votes to pass on every 2 ms. On two cores that takes time from the other tests.
 os.environ.setdefault("CMT_CONSENSUS_PEER_GOSSIP_SLEEP_DURATION", "10ms")
 
+# With several threads, each of those wake-ups also makes Go's scheduler spin on another core.
+os.environ.setdefault("GOMAXPROCS", "1")
+
+# Tests run servers in their own process, so they collect garbage as rarely as the servers do.
+gc.set_threshold(20_000)
+
 # Hypothesis must not time tests, because a busy machine can stall any of them.
 hypothesis.settings.register_profile(
     "untimed", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
