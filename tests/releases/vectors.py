@@ -120,6 +120,11 @@ def read(file):
     return msgspec.msgpack.decode(file.read_bytes(), type=list[Vector])
 
 
+def needs_later_field(schema):
+    """Tell whether a record requires a field that was left out because later rules added it."""
+    return any(field not in schema["properties"] for field in schema.get("required", ()))
+
+
 def arguments_of(version):
     """Return who may call each transaction and timer of some rules, and with what, without any prose."""
 
@@ -139,6 +144,11 @@ def arguments_of(version):
                 found[name] = plain(part, definitions)
         if schema.get("negative_since_rules", 1) > version:
             found["minimum"] = 0
+        if "anyOf" in found:
+            found["anyOf"] = [choice for choice in found["anyOf"] if not needs_later_field(choice)]
+        if schema.get("title") == "MeterEnrolment" and "certificates" not in found["properties"]:
+            # It needs one of `chain` and `certificates`, which its schema does not say.
+            found["required"] = list(dict.fromkeys(["chain", *found["required"]]))
         return found
 
     return {
