@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.selection import QUICK
+from tests.selection import QUICK, SOAK
 from tools.run_tests import LANES, left_out
 
 ROOT = Path(__file__).parent.parent
@@ -19,11 +19,11 @@ def files_in(*paths):
     return {file for each in found for file in ([each] if each.is_file() else each.rglob("test_*.py"))}
 
 
-@pytest.mark.parametrize("entry", QUICK)
-def test_each_entry_of_the_quick_tests_exists(entry):
-    path, _, name = entry.partition("::")
+@pytest.mark.parametrize("entry", QUICK + SOAK)
+def test_each_entry_of_the_quick_tests_and_the_soak_tests_exists(entry):
+    path, _, name = entry.partition("[")[0].partition("::")
     sources = [file.read_text("utf-8") for file in files_in(path)]
-    assert any(f"def {name}" in source for source in sources), "correct QUICK in tests/selection.py"
+    assert any(f"def {name}" in source for source in sources), "correct tests/selection.py or tests/soak.txt"
 
 
 @RUNS
