@@ -35,7 +35,11 @@ NOT_RUN = {
 EMPTY_LISTS = {"wattloom market replay --json $.losers[]: is gone"}
 """Lists that are still printed, but whose items the scenario does not produce: here no home loses."""
 
-FOLLOW_NEWEST_RULES = {"chaincode.api:Block", "chaincode.testing:MemoryLedger"}
+FOLLOW_NEWEST_RULES = {
+    "chaincode.api:Block",
+    "chaincode.registry.membership:admit",
+    "chaincode.testing:MemoryLedger",
+}
 """Their default is the newest rules, as that of a new ledger."""
 
 NEW_NAMES = set()
