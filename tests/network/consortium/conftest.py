@@ -24,16 +24,14 @@ def until(network, holds):
     return found
 
 
-def session_of(mark):
-    """Return the processes in a node's session that still run: its own, and its engine's."""
+def group_of(mark):
+    """Return the processes in a node's process group that still run: its own, and its engine's."""
     found = []
     for path in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError):  # it ended meanwhile
-            pid, (state, _, _, session) = (
-                int(path.parent.name),
-                path.read_text().rpartition(")")[2].split()[:4],
-            )
-            if int(session) == mark.pid and state != "Z":
+            pid = int(path.parent.name)
+            state, _, group = path.read_text().rpartition(")")[2].split()[:3]
+            if int(group) == mark.pid and state != "Z":
                 found.append(pid)
     return found
 

@@ -12,7 +12,7 @@ from network.consortium.create import create_network
 from network.consortium.node import NodeStopped, _Ending
 from network.consortium.processes import Stopped, why_stopped
 from network.consortium.spec import parse_spec
-from tests.network.consortium.conftest import fill, session_of, until
+from tests.network.consortium.conftest import fill, group_of, until
 from tests.network.consortium.shell import run
 from tests.network.waiting import PATIENCE_S
 
@@ -29,7 +29,7 @@ def test_a_full_disk_ends_a_node_with_the_reason_until_there_is_room_and_a_lost_
         first = processes.process_of(node)
         fill(small_disk / "ballast")
         assert processes.wait_ended(first, within_s=PATIENCE_S)
-        assert session_of(first) == []
+        assert group_of(first) == []
         assert "free space" in why_stopped(node).reason
         shown = run("status", network.path)
         assert shown.exit_code == 1

@@ -11,7 +11,7 @@ import pytest
 from network.consortium import processes
 from network.consortium.errors import NodeFailed
 from network.consortium.processes import last_lines, running_process, tail, write_pid_file
-from tests.network.consortium.conftest import session_of, until
+from tests.network.consortium.conftest import group_of, until
 from tests.network.waiting import wait_for
 from wattloom.processes import ProcessIdentity
 
@@ -38,10 +38,10 @@ def test_four_nodes_find_each_other(running):
 def test_a_node_that_is_stopped_has_ended_with_its_engine_and_starts_again(node):
     processes.start([node])
     first = processes.process_of(node)
-    assert len(session_of(first)) == 2
+    assert len(group_of(first)) == 2
     processes.stop([node])
     assert processes.process_of(node) is None
-    assert session_of(first) == []
+    assert group_of(first) == []
     assert not node.stopped_path.exists()
     processes.start([node])
     assert processes.process_of(node) != first
@@ -67,7 +67,7 @@ def test_a_node_that_does_not_end_in_time_is_killed_with_its_engine(node):
     mark, told = processes.process_of(node), []
     os.kill(mark.pid, signal.SIGSTOP)
     processes.stop([node], grace_s=0.2, tell=told.append)
-    assert session_of(mark) == []
+    assert group_of(mark) == []
     assert any("killed" in sentence for sentence in told)
 
 
@@ -92,7 +92,7 @@ def test_a_node_that_cannot_start_says_why_by_the_end_of_its_log(node):
 def test_a_node_that_its_engine_leaves_keeps_the_reason(node):
     processes.start([node])
     mark = processes.process_of(node)
-    (engine,) = [pid for pid in session_of(mark) if pid != mark.pid]
+    (engine,) = [pid for pid in group_of(mark) if pid != mark.pid]
     os.kill(engine, signal.SIGKILL)
     assert processes.wait_ended(mark, within_s=20)
     assert "engine ended" in json.loads(node.stopped_path.read_bytes())["reason"]
@@ -149,9 +149,9 @@ def test_a_node_and_its_engine_end_when_the_process_that_started_them_is_killed(
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as starter:
         assert starter.stdout.readline() == b"ready\n"
         started = processes.process_of(node)
-        assert len(session_of(started)) == 2
+        assert len(group_of(started)) == 2
         starter.kill()
-    wait_for(lambda: not session_of(started), "node and engine end")
+    wait_for(lambda: not group_of(started), "node and engine end")
 
 
 def test_the_last_lines_are_shown(tmp_path):
