@@ -152,6 +152,7 @@ def test_no_file_names_a_machine_a_registry_or_an_address():
             continue  # no text
         found += [f"{name}: {match}" for match in MACHINE.findall(text)]
         text = re.sub(r"==[\d.]+", "", text)  # a pinned version of four numbers is no address
+        text = re.sub(r'"2\.5\.(4|29)\.\d+"', "", text)  # nor is the OID of an X.509 attribute or extension
         found += [
             f"{name}: {address}" for address in ADDRESS.findall(text) if not EXAMPLE_ADDRESSES.match(address)
         ]
