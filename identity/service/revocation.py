@@ -116,8 +116,8 @@ def record_revocation(connection: Connection, permit: RevocationPermit, lfdi: st
     ended = update(certificates).where(certificates.c.certificate_id == certificate_id)
     connection.execute(ended.values(revoked_at_s=now_s, reason=permit.reason))
     meter = known_meters(connection, [lfdi])[lfdi]
-    told = announcement(Event.REVOKED, meter.facts, certificate_id)
-    connection.execute(insert(outbox).values(outbox_row(told, now_s)))
+    revocation = announcement(Event.REVOKED, meter.facts, certificate_id)
+    connection.execute(insert(outbox).values(outbox_row(revocation, now_s)))
     connection.execute(
         insert(audit).values(
             at_s=now_s,
