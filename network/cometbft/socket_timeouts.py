@@ -15,6 +15,7 @@ import os
 import socket
 import sys
 import time
+from collections import Counter
 from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -48,31 +49,54 @@ class ForgottenLinks:
     If two nodes dial each other at once, one can remove the surviving connection from its list in place of
     the refused one, because both have the same ID. It then sends no announcements on that connection, and the
     other node refuses all new ones as duplicates. Source: `p2p/peer_set.go`, `Remove`.
+
+    The engine lists only the IP address of each peer. If several peers share an address, the forgotten
+    connection cannot be told from theirs, so all of them are closed. The nodes then dial each other again.
     """
 
     def __init__(self) -> None:
-        self._unlisted_since_s: dict[int, float] = {}  # by the socket's inode
+        self._suspect_since_s: dict[int, float] = {}  # by the inode of the socket
 
     def close(self, pid: int, *, peer_ports: Container[int], listed: Iterable[str]) -> list[str]:
-        """Close the links whose IP address has not been `listed` for `UNLISTED_S`; return these addresses.
+        """Close the links to each IP address that has had more links than peers for `UNLISTED_S`.
 
-        A link is a connection that has one of the `peer_ports` at either end. Raises as `limit_silence` does.
+        A link is a connection that has one of the `peer_ports` at either end. `listed` has one address for
+        each peer. Return the addresses whose links were closed. Raises as `limit_silence` does.
         """
-        known = set(map(_plain_address, listed))
+        peer_counts = Counter(map(_plain_address, listed))
+        addresses = {_inode(link): address for link, address in _links(pid, peer_ports)}
+        surplus = Counter(addresses.values()) - peer_counts
         now_s = time.monotonic()
-        before, closed = self._unlisted_since_s, []
-        self._unlisted_since_s = {}
-        for copy in _tcp_sockets(pid):
-            with suppress(OSError):  # it listens, or its connection has just ended
-                host, port = copy.getpeername()[:2]
-                is_link = port in peer_ports or copy.getsockname()[1] in peer_ports
-                if is_link and _plain_address(host) not in known:
-                    inode = os.fstat(copy.fileno()).st_ino
-                    self._unlisted_since_s[inode] = since_s = before.get(inode, now_s)
-                    if now_s - since_s > UNLISTED_S:
-                        copy.shutdown(socket.SHUT_RDWR)
-                        closed.append(_plain_address(host))
-        return closed
+        self._suspect_since_s = {
+            inode: self._suspect_since_s.get(inode, now_s)
+            for inode, address in addresses.items()
+            if address in surplus
+        }
+
+        # Only lasting connections count, so that a series of handshakes cannot get working links closed.
+        lasting = {inode for inode, since_s in self._suspect_since_s.items() if now_s - since_s > UNLISTED_S}
+        forgotten = Counter(addresses[inode] for inode in lasting) - peer_counts
+        if forgotten:
+            for link, address in _links(pid, peer_ports):
+                if address in forgotten and _inode(link) in lasting:
+                    with suppress(OSError):  # its connection has just ended
+                        link.shutdown(socket.SHUT_RDWR)
+        return list(forgotten)
+
+
+def _links(pid: int, peer_ports: Container[int]) -> Iterator[tuple[socket.socket, str]]:
+    """Yield a copy of each connection between the engine and another node, with the address of that node."""
+    for copy in _tcp_sockets(pid):
+        try:
+            host, port = copy.getpeername()[:2]
+        except OSError:  # it listens, or its connection has just ended
+            continue
+        if port in peer_ports or copy.getsockname()[1] in peer_ports:
+            yield copy, _plain_address(host)
+
+
+def _inode(link: socket.socket) -> int:
+    return os.fstat(link.fileno()).st_ino
 
 
 def _plain_address(host: str) -> str:

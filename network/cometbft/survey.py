@@ -46,13 +46,13 @@ class Survey:
     ----------
     quiet_s : seconds since the last message of each connected peer, by node ID
     validators : empty while the node catches up, because its blocks then say nothing about the present
-    addresses : the IP addresses of the connected peers
+    addresses : the IP address of each connected peer
     """
 
     is_catching_up: bool = False
     quiet_s: dict[str, int] = field(default_factory=dict)
     validators: tuple[ValidatorHealth, ...] = ()
-    addresses: frozenset[str] = frozenset()
+    addresses: tuple[str, ...] = ()
 
     def hears(self, node_id: str) -> bool:
         """Tell whether a peer is connected and has sent something recently."""
@@ -78,7 +78,7 @@ class Surveyor:
         """Return the node's present view of its peers and of these validators. May raise `RpcError`."""
         sync = self._rpc.call("status")["sync_info"]
         peers = self._rpc.call("net_info")["peers"]
-        addresses = frozenset(peer["remote_ip"] for peer in peers)
+        addresses = tuple(peer["remote_ip"] for peer in peers)
         quiet_s = {
             peer["node_info"]["id"]: int(peer["connection_status"]["RecvMonitor"]["Idle"]) // NS_PER_S
             for peer in peers

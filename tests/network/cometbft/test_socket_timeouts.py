@@ -62,3 +62,32 @@ def test_only_a_link_that_stays_unlisted_is_closed(monkeypatch):
         for host, end in (("127.0.0.3", near[1]), ("127.0.0.4", near[2])):
             end.sendall(b"x")
             assert far[host].recv(1) == b"x"
+
+
+def test_links_that_share_an_address_are_closed_only_if_more_of_them_last_than_are_listed(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(socket_timeouts, "time", clock)
+    with ExitStack() as stack:
+        server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        far = [stack.enter_context(socket.create_connection(server.getsockname(), 60)) for _ in range(2)]
+        near = [stack.enter_context(server.accept()[0]) for _ in far]
+        handshakes = [stack.enter_context(socket.socket()) for _ in range(2)]
+        command = [sys.executable, "-S", "-c", "import sys; sys.stdin.read()"]
+        shared = [end.fileno() for end in (*near, *handshakes)]
+        child = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=shared))
+        links = ForgottenLinks()
+
+        def closed_at(now_s, *, peers):
+            clock.monotonic = lambda: now_s
+            return links.close(child.pid, peer_ports=[server.getsockname()[1]], listed=["127.0.0.1"] * peers)
+
+        handshakes[0].connect(server.getsockname())
+        with skipped_if_unsupported():
+            assert closed_at(0, peers=2) == []
+        server.accept()[0].close()
+        handshakes[0].shutdown(socket.SHUT_RDWR)
+        handshakes[1].connect(server.getsockname())
+        assert closed_at(UNLISTED_S + 1, peers=2) == []
+
+        assert closed_at(UNLISTED_S + 2, peers=1) == ["127.0.0.1"]
+        assert [end.recv(1) for end in far] == [b"", b""]

@@ -80,7 +80,7 @@ def test_a_check_of_the_peers_that_fails_does_not_stop_the_node(made, monkeypatc
 )
 async def test_a_node_closes_forgotten_links_unless_the_system_forbids_it(made, monkeypatch, error, goes_on):
     surveyor = Mock()
-    surveyor.survey.return_value = Survey(addresses=frozenset({"127.0.0.2"}))
+    surveyor.survey.return_value = Survey(addresses=("127.0.0.2",))
     forgotten = Mock()
     forgotten.close.return_value = []
     limit_silence = Mock(side_effect=OSError(error, "the call failed"))
@@ -100,7 +100,7 @@ async def test_a_node_closes_forgotten_links_unless_the_system_forbids_it(made, 
     assert (limit_silence.call_count > 1) == goes_on
     if goes_on:
         ports = {node.settings().ports.peer for node in made.nodes()}
-        forgotten.close.assert_called_with(engine.pid, peer_ports=ports, listed={"127.0.0.2"})
+        forgotten.close.assert_called_with(engine.pid, peer_ports=ports, listed=("127.0.0.2",))
     else:
         forgotten.close.assert_not_called()
 
