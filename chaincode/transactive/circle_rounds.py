@@ -72,40 +72,17 @@ def start(ctx: Context, session_id: str) -> Progress:
         for party_id, seat in joined.items()
         if party_id not in hosted_by
     }
-    alike = Counter(places.values())
     # WRITE
     drawn = [circle for host in hosted_by for circle in _draw(ctx, organisation_of(host), places)]
-    circles = [_circle(number, [joined[each] for each in circle]) for number, circle in enumerate(drawn, 1)]
     # The hosted homes' sum has no mask, so if agents take part it needs as many homes as a circle.
     fewest = MIN_AGENTS if drawn else 1
-    hosts = [host for host, homes in hosted_by.items() if host in joined and homes >= fewest]
-    for host in hosts:
-        number = len(circles) + 1 if session.is_joint else HOST_CIRCLE
-        circles.append(replace(_circle(number, [joined[host]]), homes=hosted_by[host]))
-    count = sum(hosted_by[host] for host in hosts)
-    hosting = set(map(organisation_of, hosts))
-    seating = {party_id: circle for circle in circles for party_id in circle.public_keys}
-    for circle in circles:
-        ctx.state.put(keys.circle(session_id, circle.number), circle)
-    for party_id, seat in joined.items():
-        if party_id in seating:
-            seated = replace(seat, circle=seating[party_id].number, groups=seating[party_id].groups)
-        elif party_id in places and (
-            alike[places[party_id]] >= MIN_AGENTS or conduct.load(ctx, party_id).circle
-        ):
-            seated = replace(seat, fate=Fate.WAITING)
-        else:
-            seated = replace(seat, fate=Fate.TOO_FEW)
-        ctx.state.put(keys.circle_seat(session_id, party_id), seated)
-    agents = sorted(each for circle in drawn for each in circle)
+    hosts = {host: homes for host, homes in hosted_by.items() if host in joined and homes >= fewest}
+    seating = _store_circles(ctx, session, joined, drawn, hosts)
+    _store_seats(ctx, session_id, joined, seating, places)
+    count = sum(hosts.values())
+    agents = sorted(party_id for circle in drawn for party_id in circle)
     groups = hosted.load(ctx, session_id, masking.groups)
-    listed = {home for group in groups for home in group.homes}
-    own = {home for home in listed if organisation_of(home) in hosting and home not in invited}
-    hidden = congestion.hidden(own, groups)
-    groups = [
-        _with_only(group, {*hidden, *(each for each in agents if at in seating[each].groups)})
-        for at, group in enumerate(groups)
-    ]
+    groups = _seated_groups(groups, hosts, invited, {party_id: seating[party_id] for party_id in agents})
     masking = replace(
         masking,
         too_few_agents=not agents,
@@ -136,6 +113,59 @@ def start(ctx: Context, session_id: str) -> Progress:
     return progress
 
 
+def _store_circles(
+    ctx: Context,
+    session: Session,
+    joined: Mapping[str, CircleSeat],
+    drawn: Sequence[Sequence[str]],
+    hosts: Mapping[str, int],
+) -> dict[str, Circle]:
+    """Store the agents' circles and one for each host with its homes, and return each party's circle."""
+    circles = [_circle(number, [joined[each] for each in circle]) for number, circle in enumerate(drawn, 1)]
+    for host, homes in hosts.items():
+        number = len(circles) + 1 if session.is_joint else HOST_CIRCLE
+        circles.append(replace(_circle(number, [joined[host]]), homes=homes))
+    for circle in circles:
+        ctx.state.put(keys.circle(session.session_id, circle.number), circle)
+    return {party_id: circle for circle in circles for party_id in circle.public_keys}
+
+
+def _store_seats(
+    ctx: Context,
+    session_id: str,
+    joined: Mapping[str, CircleSeat],
+    seating: Mapping[str, Circle],
+    places: Mapping[str, Hashable],
+) -> None:
+    """Record for each party that has joined either its circle, or why it has none."""
+    alike = Counter(places.values())
+    for party_id, seat in joined.items():
+        if party_id in seating:
+            seated = replace(seat, circle=seating[party_id].number, groups=seating[party_id].groups)
+        elif party_id in places and (
+            alike[places[party_id]] >= MIN_AGENTS or conduct.load(ctx, party_id).circle
+        ):
+            seated = replace(seat, fate=Fate.WAITING)
+        else:
+            seated = replace(seat, fate=Fate.TOO_FEW)
+        ctx.state.put(keys.circle_seat(session_id, party_id), seated)
+
+
+def _seated_groups(
+    groups: Sequence[Limited], hosts: Collection[str], invited: Collection[str], agents: Mapping[str, Circle]
+) -> list[Limited]:
+    """Reduce the grid's groups to the hosted homes that take part and to the agents that have a circle."""
+    hosting = set(map(organisation_of, hosts))
+    listed = {home for group in groups for home in group.homes}
+    own = {home for home in listed if organisation_of(home) in hosting and home not in invited}
+    hidden = congestion.hidden(own, groups)
+    reduced = []
+    for place, group in enumerate(groups):
+        seated = [party_id for party_id, circle in agents.items() if place in circle.groups]
+        reduced.append(_with_only(group, {*hidden, *seated}))
+    return reduced
+
+
 def _hosted_by(ctx: Context, session: Session, masking: Masking) -> dict[str, int]:
     """Return how many homes each coordinator answers for."""
     if not session.is_joint:
@@ -159,23 +189,15 @@ def close(ctx: Context, session_id: str) -> Progress:
     # READ
     session, progress, masking = masked.load(ctx, session_id)
     empty = ctx.state.get(keys.tally(session_id), Tally)
-    slots = session.terms.slots
     circles = [each for _, each in ctx.state.range(Circle, "circle", session_id) if not each.is_out]
     tallies = {each.number: tally_of(ctx, session_id, each.number, empty) for each in circles}
     circling = ctx.state.get(keys.circling(session_id), Circling)
     round_s = session.terms.round_s
     # CHECK
     late = {each.number for each in circles if len(tallies[each.number].answered) < len(each.public_keys)}
-    out = [
-        each
-        for each in circles
-        if each.number in late
-        or _slow(each, round_s)
-        or not _is_possible(tallies[each.number].total.values, each, masking, slots)
-    ]
-    gone = {each.number for each in out}
+    failed = late | _misbehaving(session, masking, circles, tallies)
+    left = [each for each in circles if each.number not in failed]
     is_host_late = not late.isdisjoint(_host_circles(ctx, session))
-    left = [each for each in circles if each.number not in gone]
     # While answers keep coming in, the ledger may be what is slow.
     is_busy = 2 * circling.answered_s > 2 * progress.deadline_s - round_s
     # The ledger makes a block for each due timer. A late timer therefore shows that the ledger has stalled
@@ -189,36 +211,77 @@ def close(ctx: Context, session_id: str) -> Progress:
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
         return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
     if late and (is_busy or may_wait) and ctx.block_time_s < masking.ends_s + MOST_EXTENSIONS * round_s:
-        progress = replace(progress, deadline_s=ctx.block_time_s + round_s)
-        ctx.state.put(
-            keys.circling(session_id), replace(circling, extensions=circling.extensions + (not is_busy))
-        )
-        ctx.state.put(keys.progress(session_id), progress)
-        return progress
-    if out:
+        return _extend_deadline(ctx, session, progress, circling, is_counted=not is_busy)
+    if failed:
         is_outage = is_busy or has_stalled or is_host_late or 2 * progress.present <= progress.awaited
-        seats = [
-            seat for each in out for seat in _fall_out(ctx, session, each, tallies[each.number], is_outage)
-        ]
-        ctx.emit("fell_out", FellOut(session_id=session_id, seats=seats))
-        senders = sum(len(each.public_keys) for each in left)
+        dropped = [each for each in circles if each.number in failed]
+        seats = _drop_circles(ctx, session, dropped, tallies, is_outage=is_outage)
         homes = sum(each.homes for each in left)
-        if HOST_CIRCLE in gone or homes < MIN_HOMES:
-            reason = (
-                "participants-missing"
-                if any(each.fate is Fate.SILENT for each in seats)
-                else "impossible-sums"
-            )
-            return sessions.void_session(ctx, session, progress, reason=reason)
-        progress = replace(progress, awaited=senders, participants=homes)
+        if HOST_CIRCLE in failed or homes < MIN_HOMES:
+            return sessions.void_session(ctx, session, progress, reason=_void_reason(seats))
+        progress = replace(progress, awaited=sum(len(each.public_keys) for each in left), participants=homes)
         masking = _go_on_without(ctx, session, masking, {seat.party_id for seat in seats}, left)
     if masking.keeps_peak and progress.iteration == 1:
-        for circle in left:
-            alone = Int64Array(tallies[circle.number].total.values[2 * slots : 3 * slots])
-            ctx.state.put(keys.circle(session_id, circle.number), replace(circle, alone_nano_kwh=alone))
+        _store_stand_alone_sums(ctx, session, left, tallies)
     tally = replace(empty, total=_sum([tallies[each.number].total for each in left]))
     ctx.state.put(keys.tally(session_id), tally)
     return masked.update(ctx, session, progress, masking, tally)
+
+
+def _misbehaving(
+    session: Session, masking: Masking, circles: Sequence[Circle], tallies: Mapping[int, Tally]
+) -> set[int]:
+    """Return the numbers of the circles that have a slow agent, or a complete sum that is impossible."""
+    numbers = set()
+    for circle in circles:
+        tally = tallies[circle.number]
+        is_complete = len(tally.answered) >= len(circle.public_keys)
+        if _slow(circle, session.terms.round_s) or (
+            is_complete and not _is_possible(tally.total.values, circle, masking, session.terms.slots)
+        ):
+            numbers.add(circle.number)
+    return numbers
+
+
+def _extend_deadline(
+    ctx: Context, session: Session, progress: Progress, circling: Circling, *, is_counted: bool
+) -> Progress:
+    """Give the open round more time. An extension that `is_counted` uses up one of `MOST_EXTENSIONS`."""
+    circling = replace(circling, extensions=circling.extensions + int(is_counted))
+    progress = replace(progress, deadline_s=ctx.block_time_s + session.terms.round_s)
+    ctx.state.put(keys.circling(session.session_id), circling)
+    ctx.state.put(keys.progress(session.session_id), progress)
+    return progress
+
+
+def _drop_circles(
+    ctx: Context,
+    session: Session,
+    circles: Sequence[Circle],
+    tallies: Mapping[int, Tally],
+    *,
+    is_outage: bool,
+) -> list[CircleSeat]:
+    """Remove circles from the session, announce that, and return their seats."""
+    seats = []
+    for circle in circles:
+        seats += _fall_out(ctx, session, circle, tallies[circle.number], is_outage)
+    ctx.emit("fell_out", FellOut(session_id=session.session_id, seats=seats))
+    return seats
+
+
+def _void_reason(dropped: Sequence[CircleSeat]) -> str:
+    return "participants-missing" if any(seat.fate is Fate.SILENT for seat in dropped) else "impossible-sums"
+
+
+def _store_stand_alone_sums(
+    ctx: Context, session: Session, circles: Sequence[Circle], tallies: Mapping[int, Tally]
+) -> None:
+    """Save what each circle would draw alone, so that the peak can be computed again if one falls out."""
+    slots = session.terms.slots
+    for circle in circles:
+        alone = Int64Array(tallies[circle.number].total.values[2 * slots : 3 * slots])
+        ctx.state.put(keys.circle(session.session_id, circle.number), replace(circle, alone_nano_kwh=alone))
 
 
 def note_delay(ctx: Context, session_id: str, seat: CircleSeat, progress: Progress, *, idle_s: int) -> None:
@@ -291,7 +354,12 @@ def _fall_out(
     parties = sorted(circle.public_keys)
     slow = _slow(circle, session.terms.round_s)
     silent = [each for each in parties if each not in tally.answered or each in slow]
-    blamed = (slow if is_outage else silent) if silent else parties
+    if not silent:
+        blamed = parties
+    elif is_outage:
+        blamed = slow
+    else:
+        blamed = silent
     hosts = sessions.coordinators(ctx, session)
     until_s = {each: conduct.note_fault(ctx, each) for each in blamed if each not in hosts}
     others = Fate.BESIDE_SILENT if silent else Fate.IMPOSSIBLE_SUM

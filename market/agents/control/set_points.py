@@ -55,6 +55,13 @@ class _Choices(NamedTuple):
     car: _Choice | None
 
 
+class _Powers(NamedTuple):
+    """The powers that battery and car should run at; None for a device that is not steered."""
+
+    battery_w: float | None
+    car_w: float | None
+
+
 def report_of(
     targets: SlotTargets | None, telemetry: Telemetry, energy: SlotEnergy | None = None
 ) -> BalanceReport:
@@ -105,30 +112,70 @@ def set_points(
         targets, telemetry = aimed(targets, telemetry, aim, left_h=left_h)
     elif signal is None and energy is not None:
         telemetry = steadied(targets, telemetry, energy)
-    rest_w, battery, car = found = _choices(targets, telemetry)
-    share = None if signal is None else _clip(signal.share, -1.0, 1.0)
-    car_w = None if car is None else car_can_w(targets.car, car.at(share or 0.0))
-    battery_w = None
-    if battery is not None:
-        battery_w = battery.unsignalled_w if share is None or _has_modes_only(targets) else battery.at(share)
+    found = _choices(targets, telemetry)
+    powers = _follow_signal(targets, found, signal)
     if targets.bounds is not None or targets.duty is not None:
-        kept_w = _constrained_w(targets, telemetry, found, (battery_w or 0.0, car_w or 0.0), signal, energy)
-        battery_w = None if battery is None else kept_w[0]
-        car_w = None if car is None else car_can_w(targets.car, kept_w[1])
-        if car is not None and car_w is not None:
-            rest_w += min(telemetry.car_w or 0.0, car_w, car.own_w) - min(telemetry.car_w or 0.0, car.own_w)
-            car = car._replace(own_w=min(car_w, car.own_w))
+        found, powers = _keep_constraints(targets, telemetry, found, powers, signal, energy)
+    rest_w = found.rest_w
     if aim is not None:
-        aim.aim_w = aim.expected_w + late_w + (battery_w or 0.0)
-        aim.own_w = rest_w + (battery.own_w if battery else 0.0) - firm_w
+        aim.aim_w = aim.expected_w + late_w + (powers.battery_w or 0.0)
+        aim.own_w = rest_w + (found.battery.own_w if found.battery else 0.0) - firm_w
         rest_w -= late_w  # an inverter in normal mode makes up for nothing
-    if battery_w is not None and targets.battery is not None:
-        car_more_w = car_w - min(telemetry.car_w or 0.0, car.own_w) if car and car_w else 0.0
-        if _has_modes_only(targets):
-            battery_w = _mode_w(targets, telemetry, battery_w, rest_w + car_more_w, until_s, before)
-        elif abs(battery_w - _usual_w(targets.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
-            battery_w = None
-    return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=targets.heat_pump_c)
+    if found.car and powers.car_w:
+        rest_w += powers.car_w - min(telemetry.car_w or 0.0, found.car.own_w)
+    battery_w = _battery_set_point_w(targets, telemetry, powers.battery_w, rest_w, until_s, before)
+    return SetPoints(
+        until_s=until_s, battery_w=battery_w, car_w=powers.car_w, heat_pump_c=targets.heat_pump_c
+    )
+
+
+def _follow_signal(targets: SlotTargets, found: _Choices, signal: Signal | None) -> _Powers:
+    """Return the powers that the live balance asks for, or without a signal those of the home's own plan."""
+    share = 0.0 if signal is None else _clip(signal.share, -1.0, 1.0)
+    car_w = None if found.car is None else car_can_w(targets.car, found.car.at(share))
+    if found.battery is None:
+        return _Powers(None, car_w)
+    if signal is None or _has_modes_only(targets):
+        return _Powers(found.battery.unsignalled_w, car_w)
+    return _Powers(found.battery.at(share), car_w)
+
+
+def _keep_constraints(
+    targets: SlotTargets,
+    telemetry: Telemetry,
+    found: _Choices,
+    wanted: _Powers,
+    signal: Signal | None,
+    energy: SlotEnergy | None,
+) -> tuple[_Choices, _Powers]:
+    """Return the powers that keep grid limits and promises, and the choices with the car held to its power."""
+    wanted_w = wanted.battery_w or 0.0, wanted.car_w or 0.0
+    kept_battery_w, kept_car_w = _constrained_w(targets, telemetry, found, wanted_w, signal, energy)
+    battery_w = None if found.battery is None else kept_battery_w
+    if found.car is None:
+        return found, _Powers(battery_w, None)
+    car_w = car_can_w(targets.car, kept_car_w)
+    car = found.car._replace(own_w=min(car_w, found.car.own_w))
+    drawn_w = telemetry.car_w or 0.0
+    change_w = min(drawn_w, car.own_w) - min(drawn_w, found.car.own_w)
+    return _Choices(found.rest_w + change_w, found.battery, car), _Powers(battery_w, car_w)
+
+
+def _battery_set_point_w(
+    targets: SlotTargets,
+    telemetry: Telemetry,
+    wanted_w: float | None,
+    rest_w: float,
+    until_s: int,
+    before: SetPoints | None,
+) -> float | None:
+    """Return the battery's set point, or None if its normal mode gives the wanted power."""
+    if wanted_w is None or targets.battery is None:
+        return wanted_w
+    if _has_modes_only(targets):
+        return _mode_w(targets, telemetry, wanted_w, rest_w, until_s, before)
+    is_usual = abs(wanted_w - _usual_w(targets.battery, telemetry, rest_w)) <= SAME_W
+    return None if is_usual else wanted_w
 
 
 def _has_modes_only(targets: SlotTargets) -> bool:

@@ -93,43 +93,85 @@ def bill_home(
     if month.by_split is not None:
         return month.by_split.get(home, [])
     if corrected := month.corrected:
-        billed = bill_home(
-            replace(month, tariff=corrected.before, corrected=None), home, customer, periods, before
-        )
+        uncorrected = replace(month, tariff=corrected.before, corrected=None)
+        billed = bill_home(uncorrected, home, customer, periods, before)
         return corrected.apply(month.tariff, billed, periods) if isinstance(billed, HomeMonth) else billed
     if customer is None:
-        is_billed = any(each.bill.amount_nano or not is_withdrawn(each) for each in periods)
+        is_billed = any(period.bill.amount_nano or not is_withdrawn(period) for period in periods)
         return [NO_CUSTOMER] if is_billed or month.by_tariff.get(home) else []
+    return _bill_customer(month, home, _days_to_invoice(month, customer, before), periods, before)
+
+
+def _days_to_invoice(month: Month, customer: Customer, before: InvoicedMonth | None) -> list[date]:
+    """Return the customer's days. A day that is left out counts only if an earlier invoice has it."""
     invoiced = {each.day for each in before.days} if before else set()
     days = [day for day in days_of(month.first) if day in invoiced or day not in month.left_out]
-    days = [day for day in days if customer.is_there(day)]
-    own = list[BilledPeriod]()
-    outside = list[BilledPeriod]()
+    return [day for day in days if customer.is_there(day)]
+
+
+def _bill_customer(
+    month: Month,
+    home: str,
+    days: Sequence[date],
+    periods: Sequence[BilledPeriod],
+    before: InvoicedMonth | None,
+) -> HomeMonth | list[str]:
+    """Bill each of the customer's days from the ledger, or else from its readings by the tariff."""
     readings = month.by_tariff.get(home, {})
-    for each in periods:
-        if (first := month.day(each.period.slot_start_s)) in days and first not in readings:
-            own.append(each)
-        elif first.replace(day=1) == month.first and first not in month.left_out:
-            outside.append(each)
+    own, outside = _divide_periods(month, periods, own_days=set(days) - readings.keys())
     on_ledger = _whole_days(month, own)
-    by_tariff = [readings[day] for day in days if day in readings and day not in on_ledger]
-    lacking = [day for day in days if day not in on_ledger and day not in readings]
+    off_ledger = [day for day in days if day not in on_ledger]
+    by_tariff = [readings[day] for day in off_ledger if day in readings]
+    lacking = [day for day in off_ledger if day not in readings]
     if obstacles := [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]:
         return obstacles
-    if own:
-        found = bill_month(month.on_ledger or month.tariff, own)
-        found = with_late_prices(month.tariff, month.on_ledger, found, own) if month.on_ledger else found
-    elif by_tariff:
-        found = no_days(month.tariff, f"{month.organisation}.{home}", by_tariff[0].slots.step)
-    elif outside:
-        found = no_days(month.tariff, outside[0].bill.party_id, outside[0].period.slot_s)
-    elif before:
-        found = no_days(month.tariff, before.latest.party_id, 3_600)
-    else:
+
+    found = _bill_own_periods(month, own) if own else _empty_month(month, home, by_tariff, outside, before)
+    if found is None:
         return []
     found = with_other_days(month.tariff, found, by_tariff, outside)
+    if found.wrong:
+        return list(found.wrong)
     is_due = days or before or found.invoice.total_cents or home in month.moved_too_late
-    return list(found.wrong) or (found if is_due else [])
+    return found if is_due else []
+
+
+def _divide_periods(
+    month: Month, periods: Sequence[BilledPeriod], *, own_days: Container[date]
+) -> tuple[list[BilledPeriod], list[BilledPeriod]]:
+    """Return the periods that begin on `own_days`, and those that begin on the month's other billed days."""
+    own = []
+    outside = []
+    for billed in periods:
+        day = month.day(billed.period.slot_start_s)
+        if day in own_days:
+            own.append(billed)
+        elif day.replace(day=1) == month.first and day not in month.left_out:
+            outside.append(billed)
+    return own, outside
+
+
+def _bill_own_periods(month: Month, own: Sequence[BilledPeriod]) -> HomeMonth:
+    if month.on_ledger is None:
+        return bill_month(month.tariff, own)
+    return with_late_prices(month.tariff, month.on_ledger, bill_month(month.on_ledger, own), own)
+
+
+def _empty_month(
+    month: Month,
+    home: str,
+    by_tariff: Sequence[TariffDay],
+    outside: Sequence[BilledPeriod],
+    before: InvoicedMonth | None,
+) -> HomeMonth | None:
+    """Return a month without days from the ledger, or None if there is nothing to add to it or to correct."""
+    if by_tariff:
+        return no_days(month.tariff, f"{month.organisation}.{home}", by_tariff[0].slots.step)
+    if outside:
+        return no_days(month.tariff, outside[0].bill.party_id, outside[0].period.slot_s)
+    if before:
+        return no_days(month.tariff, before.latest.party_id, 3_600)
+    return None
 
 
 def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:

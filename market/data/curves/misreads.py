@@ -59,39 +59,62 @@ def _follows_the_sun(series: Sequence[RawSeries]) -> bool:
 
 def doubt_file(recording: Recording) -> None:
     """Warn about options without effect, and about a file name that contradicts the content."""
-    given, warn, name = recording.given, recording.findings.warn, recording.file.name
     if unused := [each for each in recording.meanings if each not in recording.used_meanings]:
-        warn(f"--read {unused[0]}: no column, kind of row or part has this name")
+        recording.findings.warn(f"--read {unused[0]}: no column, kind of row or part has this name")
     series = [each for each in recording.series.values() if each.channel in (Channel.LOAD, Channel.PV)]
     if not series:
         return
+    _check_direction_option(recording, series)
+    _check_unit_option(recording, series)
+    _check_counter_options(recording, series)
+    _check_file_name(recording, series)
+
+
+def _check_direction_option(recording: Recording, series: Sequence[RawSeries]) -> None:
+    direction = recording.given.direction
+    if not direction or recording.used_direction:
+        return
+    wanted = Channel.LOAD if direction is FlowDirection.USE else Channel.PV
+    other = next((each for each in series if each.channel is not wanted), None)
+    if other is None:
+        return
+    warning = f"--direction {direction} has no effect, because the file states its directions"
+    if other.name:
+        warning += f"; to overrule it, give {read_options(other.kind or other.column, direction)[0]}"
+    recording.findings.warn(warning)
+
+
+def _check_unit_option(recording: Recording, series: Sequence[RawSeries]) -> None:
+    unit = recording.given.unit
+    if not unit or any(each.unit is unit for each in series):
+        return
     first = series[0]
-    channels = {each.channel for each in series}
-    text = first.kind or first.column
-    wanted = Channel.LOAD if given.direction is FlowDirection.USE else Channel.PV
-    if given.direction and not recording.used_direction and channels != {wanted}:
-        other = next(each for each in series if each.channel is not wanted)
-        option = read_options(other.kind or other.column, given.direction)[0]
-        warn(
-            f"--direction {given.direction} has no effect, because the file states its directions"
-            + f"; to overrule it, give {option}" * bool(other.name)
-        )
-    if given.unit and all(each.unit is not given.unit for each in series):
+    warning = f"--unit {unit} has no effect, because the file states {first.unit}"
+    if first.name:
         role = "use" if first.channel is Channel.LOAD else "generation"
-        warn(
-            f"--unit {given.unit} has no effect, because the file states {first.unit}"
-            + f"; to overrule it, give {read_options(first.column, f'{role}, {given.unit}')[0]}"
-            * bool(first.name)
-        )
+        warning += f"; to overrule it, give {read_options(first.column, f'{role}, {unit}')[0]}"
+    recording.findings.warn(warning)
+
+
+def _check_counter_options(recording: Recording, series: Sequence[RawSeries]) -> None:
     counters = {each.column for each in series if each.counter}
-    for column in (each for each in given.counter if each not in counters):
-        warn(f"--counter {column} has no effect: no column that counts has this name")
+    for column in recording.given.counter:
+        if column not in counters:
+            recording.findings.warn(f"--counter {column} has no effect: no column that counts has this name")
+
+
+def _check_file_name(recording: Recording, series: Sequence[RawSeries]) -> None:
+    """Warn if the file's name speaks of another medium, or of generation although the file is read as use."""
+    first = series[0]
     if first.name is None or first.part or recording.meanings:
         return
+    warn = recording.findings.warn
+    name = recording.file.name
+    channels = {each.channel for each in series}
     if medium := other_medium(name)[0]:
         warn(f"the file's name says {medium}, but it is read as electricity; if it is that, rename it")
-    elif suggested(name) == {Channel.PV} and channels == {Channel.LOAD} and not given.direction:
-        option = read_options(text, "generation")[0]
+    elif suggested(name) == {Channel.PV} and channels == {Channel.LOAD} and not recording.given.direction:
+        option = read_options(first.kind or first.column, "generation")[0]
         warn(
             f"the file's name speaks of generation, but it is read as use; if it is generation, give {option}"
         )

@@ -168,46 +168,53 @@ class Meanings:
 
     def _directed(self, column: ValueColumn, name: Name, *, by_rows: bool) -> Name | None:
         """Fill in a column's missing direction from the titles, the user's answer or the layout."""
-        titles, layout, said = self._titles, self._header.layout, self._recording.answers.direction
+        titles = self._titles
+        said = self._recording.answers.direction
         is_open = len(self._named) < 2 and not by_rows
-        if (
-            is_open
-            and titles.described
-            and (part := described_name(titles.described, self._recording.part)).channel
-        ):
-            return replace(name, directions=part.directions, register=name.register | part.register)
-        title = titles.whole.channel if len(self._named) < 2 and not by_rows and not column.home else None
-        title = title or (titles.whole.channel if not name.directions else None)
-        if len(name.directions) > 1:
-            self._ask(column, "is named as use and as generation")
-            return None
-        if name.channel and title not in (None, name.channel):
-            if not column.described:
-                self._ask(column, "has another direction than the title above it, or the name of its part")
-                return None
-            self._recording.findings.warn(
-                f"column {column.label} is read as described, against the title above it"
-            )
-        if is_open and not column.described and (other := self._against(name)):
-            self._ask(column, f"has another direction than {other}")
+        if is_open and titles.described:
+            part = described_name(titles.described, self._recording.part)
+            if part.channel:
+                return replace(name, directions=part.directions, register=name.register | part.register)
+        follows_title = (is_open and not column.home) or not name.directions
+        title = titles.whole.channel if follows_title else None
+        if problem := self._contradiction(column, name, title, is_open=is_open):
+            self._ask(column, problem)
             return None
         self._recording.used_direction |= bool(said and not name.channel and not title)
         if titles.unclear and not (said or column.described or by_rows or len(self._named) == 2):
             self._ask_direction(column, f"the title {titles.unclear!r} may mean use or generation")
             return None
-        if name.channel:
-            return name
+        return name if name.channel else self._with_direction(column, name, title)
+
+    def _contradiction(self, column: ValueColumn, name: Name, title: Channel | None, *, is_open: bool) -> str:
+        """Return what contradicts a column's own direction, if anything. A described column only warns."""
+        if len(name.directions) > 1:
+            return "is named as use and as generation"
+        if name.channel and title not in (None, name.channel):
+            if not column.described:
+                return "has another direction than the title above it, or the name of its part"
+            self._recording.findings.warn(
+                f"column {column.label} is read as described, against the title above it"
+            )
+        if is_open and not column.described and (other := self._against(name)):
+            return f"has another direction than {other}"
+        return ""
+
+    def _with_direction(self, column: ValueColumn, name: Name, title: Channel | None) -> Name | None:
+        """Give a direction to a column whose name has none, or ask for one and return None."""
+        layout = self._header.layout
+        said = self._recording.answers.direction
         if self._named and not said:
             self._ask(column, "does not say whether it is use, generation or neither")
             return None
         if title:
-            return replace(name, directions=titles.whole.directions)
+            return replace(name, directions=self._titles.whole.directions)
         if said:
             if other := self._against(Name(directions=DIRECTIONS[said])):
                 self._recording.findings.warn(f"column {column.label} is read as {said}, against {other}")
             is_assumed = self._recording.given.direction is None and not layout.home_columns
             return replace(name, directions=DIRECTIONS[said], assumed=is_assumed)
-        if layout.usual_direction and not titles.hint_generation:
+        if layout.usual_direction and not self._titles.hint_generation:
             return replace(name, directions=DIRECTIONS[layout.usual_direction], assumed=True)
         self._ask_direction(column, "does not say whether the home used or generated it")
         return None

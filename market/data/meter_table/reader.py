@@ -39,37 +39,27 @@ def record_table(
     first = list(islice(blocks, LOOK_AT_BLOCKS))
     header = find_header(recording, list(islice(lines_of(first), LOOK_AT_LINES)))
     names = header.names
-    starts = [at for at, name in enumerate(names) if name and name == names[0]]
-    if len(starts) > 1 and len({tuple(names[at : at + starts[1]]) for at in starts}) == 1:
+    if starts := _repeated_header_starts(names):
         _side_by_side(recording, [*first, *blocks], starts, sheet, named)
         return
     first = [_from_line(block, header.first_line) for block in first]
     cells = [list(chain(*each)) for each in zip(*(block.columns(len(names)) for block in first), strict=True)]
-    samples = [
-        [cell for cell in map(clean, dict.fromkeys(column)) if cell and cell != name]
-        for name, column in zip(names, cells, strict=True)
-    ]
+    samples = [_distinct_values(column, name) for name, column in zip(names, cells, strict=True)]
     recording.follow(header.layout)
     said = _described(recording, header)
     _draft(recording, header)
+
     places = find_time_columns(recording, header, samples, {at: each.role for at, each in said.items()})
     has_offsets = any(WITH_OFFSET.search(cell) for at in places.start for cell in samples[at][:1])
     zones = {} if has_offsets else follow_stated_zone(recording, header, places)
     times = RowTimes(recording, header, places, samples, cells)
-    recording.label = times.label if times.is_certain else recording.label or times.label
-    if (label := recording.given.label) and times.label not in (None, label):
-        outcome = "has no effect, because" if times.is_certain else "is followed, although"
-        recording.findings.warn(f"--label {label} {outcome} the file says that times name the {times.label}")
+    _choose_time_label(recording, times)
+
     titles = Titles(header, recording.findings, sheet=sheet, named=named, zones=zones)
     titles.hint_generation |= Channel.PV in suggested(recording.file.name)
     roles = Columns(recording, header, titles, samples, said).roles(times)
     if not roles.values:
-        wanted, example = ("temperature", "temp_c") if recording.weather else ("electric energy", "load_kwh")
-        problem = f"holds no {wanted}; its header has {', '.join(names)[:200]}"
-        remedy = f"name a column such as {example}"
-        raise NoReadings(
-            file=recording.file, part=recording.part, line=header.line, problem=problem, remedy=remedy
-        )
+        raise _no_values_error(recording, header)
     numbers = (cell for each in roles.values for at in each.places for cell in samples[at])
     mark = next((each.mark for each in said.values() if each.mark), None)
     recording.notation = Notation(mark or shown_mark(numbers), is_stated=bool(mark))
@@ -77,6 +67,41 @@ def record_table(
     del cells
     RowReader(recording, header, times, roles, meanings, titles.home, samples).record(
         chain(_taken(first), blocks)
+    )
+
+
+def _repeated_header_starts(names: Sequence[str]) -> list[int]:
+    """Return the first column of each table, if the header is the same one several times side by side."""
+    starts = [at for at, name in enumerate(names) if name and name == names[0]]
+    if len(starts) < 2:
+        return []
+    headers = {tuple(names[at : at + starts[1]]) for at in starts}
+    return starts if len(headers) == 1 else []
+
+
+def _distinct_values(column: Sequence[str], name: str) -> list[str]:
+    """Return a column's different cells, without empty ones and repetitions of its name."""
+    return [cell for cell in map(clean, dict.fromkeys(column)) if cell and cell != name]
+
+
+def _choose_time_label(recording: Recording, times: RowTimes) -> None:
+    """Decide whether times name the start or the end of an interval, and warn if the user says otherwise."""
+    if times.is_certain or not recording.label:
+        recording.label = times.label
+    given = recording.given.label
+    if given and times.label not in (None, given):
+        outcome = "has no effect, because" if times.is_certain else "is followed, although"
+        recording.findings.warn(f"--label {given} {outcome} the file says that times name the {times.label}")
+
+
+def _no_values_error(recording: Recording, header: Header) -> NoReadings:
+    wanted, example = ("temperature", "temp_c") if recording.weather else ("electric energy", "load_kwh")
+    return NoReadings(
+        file=recording.file,
+        part=recording.part,
+        line=header.line,
+        problem=f"holds no {wanted}; its header has {', '.join(header.names)[:200]}",
+        remedy=f"name a column such as {example}",
     )
 
 

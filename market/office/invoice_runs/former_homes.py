@@ -5,8 +5,8 @@ charges, if the home has spent the earnings that should have covered them.
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence, Set
-from datetime import timedelta
+from collections.abc import Container, Iterator, Mapping, Sequence, Set
+from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from chaincode.accounts.records import Account
@@ -17,10 +17,12 @@ from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import Gap, read_gap
+from market.billing.invoicing.payment import InvoicePayment
 from market.office.invoice_runs.months import Office, read_known_accounts
 from market.office.invoice_runs.report import Pending, RunReport
 from market.office.invoice_runs.uneven_accounts import evening_reference, find_uneven
 from market.tariffs.invoice_lines import to_cents
+from market.town.folder import Town
 from market.units import money
 
 ROUNDING_CENTS: Final = 2
@@ -54,47 +56,90 @@ async def report_former_homes(
     unsettled : the homes with bills whose money has not moved, or which a restored ledger lacks
     """
     town = office.town
-    end = months_later(run.through, 1)
     known = {each.home: each.until for each in office.records.households()}
     known |= {home: each.until or known.get(home) for home, each in customers.homes.items()}
+    end = months_later(run.through, 1)
     left = {home: until for home, until in known.items() if until and until < end}
     erased = town.erased_homes() - known.keys()
     accounts = {**accounts, **await read_known_accounts(office, sorted(erased))}
-    unfinished = {each.home for each in run.invoices} | {each.home for each in run.held}
-    unfinished |= {each.home for each in run.small} | unsettled
-    # If a move was entered late, the next run still invoices the home's later trades.
-    for days in range((office.today - end).days + 1):
-        unfinished |= office.records.billed_homes(town.settings.slots_of(end + timedelta(days=days)).start)
     last = {home: invoices[-1].payment for home, invoices in sent.items() if invoices}
     credited = {home: max(last[home].credit_cents, 0) for home in left if home in last}
-    differing: dict[str, _Leftover] = {}
-    for home in sorted({*left, *erased} - unfinished):
-        if (account := accounts.get(town.party(home))) is not None:
-            cents = to_cents(account.balance_nano) - (last[home].set_off_cents if home in last else 0)
-            if abs(cents - credited.get(home, 0)) > ROUNDING_CENTS:
-                differing[home] = _Leftover(credited.get(home, 0), cents)
-    withheld = {
-        home: each.credit_cents
-        for home, each in last.items()
-        if home not in left and each.credit_cents > ROUNDING_CENTS and town.party(home) in accounts
-        if accounts[town.party(home)].balance_nano < each.left_nano
-    }
+
+    finished = {*left, *erased} - unsettled - _still_invoiced(office, run, since=end)
+    differing = _differing_accounts(town, finished, accounts, last, credited)
+    withheld = _withheld_earnings(town, left, accounts, last)
     if differing or withheld:
-        books = await asyncio.to_thread(Receivables, town.invoices)
-        gap = read_gap(town.invoices)
-        settled = differing.keys() - _with_open_payments(books, gap)
-        uneven = await find_uneven(office, gap, books, {*settled, *withheld})
-        for home in sorted(uneven):
-            run.warnings.append(_doubt(home, differing.get(home), withheld.get(home, 0), gap))
-            run.uneven_accounts.append(home)
-        for home in sorted(settled - uneven):
-            credited[home] = min(differing[home].credited_cents, max(differing[home].held_cents, 0))
-            for warning in _warnings(home, differing[home], books):
-                run.warnings.append(warning)
-                run.uneven_accounts.append(home)
+        credited |= await _warn_of_accounts(office, run, differing, withheld)
     for home, cents in sorted(credited.items()):
         if cents:
             run.unpaid.append(Pending(home=home, month=left[home].replace(day=1), cents=-cents))
+
+
+def _still_invoiced(office: Office, run: RunReport, *, since: date) -> set[str]:
+    """Return the homes that get a document in this run or in a later one."""
+    homes = {each.home for each in run.invoices}
+    homes |= {each.home for each in run.held}
+    homes |= {each.home for each in run.small}
+    # If a move was entered late, the next run still invoices the home's later trades.
+    for days in range((office.today - since).days + 1):
+        slots = office.town.settings.slots_of(since + timedelta(days=days))
+        homes |= office.records.billed_homes(slots.start)
+    return homes
+
+
+def _differing_accounts(
+    town: Town,
+    homes: Set[str],
+    accounts: Mapping[str, Account],
+    last: Mapping[str, InvoicePayment],
+    credited: Mapping[str, int],
+) -> dict[str, _Leftover]:
+    """Return those of the homes whose ledger balance is not the credit that their last invoice shows."""
+    differing = {}
+    for home in sorted(homes):
+        account = accounts.get(town.party(home))
+        if account is None:
+            continue
+        set_off_cents = last[home].set_off_cents if home in last else 0
+        leftover = _Leftover(credited.get(home, 0), to_cents(account.balance_nano) - set_off_cents)
+        if abs(leftover.held_cents - leftover.credited_cents) > ROUNDING_CENTS:
+            differing[home] = leftover
+    return differing
+
+
+def _withheld_earnings(
+    town: Town, left: Container[str], accounts: Mapping[str, Account], last: Mapping[str, InvoicePayment]
+) -> dict[str, int]:
+    """Return the credits of present homes whose accounts lack that money, in cents."""
+    withheld = {}
+    for home, payment in last.items():
+        if home in left or payment.credit_cents <= ROUNDING_CENTS:
+            continue
+        account = accounts.get(town.party(home))
+        if account is not None and account.balance_nano < payment.left_nano:
+            withheld[home] = payment.credit_cents
+    return withheld
+
+
+async def _warn_of_accounts(
+    office: Office, run: RunReport, differing: Mapping[str, _Leftover], withheld: Mapping[str, int]
+) -> dict[str, int]:
+    """Add warnings to a run's report, and return the credits that the settled accounts can pay, in cents."""
+    books = await asyncio.to_thread(Receivables, office.town.invoices)
+    gap = read_gap(office.town.invoices)
+    settled = differing.keys() - _with_open_payments(books, gap)
+    uneven = await find_uneven(office, gap, books, {*settled, *withheld})
+    for home in sorted(uneven):
+        run.warnings.append(_doubt(home, differing.get(home), withheld.get(home, 0), gap))
+        run.uneven_accounts.append(home)
+    payable = {}
+    for home in sorted(settled - uneven):
+        leftover = differing[home]
+        payable[home] = min(leftover.credited_cents, max(leftover.held_cents, 0))
+        for warning in _warnings(home, leftover, books):
+            run.warnings.append(warning)
+            run.uneven_accounts.append(home)
+    return payable
 
 
 def _with_open_payments(books: Receivables, gap: Gap) -> set[str]:

@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 from collections.abc import Mapping, Sequence
+from datetime import date
 from functools import partial
 from typing import Final
 
@@ -20,6 +21,7 @@ from market.homes.flows import FlowSolver
 from market.homes.home import Home
 from market.homes.isolation import faults_of
 from market.homes.many_homes import BATCH, is_fixed
+from market.households.household import Household
 from market.service.duties.firm_session import TOO_FEW, require_ended, trade_firmly
 from market.service.duties.joint_session import PlansAlone, community_to_plan_with, plan_jointly
 from market.service.duties.masked_session import plan_day
@@ -70,23 +72,13 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
         )
     client_ids, faults = _client_ids(market, [each.home for each in willing])
     mandates = await _mandates(market, client_ids)
-    limits_wh = {home: each.limit_wh * slots.step // 3_600 for home, each in mandates.items()}
     without_key |= faults
-    trading = [each for each in willing if limits_wh.get(each.home)]
-    at_home = [
-        each.home
-        for each in market.homes
-        if metered and not each.is_hosted and each.trades_on(day) and each.home in market.on_ledger
-    ]
-    agents = market.hosting.agents_of(trading)
-    left_out |= {each.household.home: each.model_fault for each in agents if each.model_fault}
-    agents = [each for each in agents if not each.model_fault]
-    unlimited = day_problems(agents, slots, at_s=event.at_s, left_out=left_out)
-    if any(each.home not in left_out for each in trading) and not unlimited:
+    at_home = _agents_at_home(market, day) if metered else []
+    homes = _day_problems(market, event, willing, mandates, left_out)
+    if homes is None:
         if len(at_home) < 2:
             return NOTHING_KNOWN
         return await _plan(market, period, community, [], at_home, left_out)
-    homes = [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
     # Not needed with ADMM, because nobody loses at clearing prices.
     if not metered and market.settings.trading.coordination != "admm":
         homes = list(map(without_grid_resale, homes))
@@ -95,6 +87,35 @@ async def _agree(market: Market, event: Event, left_out: dict[str, str], without
     if metered:
         return await _plan(market, period, community, homes, at_home, left_out)
     return TOO_FEW if len(homes) < 2 else await trade_firmly(market, period, homes, left_out, mandates)
+
+
+def _agents_at_home(market: Market, day: date) -> list[str]:
+    """Return the homes that take part in a day's session with an agent of their own."""
+    unhosted = [home for home in market.homes if not home.is_hosted and home.trades_on(day)]
+    return [home.home for home in unhosted if home.home in market.on_ledger]
+
+
+def _day_problems(
+    market: Market,
+    event: Event,
+    willing: Sequence[Household],
+    mandates: Mapping[str, Mandate],
+    left_out: dict[str, str],
+) -> list[Home] | None:
+    """Return the problems of the hosted homes within their mandates, and add faulty homes to `left_out`.
+
+    Return None if some homes would trade, but nothing is known of any of them yet.
+    """
+    slots = market.slots_of(market.day(event.subject_s))
+    limits_wh = {home: mandate.limit_wh * slots.step // 3_600 for home, mandate in mandates.items()}
+    trading = [home for home in willing if limits_wh.get(home.home)]
+    agents = market.hosting.agents_of(trading)
+    left_out |= {agent.household.home: agent.model_fault for agent in agents if agent.model_fault}
+    agents = [agent for agent in agents if not agent.model_fault]
+    unlimited = day_problems(agents, slots, at_s=event.at_s, left_out=left_out)
+    if not unlimited and any(home.home not in left_out for home in trading):
+        return None
+    return [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
 
 
 async def _plan(

@@ -128,29 +128,22 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
     if not (days := records.signed_days(slots.start)):
         return
     homes = records.households()
-    places = defaultdict(list)
-    for home in (each for each in homes if each.takes_part(day)):
-        for period in home.meters_between(slots.start, slots.stop):
-            places[period.meter].append((home, period))
+    places = _places_of_meters(homes, day, slots)
     stored = records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start, {})
     by_meter = homes_by_meter(homes)
     findings = list[MeterFinding]()
-    taken: list[tuple[CertifiedMeter, SignedDay]] = []
+    accepted: list[tuple[CertifiedMeter, SignedDay]] = []
     for meter in records.certified_meters():
         signed = days.get(meter.lfdi)
+        if signed is None or not _is_pending(meter, signed, slots):
+            continue
         counts = meter.counts_until(slots.stop)
-        if signed is None or signed.is_undone or (not counts and signed.filed is None):
-            continue
-        if slots.start < meter.refitted_s:
-            continue
         own = places[meter.meter]
-        most_kw = max(map(abs, signed.reading.net_wh)) * 3600 / slots.step / WH_PER_KWH
         # A day on which the flat is empty is set aside. If a move-in is entered late, that day is used
         # without another check.
         connected = [home for home, _ in own] or by_meter.get(meter.meter) or homes
-        if counts and most_kw > OVERLOAD * max((each.connection_kw for each in connected), default=0):
-            reason = f"{most_kw:,.0f} kW are more than the home's connection can carry"
-            findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, reason))
+        if counts and (overload := _overload(signed.reading, connected, slots)):
+            findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, overload))
             continue
         filed = _filed(signed, own, stored, slots)
         if counts and (difference := _difference(filed, signed.reading)):
@@ -158,20 +151,54 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
                 MeterFinding(meter.lfdi, slots.start, FindingKind.CONTRADICTED, now_s, difference)
             )
         newest = whole_day(signed.filed, len(slots))
-        taken.append((meter, replace(signed, filed=newest.improved_by(filed))))
+        accepted.append((meter, replace(signed, filed=newest.improved_by(filed))))
     records.put_findings(findings)
-    records.put_signed(
-        signed for meter, signed in taken if signed != days[meter.lfdi]
-    )  # before they are lost
-    void = [(meter, signed) for meter, signed in taken if not meter.counts_until(slots.stop)]
+    # The values from files are saved first, because the signed values overwrite them.
+    records.put_signed(signed for meter, signed in accepted if signed != days[meter.lfdi])
+    _store_readings(records, accepted, homes, day, slots)
+
+
+def _places_of_meters(
+    homes: Sequence[Household], day: date, slots: range
+) -> defaultdict[str, list[tuple[Household, MeterPeriod]]]:
+    """Return by meter ID the homes that had the meter on a day, each with its period."""
+    places = defaultdict(list)
+    for home in homes:
+        if home.takes_part(day):
+            for period in home.meters_between(slots.start, slots.stop):
+                places[period.meter].append((home, period))
+    return places
+
+
+def _is_pending(meter: CertifiedMeter, signed: SignedDay, slots: range) -> bool:
+    """Tell whether a signed day must be applied, or must be undone after a revocation."""
+    if signed.is_undone or slots.start < meter.refitted_s:
+        return False
+    return meter.counts_until(slots.stop) or signed.filed is not None
+
+
+def _overload(reading: SignedReading, homes: Sequence[Household], slots: range) -> str:
+    """Describe a power that none of the homes' connections can carry; empty if the reading has none."""
+    most_kw = max(map(abs, reading.net_wh)) * 3600 / slots.step / WH_PER_KWH
+    if most_kw > OVERLOAD * max((home.connection_kw for home in homes), default=0):
+        return f"{most_kw:,.0f} kW are more than the home's connection can carry"
+    return ""
+
+
+def _store_readings(
+    records: Records,
+    accepted: Sequence[tuple[CertifiedMeter, SignedDay]],
+    homes: Sequence[Household],
+    day: date,
+    slots: range,
+) -> None:
+    """Store the values of valid meters as measured, and put the files' values back for revoked meters."""
+    valid = [(meter, signed) for meter, signed in accepted if meter.counts_until(slots.stop)]
+    void = [(meter, signed) for meter, signed in accepted if not meter.counts_until(slots.stop)]
     rounds = (
         {meter.meter: _marked(signed, CORRECTION) for meter, signed in void},
         {meter.meter: whole_day(signed.filed, len(slots)) for meter, signed in void},
-        {
-            meter.meter: _marked(signed, Quality.MEASURED)
-            for meter, signed in taken
-            if meter.counts_until(slots.stop)
-        },
+        {meter.meter: _marked(signed, Quality.MEASURED) for meter, signed in valid},
     )
     with (
         records.transaction() as change,
