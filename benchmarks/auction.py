@@ -83,12 +83,12 @@ def _request(offers: int, repeats: int, *, requests: int = 1) -> dict[str, Any]:
     ledger, members = _neighbourhood(offers + 1, Pricing.PAY_AS_OFFER)
     need = RequestEnergy(market_id=_market(0), start_s=SLOT_S, duration_s=3_600, need_wh=5_000)
     asked = [ledger.call(members[0], "auction:request_energy", need, Request) for _ in range(requests)]
-    for each in asked:
+    for request in asked:
         for number, member in enumerate(members[1:]):
             offer = PlaceOffer(
                 market_id=_market(0),
                 slot_start_s=SLOT_S,
-                request_id=each.request_id,
+                request_id=request.request_id,
                 energy_wh=10,
                 price_nano_per_wh=FEED_IN + number,
             )

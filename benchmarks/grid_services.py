@@ -241,8 +241,8 @@ def main(
         lived = list(pool.map(run, (True, False)))
     for service in Service:
         print(json.dumps({"of": service.value} | of_service(service, *lived)))
-    for each in of_homes(*lived):
-        print(json.dumps(each))
+    for figures in of_homes(*lived):
+        print(json.dumps(figures))
     print(json.dumps(of_peaks(*lived)))
 
 

@@ -111,10 +111,10 @@ def compare(town: Town, homes: int, months: int) -> None:
     expected = {first: sum(expected_nano(_net_wh(homes, day)) for day in days_of(first)) for first in firsts}
     if [each.number for each in issued] != list(range(1, homes * months + 1)):
         raise SystemExit(f"{len(issued)} invoices are written, not {homes * months}")
-    for each in issued:
-        own_nano = expected[each.first][int(each.home.removeprefix("home"))]
-        if abs(each.reconciliation.ledger_nano - own_nano) > len(each.days) * MOST_OFF_NANO:
-            raise SystemExit(f"invoice {each.number} is not for {own_nano:.0f} nano")
+    for invoice in issued:
+        own_nano = expected[invoice.first][int(invoice.home.removeprefix("home"))]
+        if abs(invoice.reconciliation.ledger_nano - own_nano) > len(invoice.days) * MOST_OFF_NANO:
+            raise SystemExit(f"invoice {invoice.number} is not for {own_nano:.0f} nano")
 
 
 async def _run(folder: Path, homes: int, months: int) -> None:

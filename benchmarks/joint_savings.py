@@ -82,15 +82,15 @@ class Utility(TownInMemory):
         """Return the homes' metered energy of a day, and add its battery wear to their costs."""
         slots = self.settings.slots_of(day)
         lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
-        for each in self.homes:
-            self.cost_nano[each.home] += wear_nano(each, lived[each.home])
+        for household in self.homes:
+            self.cost_nano[household.home] += wear_nano(household, lived[household.home])
         return [HomeEnergy(home, each.net_wh, [NO_TRADE] * len(slots)) for home, each in lived.items()]
 
     def bill(self, period: Period, sums: Sums, meters: Sequence[HomeEnergy]) -> None:
         """Add a day's bills to the homes' costs."""
         billing = Billing(period, sums)
-        for each in meters:
-            self.cost_nano[each.party_id] += sum(billing.costs_nano(each))
+        for meter in meters:
+            self.cost_nano[meter.party_id] += sum(billing.costs_nano(meter))
 
 
 class Valley:
@@ -109,8 +109,8 @@ class Valley:
 
     async def live(self) -> None:
         """Live through all days, and bill them."""
-        for each in self.utilities:
-            observe(each.agents, self.replayed.start_s)
+        for utility in self.utilities:
+            observe(utility.agents, self.replayed.start_s)
         for number in range(-1, self.replayed.days):
             day = self.replayed.first + timedelta(days=number)
             await self._live(day)
@@ -121,15 +121,15 @@ class Valley:
         slots = self.settings.slots_of(day)
         session_s = moment_s(day, self.settings.day.session, self.settings)
         for start_s in range(max(slots.start, self.replayed.start_s), slots.stop, slots.step):
-            for each in self.utilities:
-                close_slots(each.agents, start_s)
-                await begin_slot(each.agents, start_s)
+            for utility in self.utilities:
+                close_slots(utility.agents, start_s)
+                await begin_slot(utility.agents, start_s)
             if start_s <= session_s < start_s + slots.step:
                 await self._plan(day + timedelta(days=1), session_s)
-            for each in self.utilities:
-                live_through(each.agents, start_s, ticks=each.ticks, signal_of=each.signal_of)
-        for each in self.utilities:
-            close_slots(each.agents, slots.stop)
+            for utility in self.utilities:
+                live_through(utility.agents, start_s, ticks=utility.ticks, signal_of=utility.signal_of)
+        for utility in self.utilities:
+            close_slots(utility.agents, slots.stop)
 
     async def _plan(self, day: date, at_s: int) -> None:
         if self.way is Way.JOINT:
@@ -139,8 +139,8 @@ class Valley:
             view = self.ledger.evaluate(officer(NAMES[0]), "transactive:read_session", asked, SessionView)
             self.sessions.append(view.progress)
         elif self.way is not Way.ALONE:
-            for each in self.utilities:
-                each.plan_alone(day, at_s)
+            for utility in self.utilities:
+                utility.plan_alone(day, at_s)
 
     async def _take_part(self, utility: Utility, day: date) -> str:
         """Enter a day's joint session and answer in it as the service does; return the session's ID."""
@@ -233,8 +233,8 @@ def main(
     halves = (
         (slice(0, None, 2), slice(1, None, 2)) if by_turns else (slice(homes // 2), slice(homes // 2, None))
     )
-    for each in way or Way:
-        picks = [slice(None)] if each is Way.ONE else halves
+    for variant in way or Way:
+        picks = [slice(None)] if variant is Way.ONE else halves
         with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
             utilities = [
                 Utility(
@@ -247,13 +247,13 @@ def main(
                         most_homes=homes,
                         pick=itemgetter(picked),
                     ),
-                    live_balance=live_balance and each in (Way.ONE, Way.SEPARATE),
+                    live_balance=live_balance and variant in (Way.ONE, Way.SEPARATE),
                 )
                 for name, tariff, picked in zip(
                     NAMES, (str(EXAMPLE_TARIFF), second_tariff), picks, strict=False
                 )
             ]
-            valley = Valley(utilities, each)
+            valley = Valley(utilities, variant)
             asyncio.run(valley.live())
             print(json.dumps(valley.figures()), flush=True)
 

@@ -69,8 +69,8 @@ def main(homes: Annotated[int, typer.Option(min=3, help="Number of homes of each
         data = Path(name, "homes.csv")
         write_generated(data, homes=2 * homes, first=FIRST, days=HISTORY_DAYS, slot_s=SLOT_S)
         towns = open_utilities(path, data, days=1, most_homes=2 * homes, speed=1)
-        for each in towns:
-            with closing(each.town.records()) as records:
+        for replayed in towns:
+            with closing(replayed.town.records()) as records:
                 for home in records.households():
                     records.change_household(home.home, battery=BATTERY)
         with running_network(path / NETWORK, lambda _: None):

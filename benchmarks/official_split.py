@@ -39,9 +39,9 @@ def used(tops: Sequence[int]) -> tuple[float, int]:
     """Return the CPU seconds so far, and the bytes of memory, of some processes and all their children."""
     cpu_s, size_bytes = 0.0, 0
     for top in map(psutil.Process, tops):
-        for each in (top, *top.children(recursive=True)):
+        for process in (top, *top.children(recursive=True)):
             with suppress(psutil.NoSuchProcess):
-                cpu_s, size_bytes = cpu_s + sum(each.cpu_times()[:4]), size_bytes + each.memory_info().rss
+                cpu_s, size_bytes = cpu_s + sum(process.cpu_times()[:4]), size_bytes + process.memory_info().rss
     return cpu_s, size_bytes
 
 
@@ -151,8 +151,8 @@ def quarter(points: int, folder: Path, files: Path) -> dict[str, Any]:
             "invoices": measure(partial(press, data={"write": "1"}), tops),
         }
     billed = Counter[str]()
-    for each in read_issued(town / "invoices"):
-        for line in (*each.invoice.charges, *each.invoice.income):
+    for document in read_issued(town / "invoices"):
+        for line in (*document.invoice.charges, *document.invoice.income):
             billed[line.name.rpartition(", ")[2]] += int(line.quantity * 10**6)
     size_mb = (files / "report.xlsx").stat().st_size >> 20
     return {"workbook_mb": size_mb, **figures, "billed_is_official": billed == official}

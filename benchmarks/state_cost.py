@@ -108,11 +108,11 @@ def _key(number: int) -> str:
 def show(figures: Sequence[dict[str, Any]]) -> None:
     """Print the figures as a table."""
     print("     keys kind   changes  prepare us  write us  us/key  durable ms  prove us  open ms  fill s")
-    for each in figures:
+    for row in figures:
         print(
-            f"{each['keys']:>9} {each['kind']:6}{each['changes']:>8}{each['prepare_us_per_key']:>12.1f}"
-            f"{each['write_us_per_key']:>10.1f}{each['us_per_key']:>8.1f}{each['durable_ms']:>12.2f}"
-            f"{each['prove_us']:>10.1f}{each['open_ms']:>9.1f}{each['fill_s']:>8.1f}"
+            f"{row['keys']:>9} {row['kind']:6}{row['changes']:>8}{row['prepare_us_per_key']:>12.1f}"
+            f"{row['write_us_per_key']:>10.1f}{row['us_per_key']:>8.1f}{row['durable_ms']:>12.2f}"
+            f"{row['prove_us']:>10.1f}{row['open_ms']:>9.1f}{row['fill_s']:>8.1f}"
         )
 
 

@@ -199,10 +199,10 @@ def _bucket_value(keys: int, chance: random.Random) -> bytes:
 def show(figures: Sequence[dict[str, Any]]) -> None:
     """Print the figures as a table."""
     print(f"{'engine':8}{'keys':>10}{'transfers':>11}{'block ms':>10}{'p90 ms':>9}{'us/tx':>9}{'read us':>9}")
-    for each in figures:
+    for row in figures:
         print(
-            f"{each['engine']:8}{each['keys']:>10}{each['transfers']:>11}{each['block_ms']:>10.2f}"
-            f"{each['block_p90_ms']:>9.2f}{each['us_per_transfer']:>9.1f}{each['read_us']:>9.2f}"
+            f"{row['engine']:8}{row['keys']:>10}{row['transfers']:>11}{row['block_ms']:>10.2f}"
+            f"{row['block_p90_ms']:>9.2f}{row['us_per_transfer']:>9.1f}{row['read_us']:>9.2f}"
         )
 
 

@@ -111,8 +111,8 @@ def _replay(source: Path, file: Path, town: Path, *, homes: int, days: int) -> d
 
 def _of_steps(steps: list[dict[str, Any]], cpu_s: float, *, homes: int, days: int) -> dict[str, Any]:
     spent = Counter[str]({"start": steps[0]["began_cpu_s"]})
-    for each in steps:
-        spent[each["name"]] += each["cpu_s"]
+    for step in steps:
+        spent[step["name"]] += step["cpu_s"]
     spent["between"] = cpu_s - spent.total()  # type: ignore[assignment]  # a counter adds floats as well
     slots, bills = ([each for each in steps if each["name"] == name] for name in ("slot", "bill"))
     # The first bills are those of the day before the first; from there to the last, whole days pass.

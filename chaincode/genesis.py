@@ -70,17 +70,17 @@ def write_validators(state: State, validators: Sequence[GenesisSeat]) -> None:
     """
     if len(validators) > seats.MOST_SEATS:
         raise InvalidArgument(reason=f"validators has {len(validators)} seats, at most {seats.MOST_SEATS}")
-    for each in validators:
-        key = governance_keys.seat(each.node)
-        owner = governance_keys.owner(address_of(each.public_key))
+    for validator in validators:
+        key = governance_keys.seat(validator.node)
+        owner = governance_keys.owner(address_of(validator.public_key))
         for taken in (key, owner):
             if state.exists(taken):
                 raise AlreadyExists(key=f"{seats.GOVERNANCE}:{taken}")
         seat = Seat(
-            organisation=each.organisation,
-            node=each.node,
-            public_key=each.public_key,
-            node_id=each.node_id,
+            organisation=validator.organisation,
+            node=validator.node,
+            public_key=validator.public_key,
+            node_id=validator.node_id,
         )
         seats.put_seat(state, seat)
 

@@ -500,9 +500,9 @@ def _finish(report: Report, earlier: Report | None, tolerance: int, out: Path) -
     if (derived := tables.validator_cpu(report.runs)).rows:
         typer.echo(f"{tables.VALIDATOR_CPU}:")
         show_table(*derived)
-    for each in report.runs:
-        if each.doubts:
-            warn(f"{each.setup}: {'; '.join(each.doubts)}")
+    for run in report.runs:
+        if run.doubts:
+            warn(f"{run.setup}: {'; '.join(run.doubts)}")
     tell(f"{out} draws and explains this; {out.with_suffix('.json')} has all figures")
     _end_with(report.checks)
 

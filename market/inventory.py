@@ -119,7 +119,7 @@ def _entry_of(path: Path) -> Path | None:
 
     For example, the files of `wattloom bill invoices` have no entries.
     """
-    for each in (path, *path.parents):
-        if each.name in FOLDERS and (each.parent / "market.toml").exists():
-            return each.parent / INVENTORY / path.relative_to(each.parent)
+    for folder in (path, *path.parents):
+        if folder.name in FOLDERS and (folder.parent / "market.toml").exists():
+            return folder.parent / INVENTORY / path.relative_to(folder.parent)
     return None

@@ -60,9 +60,9 @@ def make_record(
     add_result, add_event = record.results.add, record.events.add
     for tx_id, outcome in zip(result.tx_ids, result.outcomes, strict=True):
         add_result(tx_id=tx_id, status=outcome.status, data=outcome.data)
-    for each in result.events:
-        event = each.event
-        add_event(tx_id=each.tx_id, contract=event.contract, name=event.name, payload=event.payload)
+    for emitted in result.events:
+        event = emitted.event
+        add_event(tx_id=emitted.tx_id, contract=event.contract, name=event.name, payload=event.payload)
     return record
 
 

@@ -323,8 +323,8 @@ class Engine(ABC):
             return gateway_pb2.SignersResponse(genesis=self._public_genesis)
         header, commit = self.signed_header(height)
         answer = gateway_pb2.SignersResponse(header=header, commit=commit)
-        for each in self.validators(height).validators:
-            answer.validators.add(public_key=each.public_key, power=each.power)
+        for validator in self.validators(height).validators:
+            answer.validators.add(public_key=validator.public_key, power=validator.power)
         return answer
 
     def snapshot_signers(self) -> gateway_pb2.SignersResponse:

@@ -189,8 +189,8 @@ def _look(looking: Monitor, state: Path) -> list[Pending]:
     except ClientError as error:
         raise IdentityError(f"ledger: {error}") from error
     seen.save(state)
-    for each in late:
-        says = describe(each.der)
-        typer.echo(f"unannounced: entry {each.leaf_index}, {each.certificate_id}, {says.subject}")
+    for entry in late:
+        says = describe(entry.der)
+        typer.echo(f"unannounced: entry {entry.leaf_index}, {entry.certificate_id}, {says.subject}")
     typer.echo(f"log of {seen.tree_size} entries, root {seen.root.hex()}, {len(seen.pending)} not announced")
     return late

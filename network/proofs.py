@@ -102,11 +102,11 @@ def verify_state(proof: StateProof, genesis_hash: bytes) -> Header:
         )
     chain_id, since, validators = verify_lineage(proof.lineage)  # (2) each set has named the next
     header = _verify_header(proof.signed, chain_id, validators, since=since)  # (3) the last set has signed
-    for each in proof.values:  # (4) the state root covers each value
+    for proven in proof.values:  # (4) the state root covers each value
         try:
-            verify_state_proof(each.path, header.app_hash, each.contract, each.key, each.value.encode())
+            verify_state_proof(proven.path, header.app_hash, proven.contract, proven.key, proven.value.encode())
         except ProofRejected as error:
-            raise ProofRejected(f"the ledger does not have this value under {each.key}") from error
+            raise ProofRejected(f"the ledger does not have this value under {proven.key}") from error
     return header
 
 
@@ -117,9 +117,9 @@ def verify_lineage(lineage: Lineage) -> tuple[str, int, ValidatorSet]:
     """
     genesis = Genesis.decode(lineage.genesis)
     since, validators = genesis.initial_height, genesis.validator_set
-    for each in lineage.handovers:
-        header = _verify_header(each.signed, genesis.chain_id, validators, since=since)
-        since, validators = header.height + 1, each.validator_set
+    for handover in lineage.handovers:
+        header = _verify_header(handover.signed, genesis.chain_id, validators, since=since)
+        since, validators = header.height + 1, handover.validator_set
         if header.next_validators_hash != validators.hash:
             raise ProofRejected(f"block {header.height} names other validators as the next")
     return genesis.chain_id, since, validators

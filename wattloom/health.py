@@ -28,6 +28,13 @@ class State(StrEnum):
     WARNING = "warning"
     FAILING = "failing"
 
+    @classmethod
+    def of(cls, *, is_failing: bool, is_warning: bool) -> "State":
+        """Return the worst state whose condition holds."""
+        if is_failing:
+            return cls.FAILING
+        return cls.WARNING if is_warning else cls.OK
+
     @property
     def level(self) -> int:
         """0, 1 or 2; the value of the metric."""
@@ -188,4 +195,4 @@ def check_certificates(concern: Concern, ends_s: Mapping[str, int], *, now_s: fl
 
 def state_by_days_left(days: float) -> State:
     """Return the check state for something that expires in `days` days."""
-    return State.FAILING if days < URGENT_DAYS else State.WARNING if days < RENEW_DAYS else State.OK
+    return State.of(is_failing=days < URGENT_DAYS, is_warning=days < RENEW_DAYS)

@@ -57,10 +57,10 @@ def paragraphs(text: str | None) -> list[str]:
 def usage(name: str, parameters: Iterable[Parameter]) -> str:
     """Return a command's usage line, such as `wattloom market serve [OPTIONS] FOLDER`."""
     words = [name, "[OPTIONS]"]
-    for each in parameters:
-        if isinstance(each, TyperArgument):
-            word = spelling(each) + ("..." if each.nargs == -1 else "")
-            words.append(word if each.required else f"[{word}]")
+    for parameter in parameters:
+        if isinstance(parameter, TyperArgument):
+            word = spelling(parameter) + ("..." if parameter.nargs == -1 else "")
+            words.append(word if parameter.required else f"[{word}]")
     return " ".join(words)
 
 
@@ -142,9 +142,9 @@ def _parameter_panels(parameters: Iterable[Parameter]) -> Iterator[tuple[str, "R
     from rich.text import Text
 
     panels: dict[str, list[RenderableType]] = {"Arguments": [], "Options": []}
-    for each in parameters:
-        title = each.rich_help_panel or ("Arguments" if isinstance(each, TyperArgument) else "Options")
+    for parameter in parameters:
+        title = parameter.rich_help_panel or ("Arguments" if isinstance(parameter, TyperArgument) else "Options")
         entries = panels.setdefault(title, [])
-        entries.append(Text(spelling(each), style="bold cyan"))
-        entries.append(Padding.indent(Text(explanation(each)), 4))
+        entries.append(Text(spelling(parameter), style="bold cyan"))
+        entries.append(Padding.indent(Text(explanation(parameter)), 4))
     yield from ((title, Group(*entries)) for title, entries in panels.items() if entries)

@@ -58,12 +58,12 @@ class CheckMetrics(Collector):
             "Whom a check that is not ok affects, and what to do.",
             labels=[*labels, "affects", "remedy"],
         )
-        for each in self._checks():
-            own = [self._organisation, str(each.part), each.name]
-            state.add_metric(own, each.state.level)
-            since.add_metric(own, each.since_s)
-            if each.state is not State.OK:
-                advice.add_metric([*own, each.affects, each.remedy], 1)
+        for check in self._checks():
+            own = [self._organisation, str(check.part), check.name]
+            state.add_metric(own, check.state.level)
+            since.add_metric(own, check.since_s)
+            if check.state is not State.OK:
+                advice.add_metric([*own, check.affects, check.remedy], 1)
         return state, since, advice
 
 

@@ -217,8 +217,8 @@ def statement(ctx: Context, request: Party) -> Account:
 def find_payments(ctx: Context, request: PaymentRefs) -> Payments:
     """Show which of the listed payments are booked, to an auditor or the parties' settlement agent."""
     if ctx.caller.role == "settlement-agent":
-        for each in request.payments:
-            _require_same_organisation(ctx, each.party_id)
+        for payment in request.payments:
+            _require_same_organisation(ctx, payment.party_id)
     found = [ctx.state.find(keys.payment(each.party_id, each.reference), Amount) for each in request.payments]
     return Payments(payments=[each for each in found if each is not None])
 

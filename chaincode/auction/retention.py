@@ -79,8 +79,8 @@ def drop_day(ctx: Context, due: MarketDay) -> None:
     dropped = list(islice(_keys_of(ctx, due), DROPPED_PER_BLOCK))
     ctx.take_work(DROP_WORK * len(dropped))
     # WRITE
-    for each in dropped:
-        ctx.state.drop(each)
+    for dropped_key in dropped:
+        ctx.state.drop(dropped_key)
     ctx.state.put(last_key, LastDropped(day=max(last.day, due.day)))
     if has_begun:
         ctx.state.delete(key)

@@ -301,9 +301,9 @@ def report_conflict(ctx: Context, request: ReportConflict) -> Purse:
     same = (first.purse, first.term, first.number) == (second.purse, second.term, second.number)
     if first == second or not same:
         raise NotAConflict()
-    for each in (request.first, request.second):
+    for signed in (request.first, request.second):
         verify_commitment(
-            ctx.block.chain_id, each.commitment, public_key=request.public_key, signature=each.signature
+            ctx.block.chain_id, signed.commitment, public_key=request.public_key, signature=signed.signature
         )
     purse: Purse = replace(load_purse(ctx, first.purse, first.term, request.opening), frozen=True)
     ctx.state.put(keys.purse(purse.term, purse.purse), purse)

@@ -64,9 +64,9 @@ def open_series(ctx: Context, request: OpenSeries) -> Series:
     key = keys.series(term.number, organisation, request.amount_nano)
     blind_key = keys.blind_key(sha256(request.blind_key).hexdigest())
     # CHECK
-    for each in (key, blind_key):
-        if ctx.state.exists(each):
-            raise AlreadyExists(key=f"escrow:{each}")
+    for new_key in (key, blind_key):
+        if ctx.state.exists(new_key):
+            raise AlreadyExists(key=f"escrow:{new_key}")
     with rejections_as(ProofRefused):
         modulus(request.blind_key)
     # WRITE

@@ -179,9 +179,9 @@ def retire_witnesses(ctx: Context, drawn: Iterable[Drawn]) -> None:
 
     Witnesses sign blindly, so if one used the same key in a second epoch, old signatures would count again.
     """
-    for each in drawn:
-        witness = find_witness(ctx, each.lfdi)
-        if witness is not None and witness.blind_key == each.blind_key:
+    for witness_draw in drawn:
+        witness = find_witness(ctx, witness_draw.lfdi)
+        if witness is not None and witness.blind_key == witness_draw.blind_key:
             _strike_off(ctx, witness)
 
 

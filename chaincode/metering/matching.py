@@ -183,6 +183,6 @@ def drop_offer(ctx: Context, due: PeriodRef) -> None:
     offer = ctx.state.get(key, RestOffer)
     ctx.take_work(1 + 2 * len(offer.partners))
     gone = [name for name in offer.partners if not ctx.state.exists(keys.offer(name, due.slot_start_s))]
-    for each in [key, *_flow_keys(replace(offer, partners=gone))]:
-        if ctx.state.exists(each):
-            ctx.state.drop(each)
+    for state_key in [key, *_flow_keys(replace(offer, partners=gone))]:
+        if ctx.state.exists(state_key):
+            ctx.state.drop(state_key)

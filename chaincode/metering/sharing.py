@@ -161,6 +161,6 @@ def _take(missing: int, part: int, asked: _Round) -> int:
 def _share(energy_wh: int, part: int, rounds: Sequence[_Round]) -> int:
     missing = energy_wh * NANO_KWH_PER_WH
     got = 0
-    for each in rounds:
-        got += _take(missing - got, part, each)
+    for round_wh in rounds:
+        got += _take(missing - got, part, round_wh)
     return got

@@ -217,8 +217,8 @@ def cancel(ctx: Context, request: EventRef) -> None:
     require_buyer(ctx, event.buyer)
     _require_before_gate(ctx, event)
     # WRITE
-    for each in promises_of(ctx, request):
-        ctx.state.delete(promise_key(each.party_id, request))
+    for promise in promises_of(ctx, request):
+        ctx.state.delete(promise_key(promise.party_id, request))
     if ctx.state.exists(_wanted_key(request)):
         ctx.state.delete(_wanted_key(request))
     close_event(ctx, event)

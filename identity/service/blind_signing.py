@@ -53,11 +53,11 @@ def check_questions(asked: Sequence[wire.RequestExistenceRequest]) -> None:
     """Raise `BadRequest` unless these are different, well-formed questions of one meter and epoch."""
     if not 1 <= len(asked) <= QUESTIONS_IN_A_CALL:
         raise BadRequest(field="questions", reason=f"must be between 1 and {QUESTIONS_IN_A_CALL}")
-    for each in asked:
-        require_length("lfdi", each.lfdi, LFDI_BYTES)
-        require_length("witness", each.witness, LFDI_BYTES)
-        require_length("blinded", each.blinded, MODULUS_BYTES)
-        _check_numbers(each.epoch, each.tree)
+    for request in asked:
+        require_length("lfdi", request.lfdi, LFDI_BYTES)
+        require_length("witness", request.witness, LFDI_BYTES)
+        require_length("blinded", request.blinded, MODULUS_BYTES)
+        _check_numbers(request.epoch, request.tree)
     if len({(each.lfdi, each.epoch) for each in asked}) > 1:
         raise BadRequest(field="questions", reason="must be of one meter and one epoch")
     if len({(each.tree, each.witness) for each in asked}) < len(asked):
@@ -202,9 +202,9 @@ def _answer_row(signed: wire.BlindSigned, witness: str) -> dict[str, object]:
 def _key_of(connection: Connection, lfdi: str, others: Sequence[str] = ()) -> bytes:
     """Return a meter's manufacturer key (DER); raise `NotFound` unless it and the others are enrolled."""
     known = known_meters(connection, {lfdi, *others})
-    for each in (lfdi, *others):
-        if each not in known:
-            raise NotFound(what=f"enrolled meter {each}")
+    for meter_id in (lfdi, *others):
+        if meter_id not in known:
+            raise NotFound(what=f"enrolled meter {meter_id}")
     return parse_device(known[lfdi].facts.chain[0]).spki
 
 

@@ -308,10 +308,10 @@ class IdentityService:
     async def _ask_witnesses(self, asked: Sequence[wire.RequestExistenceRequest]) -> list[bytes]:
         blind_signing.check_questions(asked)
         on_ledger = set()
-        for each in asked:
-            if await self._witness_key(each.witness) is None:
+        for request in asked:
+            if await self._witness_key(request.witness) is None:
                 break  # the caller is not verified yet, so it may cause only one query that finds nothing
-            on_ledger.add(each.witness)
+            on_ledger.add(request.witness)
         database = self._register.database
         now_s = self._now_s()
         return await asyncio.to_thread(

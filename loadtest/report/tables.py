@@ -258,6 +258,8 @@ def _table(rows: Iterable[dict[str, Cell]]) -> Table:
 
 
 def _text(cell: Cell) -> str:
-    if isinstance(cell, float):
-        return f"{cell:.{0 if cell >= 100 else 1 if cell >= 10 else 2}f}"
-    return "-" if cell is None else str(cell)
+    if not isinstance(cell, float):
+        return "-" if cell is None else str(cell)
+    if cell >= 100:
+        return f"{cell:.0f}"
+    return f"{cell:.1f}" if cell >= 10 else f"{cell:.2f}"

@@ -100,8 +100,8 @@ class _Day:
         self._agents = cycle(agents)
         self._utility = self._servers.async_client(self._made.town.member("utility"))
         async with AsyncExitStack() as stack:
-            for each in agents:
-                await stack.enter_async_context(each.client)
+            for agent in agents:
+                await stack.enter_async_context(agent.client)
             await stack.enter_async_context(self._utility)
             await self._open_session()
             await self._play("warm-up", {Activity.REPORT: 1, Activity.NEWS: 1, Activity.VIEW: 5}, 2)

@@ -63,9 +63,9 @@ class Quota:
 
     def send(self, number: signal.Signals) -> None:
         """Send a signal to each process that still runs."""
-        for each in self._processes:
+        for process in self._processes:
             with suppress(psutil.NoSuchProcess):
-                each.send_signal(number)
+                process.send_signal(number)
 
 
 def _guard(quotas: Sequence[Quota]) -> None:

@@ -270,12 +270,12 @@ async def _has_new_key(town: Town, renewal: KeyRenewal, officer: str) -> bool:
 async def _forget_revoked_agents(town: Town, records: Records, renewal: KeyRenewal) -> list[str]:
     """Forget the revoked keys of agents at home, so that the portal cannot renew them; return their homes."""
     ended = []
-    for each in (each for each in records.households() if each.own_agent):
-        client_id = agent_id(town.party(each.home), bytes.fromhex(each.own_agent))
+    for home in (each for each in records.households() if each.own_agent):
+        client_id = agent_id(town.party(home.home), bytes.fromhex(home.own_agent))
         found = await renewal.read(keys.client(client_id), Client)
         if found is not None and found.status is ClientStatus.REVOKED:
-            records.change_household(each.home, own_agent="")
-            ended.append(each.home)
+            records.change_household(home.home, own_agent="")
+            ended.append(home.home)
     return ended
 
 

@@ -163,8 +163,8 @@ def _filling(folder: Path) -> Iterator[Path]:
         entries = sorted(scratch.iterdir(), key=lambda each: each.name == SETTINGS)
         (scratch / MOVING).write_bytes(b"\n".join(os.fsencode(each.name) for each in entries))
         _make_durable(scratch)
-        for each in entries:
-            each.rename(folder / each.name)
+        for entry in entries:
+            entry.rename(folder / entry.name)
     finally:
         _clear_up(folder)
         if is_new:

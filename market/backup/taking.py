@@ -280,8 +280,8 @@ def _copy_at_one_moment(town: Town, copy: Path, left_out: set[str]) -> int:
                 others = {name: it for name, it in copied.items() if not OF_RESIDENTS.fullmatch(name)}
                 newest = {name: it for name, it in listed.items() if OF_RESIDENTS.fullmatch(name)}
                 _bring_up_to_date(town.path, copy, others | newest, copied)
-                for each in snapshots:
-                    each.copy_to(copy)
+                for snapshot in snapshots:
+                    snapshot.copy_to(copy)
                 return at_s
         time.sleep(LOOK_AGAIN_S)
     raise BackupError(

@@ -258,14 +258,14 @@ def convert(
         rows = csv.writer(out, lineterminator="\n")
         names = ["slot_start", "home_id", "load_kwh", "pv_kwh", "pv_capacity_kw"]
         rows.writerow(names + ["connection_kw"] * has_connections)
-        for each in found:
+        for result in found:
             times: dict[int, str] = {}
-            for home in each.homes:
+            for home in result.homes:
                 more = [_number(home.connection_kw or np.nan)] * has_connections
-                rows.writerows((*row, *more) for row in _rows(home, each, times))
-    for each in found:
-        typer.echo(f"{each.file}: {each.understood}")
-        _warn([f"{each.file}: {text}" for text in _warnings(each)])
+                rows.writerows((*row, *more) for row in _rows(home, result, times))
+    for result in found:
+        typer.echo(f"{result.file}: {result.understood}")
+        _warn([f"{result.file}: {text}" for text in _warnings(result)])
     typer.echo(f"{to}: {len(ids)} home{'s' * (len(ids) > 1)}")
 
 

@@ -132,8 +132,8 @@ def _check_proxy_options(options: dict[str, Any]) -> None:
 
     if options["url"]:
         origin_of(options["url"])
-    for each in options["trusted_proxy"] or ():
-        proxy_network(each)
+    for proxy in options["trusted_proxy"] or ():
+        proxy_network(proxy)
 
 
 def _existing(folder: Path) -> Path:
@@ -155,9 +155,9 @@ def _owner(folder: Path) -> str:
 def _times(at: list[str] | None, *, is_backup: bool) -> list[str]:
     if at and not is_backup:
         fail("--at: only `market backup` runs by a timer; leave it out")
-    for each in at or ():
-        if not re.fullmatch(r"([01][0-9]|2[0-3]):[0-5][0-9]", each):
-            fail(f"--at {each}: write a time of day, such as 09:00")
+    for time_of_day in at or ():
+        if not re.fullmatch(r"([01][0-9]|2[0-3]):[0-5][0-9]", time_of_day):
+            fail(f"--at {time_of_day}: write a time of day, such as 09:00")
     return (at or [BACKUP_AT]) if is_backup else []
 
 

@@ -99,12 +99,12 @@ def _draft_later_questions(recording: Recording) -> None:
         draft["unit"] = OPEN
     if recording.zone is None and any(each.offset_s is None for each in recording.extent):
         draft["time_zone"] = OPEN
-    for each in series:  # a layout sums only the columns that it lists, so list the clear ones too
-        entries = draft.get("rows" if each.kind else "columns")
-        text = each.kind or each.column
-        is_plain = each.name and not each.name.net and read_name(text).channel is each.channel
+    for column_series in series:  # a layout sums only the columns that it lists, so list the clear ones too
+        entries = draft.get("rows" if column_series.kind else "columns")
+        text = column_series.kind or column_series.column
+        is_plain = column_series.name and not column_series.name.net and read_name(text).channel is column_series.channel
         if isinstance(entries, dict) and is_plain and OPEN in entries.values():
-            entries.setdefault(text, "use" if each.channel is Channel.LOAD else "generation")
+            entries.setdefault(text, "use" if column_series.channel is Channel.LOAD else "generation")
 
 
 def _number(day: date) -> int:

@@ -9,6 +9,7 @@ from pathlib import Path
 import numpy as np
 
 from market.data.columns import Channel, Label
+from market.data.curves.choice import form_in_words
 from market.data.curves.clocks import zone_of
 from market.data.curves.plausibility import check_meaning, check_power, rating_of, stated_connection_kw
 from market.data.curves.recording import Answers, RawSeries, Recording
@@ -180,14 +181,7 @@ def _understood(
     """Return a one-line summary of how the file was interpreted."""
     raw: list[RawSeries] = [each.raw for each in every]
     lengths = sorted({each.step_s for each in every}, reverse=True)
-    kinds = dict.fromkeys(
-        f"running total in {each.unit}"
-        if each.counter
-        else f"mean {each.unit}"
-        if each.unit and each.unit.is_power
-        else f"{each.unit} per interval"
-        for each in raw
-    )
+    kinds = dict.fromkeys(form_in_words(each, each.unit) for each in raw)
     repeats = sum(each.repeats for each in every)
     parts = [
         f"{len(homes)} homes" if len(homes) > 1 else "1 home",

@@ -227,8 +227,8 @@ def serve() -> None:
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # a library that prints must not spoil an answer
     _limit(resource.RLIMIT_CORE, 0)
-    for each in (signal.SIGALRM, signal.SIGXCPU, signal.SIGINT):
-        signal.signal(each, signal.SIG_DFL)  # they then end even a loop that never returns to Python
+    for number in (signal.SIGALRM, signal.SIGXCPU, signal.SIGINT):
+        signal.signal(number, signal.SIG_DFL)  # they then end even a loop that never returns to Python
     with suppress(OSError):  # if the machine runs out of memory first, Linux is to kill this process
         Path("/proc/self/oom_score_adj").write_text("1000", encoding="ascii")
     bloated_bytes = _size_bytes() + BLOATED_BYTES  # what earlier files leave in use counts against the next

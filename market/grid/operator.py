@@ -119,9 +119,9 @@ async def open_programme(
     await _once(
         client, "services:open_programme", OpenProgramme(programme_id=programme_id, terms=terms), Programme
     )
-    for each in (await read_board(client, organisation)).programmes:
-        if (each.programme_id, each.terms) == (programme_id, terms):
-            return each
+    for event in (await read_board(client, organisation)).programmes:
+        if (event.programme_id, event.terms) == (programme_id, terms):
+            return event
     raise GridError(f"{programme_id}: a programme with other terms has, or had, this name; choose another")
 
 
@@ -200,8 +200,8 @@ async def list_events(
     """Yield the events that begin at a time or later, in order; under rules 1 there are none."""
     asked = PageOfEvents(organisation=organisation, from_s=max(from_s, 0))
     try:
-        async for each in list_all_async(client, "services:list_events", asked, whole(GridEvent)):
-            yield each
+        async for item in list_all_async(client, "services:list_events", asked, whole(GridEvent)):
+            yield item
     except Refused as refusal:
         if refusal.code != UnknownFunction.code:
             raise

@@ -76,9 +76,9 @@ def can_be_called(event: GridEvent, at_s: int) -> bool:
 
 def reserve_at(board: Board, programme_id: str, at_s: int) -> GridEvent:
     """Return a programme's earliest event that still has a slot left at `at_s`. May raise `GridError`."""
-    for each in board.events:
-        if each.programme_id == programme_id and at_s < each.end_s - each.slot_s:
-            return each
+    for event in board.events:
+        if event.programme_id == programme_id and at_s < event.end_s - event.slot_s:
+            return event
     raise GridError(
         f"{programme_id}: has no event with a slot left; announce one with wattloom grid announce"
     )

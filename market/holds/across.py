@@ -284,11 +284,11 @@ class Agreements:
             most_wh = total_wh - await self._beyond_limit_wh(term, buyer, total_wh)
             # Postpone the largest sales, so that they do not block the others. The last sale is always
             # submitted, so that the ledger's refusal gives the reason.
-            for each in sorted(new, key=lambda sale: sale.energy_wh):
-                if total_wh > most_wh and len(sold) > 1 and each.commitment_id in sold:
+            for new_sale in sorted(new, key=lambda sale: sale.energy_wh):
+                if total_wh > most_wh and len(sold) > 1 and new_sale.commitment_id in sold:
                     log.warning("a private sale waits for a higher issuing limit", partner=buyer)
-                    sold.remove(each.commitment_id)
-                    total_wh += each.energy_wh
+                    sold.remove(new_sale.commitment_id)
+                    total_wh += new_sale.energy_wh
             if total_wh > await self._owed_wh(term, seller=self._organisation, buyer=buyer):
                 owing = OweEnergy(term=term, buyer=buyer, energy_wh=-(-total_wh // STEP_WH) * STEP_WH)
                 await self._ledger.client.submit("escrow:owe_energy", owing)

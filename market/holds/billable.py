@@ -43,11 +43,11 @@ def unbillable_times(periods: Sequence[Period], now_s: int) -> Iterator[range]:
     time after the last period is not included, because a period may still be opened for it.
     """
     from_s = 0
-    for each in periods:
-        margin_s = each.correct_s // LAST_PART if each.end_s - each.slot_start_s <= LONGEST_DAY_S else 0
-        if now_s < each.end_s + each.correct_s - margin_s:
-            yield range(from_s, each.slot_start_s)
-            from_s = each.end_s
+    for period in periods:
+        margin_s = period.correct_s // LAST_PART if period.end_s - period.slot_start_s <= LONGEST_DAY_S else 0
+        if now_s < period.end_s + period.correct_s - margin_s:
+            yield range(from_s, period.slot_start_s)
+            from_s = period.end_s
     yield range(from_s, periods[-1].end_s if periods else 0)
 
 

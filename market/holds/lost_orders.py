@@ -96,9 +96,9 @@ class SignedOrders:
         if not (lost := self._lost):
             return LOST_ORDERS.ok("the ledger has all orders that the node has signed")
         owed_nano: dict[str, int] = {}
-        for each in lost:
-            payer = self._holders.get(each.payer) or each.payer
-            owed_nano[payer] = owed_nano.get(payer, 0) + each.order.total_nano
+        for order in lost:
+            payer = self._holders.get(order.payer) or order.payer
+            owed_nano[payer] = owed_nano.get(payer, 0) + order.order.total_nano
         named = [f"{payer} ({nano / 1e9:.2f})" for payer, nano in owed_nano.items()]
         more = f" and {len(named) - NAMED} more" if len(named) > NAMED else ""
         return LOST_ORDERS.warning(f"purses are not paid for by {', '.join(named[:NAMED])}{more}")

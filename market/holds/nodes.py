@@ -128,14 +128,14 @@ class HoldNodes:
         failures: list[HoldError] = []
         while asked and len(votes) < self.term.quorum:
             done, asked = await asyncio.wait(asked, return_when=asyncio.FIRST_COMPLETED)
-            for each in done:
+            for answer in done:
                 try:
-                    votes.append(each.result())
+                    votes.append(answer.result())
                 except HoldError as error:
                     failures.append(error)
-        for each in asked:
-            self._late.add(each)
-            each.add_done_callback(self._forget)
+        for answer in asked:
+            self._late.add(answer)
+            answer.add_done_callback(self._forget)
         if len(votes) < self.term.quorum:
             raise next((each for each in failures if isinstance(each, PurseSpoiled)), None) or NotHeld(
                 f"{len(votes)} of {len(self._nodes)} hold nodes have signed, quorum is {self.term.quorum}: "

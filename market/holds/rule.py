@@ -135,8 +135,8 @@ class Holder:
         )
         if commitment.expires_at_s > term.ends_at_s:
             raise TermOver(term=term.number, ends_at_s=term.ends_at_s, block_time_s=commitment.expires_at_s)
-        for each in before:
-            self._check_certificate(each, commitment.purse, term)
+        for certificate in before:
+            self._check_certificate(certificate, commitment.purse, term)
         name = commitment_id(self._chain_id, commitment)
         with self._books.writing() as book:
             # READ

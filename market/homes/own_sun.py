@@ -80,5 +80,8 @@ def own_sun_wh(slots: Iterable[tuple[int, int, int, int]], *, efficiency: float,
         # Without min and max, which would triple the time: each battery is asked in each slot.
         kept_wh = (sun_wh - load_wh if sun_wh > load_wh else 0) + (net_wh if net_wh < 0 else 0)
         account_wh += kept_wh * efficiency if kept_wh > 0 else kept_wh / efficiency
-        account_wh = 0.0 if account_wh < 0 else stored_wh if account_wh > stored_wh else account_wh
+        if account_wh < 0:
+            account_wh = 0.0
+        elif account_wh > stored_wh:
+            account_wh = stored_wh
     return int(account_wh)

@@ -144,8 +144,8 @@ class RegisterFilter(msgspec.Struct, kw_only=True):
             yield ReaderFault(_break_reason(self.trusted, first), breaks_series=True)
         self.trusted, self.outliers = None, []
         yield self._trust(first)
-        for each in later:
-            yield from self._advance(each, limits)
+        for reading in later:
+            yield from self._advance(reading, limits)
 
     def _advance(self, new: RegisterMessage, limits: ReaderLimits) -> Findings:
         """Take a plausible message, which confirms the pending one."""

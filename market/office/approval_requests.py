@@ -42,9 +42,9 @@ def store_request(records: Records, by: ChangeAuthor, action: Action, preview: P
     home = homes.pop() if len(homes) == 1 else ""  # so that an erasure removes the clerk's text
     with records.transaction() as transaction:
         log = transaction.log
-        for each in (msgspec.json.decode(each, type=ApprovalRequest) for each in log.requests()):
-            if (each.action, each.digest, each.by) == (action, preview.digest, by):  # a second click
-                return each.number
+        for pending in (msgspec.json.decode(each, type=ApprovalRequest) for each in log.requests()):
+            if (pending.action, pending.digest, pending.by) == (action, preview.digest, by):  # a second click
+                return pending.number
         texts = {"request": kind_of(action), "amount": money(preview.cents)}
         [entry] = log.add([_entry(by, ChangeSubject.REQUEST, texts, home)])
         request = ApprovalRequest(

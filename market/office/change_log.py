@@ -328,11 +328,11 @@ def _log_customers(
         for home, texts in changes.items()
         if (fields := differences(*texts))
     ]
-    for each in log.add(entries):
-        before, after = changes[each.home]
+    for added in log.add(entries):
+        before, after = changes[added.home]
         # A new customer needs no notice, because it has only just provided this IBAN.
-        if each.home in new_ibans and (before.get("name") or _was_removed(log, each)):
-            change_notices.plan_notices(town, log, each, after)
+        if added.home in new_ibans and (before.get("name") or _was_removed(log, added)):
+            change_notices.plan_notices(town, log, added, after)
 
 
 def _was_removed(log: ChangeLog, entry: LoggedChange) -> bool:

@@ -51,18 +51,18 @@ def plan_notices(
     """Queue the notices of a logged change. `customer` has the new data; `last_day` is set for an erasure."""
     iban = next((each.after for each in entry.fields if each.column == "iban"), "")
     notices: dict[tuple[str, str], ChangeNotice] = {}
-    for each in _recent_forms(log, entry, customer):
-        email = each["email"] if town.mail and re.match(MAIL_ADDRESS, each["email"]) else ""
-        notices[email.casefold(), each["address"]] = ChangeNotice(
+    for form in _recent_forms(log, entry, customer):
+        email = form["email"] if town.mail and re.match(MAIL_ADDRESS, form["email"]) else ""
+        notices[email.casefold(), form["address"]] = ChangeNotice(
             home=entry.home,
             state=NoticeState.TO_MAIL if email else NoticeState.TO_POST,
             change=entry.number,
             at_s=entry.at_s,
             iban_end=iban[-SHOWN_DIGITS:],
-            name=each["name"],
-            address=each["address"],
+            name=form["name"],
+            address=form["address"],
             email=email,
-            language=each["language"],
+            language=form["language"],
             last_day=last_day,
         )
     log.add_notices(notices.values())
@@ -72,9 +72,9 @@ def _recent_forms(log: ChangeLog, entry: LoggedChange, now: Mapping[str, str]) -
     """Yield a customer's current data, and then the data as it was before each recent change."""
     if now.get("name"):
         yield now
-    for each in log.entries(home=entry.home):
-        if each.subject is ChangeSubject.CUSTOMER and each.at_s >= entry.at_s - FORMER_S:
-            now = {"address": "", "email": "", **now} | {it.column: it.before for it in each.fields}
+    for earlier in log.entries(home=entry.home):
+        if earlier.subject is ChangeSubject.CUSTOMER and earlier.at_s >= entry.at_s - FORMER_S:
+            now = {"address": "", "email": "", **now} | {it.column: it.before for it in earlier.fields}
             if now.get("name"):
                 yield now
 
@@ -90,8 +90,8 @@ def send_notices(town: Town, records: Records, *, now_s: int) -> None:
     """
     by_email: dict[tuple[int, str], list[ChangeNotice]] = {}
     with records.change_log() as log:
-        for each in log.notices([NoticeState.TO_MAIL]):
-            by_email.setdefault((each.change, each.email.casefold()), []).append(each)
+        for notice in log.notices([NoticeState.TO_MAIL]):
+            by_email.setdefault((notice.change, notice.email.casefold()), []).append(notice)
     deferred = None
     for notices in by_email.values():
         check_stop()
@@ -103,8 +103,8 @@ def send_notices(town: Town, records: Records, *, now_s: int) -> None:
             deferred = error
             continue
         with records.transaction() as transaction:
-            for each in notices:
-                transaction.log.set_state(each, state)
+            for notice in notices:
+                transaction.log.set_state(notice, state)
     if deferred is not None:
         raise deferred
 

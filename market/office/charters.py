@@ -158,9 +158,9 @@ def _state(
     has_begun = signed.charter.start_s <= now_s
     if not signed.is_founded:
         is_signed = organisation in signed.signed
-        return (
-            CharterState.EXPIRED if has_begun else CharterState.WAITING if is_signed else CharterState.TO_SIGN
-        )
+        if has_begun:
+            return CharterState.EXPIRED
+        return CharterState.WAITING if is_signed else CharterState.TO_SIGN
     if _charter_in_force(client, organisation, max(today_s, signed.charter.start_s)) != signed.charter:
         return CharterState.ENDED
     return CharterState.IN_FORCE if has_begun else CharterState.FOUNDED
@@ -208,8 +208,8 @@ def parse_price(text: str) -> Decimal | None:
 def parse_limits(texts: Sequence[str]) -> dict[str, int]:
     """Return limits such as 500 and east=200 in kW, by member or by "". May raise `CharterError`."""
     limits_kw: dict[str, int] = {}
-    for each in texts:
-        member, _, power = each.rpartition("=")
+    for text in texts:
+        member, _, power = text.rpartition("=")
         if not re.fullmatch(r"[0-9]{1,9}", power) or member in limits_kw:
             raise CharterError("give each limit of power once and in whole kW, such as 500 or east=200")
         limits_kw[member] = int(power)

@@ -115,8 +115,8 @@ def _priced(
     """Return a month of the official split under a tariff."""
     by_home = defaultdict[str, list[OwnValues]](list)
     pricing = SplitPricing(town, customers, tariff, values)
-    for each in values.values:
-        by_home[each.home].append(each)
+    for value in values.values:
+        by_home[value.home].append(value)
     figures = dict[str, HomeMonth | list[str]]()
     for home in by_home.keys() & homes:
         with suppress(BillingError, NoPrice):  # an invoice run holds this member back, and says why
@@ -129,8 +129,8 @@ def _totals(month: Month, customers: Customers, homes: Collection[str]) -> Mappi
     """Return the total of each home whose month is complete, with its shares of other meters."""
     periods = defaultdict[str, list[BilledPeriod]](list)
     totals = {}
-    for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
-        periods[each.statement.home].append(each)
+    for billed in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
+        periods[billed.statement.home].append(billed)
     shares = FeeShares.of(month, customers.homes, {})
     meters = MeterShares()
     days = member_days(month, customers.homes, {}) if month.other_meters else {}

@@ -36,14 +36,14 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
     stored = records.customers()
     households = records.households()
     homes, in_file = written.homes | stored, {}
-    for each in households:
-        if customer := homes.get(each.home):
-            if each.home not in stored:
-                in_file[each.home] = customer
-            by_hand = written.homes.get(each.home, customer)  # the records keep days in households alone
-            since = max(filter(None, (by_hand.since, each.since)), default=None)
-            until = min(filter(None, (by_hand.until, each.until)), default=None)
-            homes[each.home] = replace(customer, since=since, until=until)
+    for household in households:
+        if customer := homes.get(household.home):
+            if household.home not in stored:
+                in_file[household.home] = customer
+            by_hand = written.homes.get(household.home, customer)  # the records keep days in households alone
+            since = max(filter(None, (by_hand.since, household.since)), default=None)
+            until = min(filter(None, (by_hand.until, household.until)), default=None)
+            homes[household.home] = replace(customer, since=since, until=until)
     unapproved = unapproved_ibans(town, records, in_file)
     payable = sorted({*homes, *(each.home for each in households)}) if is_needed(town) else None
     utility = _as_sender(town, written.utility)

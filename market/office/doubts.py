@@ -75,8 +75,8 @@ def doubts_of_customer(
         return
     # Whether a known mandate has lapsed depends on the market's own debits; bank files check that.
     faults = check_account(customer, None) if has_old_mandate else check_customer(customer, today=today)
-    for each in faults:
-        yield _BANK_FAULTS.get(each.field) or CellProblem(each.what, each.field.replace(".", "_"))
+    for fault in faults:
+        yield _BANK_FAULTS.get(fault.field) or CellProblem(fault.what, fault.field.replace(".", "_"))
 
 
 def doubts_of_letter(

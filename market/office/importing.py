@@ -287,8 +287,8 @@ class _ImportPlan:
             self.result.faults += self._remarks(row.line, problems)
         self.further = self._find_further_meters(town) if self._added and town.mode.has_other_meters else []
         self.result.warnings += self._remarks(0, list(self._doubts_of_file(town)))
-        for each in (self.result.new, self.result.changed, self.result.faults, self.result.warnings):
-            each.sort(key=lambda each: each.line)
+        for entries in (self.result.new, self.result.changed, self.result.faults, self.result.warnings):
+            entries.sort(key=lambda each: each.line)
         changes = msgspec.json.encode([self.result.new, self.result.changed])
         self.result.digest = hashlib.sha256(changes).hexdigest()
 
@@ -393,7 +393,8 @@ class _ImportPlan:
         if not points:
             return home
         last = max(each.until or date.max for each in points)
-        until = home.until if home.wants_erasure else None if last == date.max else last
+        last_until = None if last == date.max else last
+        until = home.until if home.wants_erasure else last_until
         return replace(home, since=min(each.since for each in points), until=until)
 
     def _keep(self, source: Row, row: _GoodRow, short: Sequence[CellProblem]) -> None:

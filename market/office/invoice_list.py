@@ -83,8 +83,8 @@ def stored_name(sent: Sent) -> str:
 def pack(found: Iterable[Sent], to: IO[bytes], name_of: Callable[[Sent], str] = stored_name) -> None:
     """Write invoices' PDFs into a ZIP file, without compression because PDFs are already compressed."""
     with zipfile.ZipFile(to, "w", strict_timestamps=False) as archive:
-        for each in found:
-            archive.write(each.pdf, name_of(each))
+        for document in found:
+            archive.write(document.pdf, name_of(document))
 
 
 def name_by_customer(town: Town, sent: Sent) -> str:

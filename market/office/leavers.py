@@ -22,8 +22,8 @@ def rows_by_point(
     """Return a table's rows of metering points, with those of leavers completed, and its other rows."""
     owners = defaultdict[str, list[_Owned]](list)
     for home, points in stored.items():
-        for each in points:
-            owners[each.point].append((home, each))
+        for point in points:
+            owners[point.point].append((home, point))
     of_points = list[Row]()
     others = list[Row]()
     for row in table.rows:

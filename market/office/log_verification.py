@@ -94,10 +94,10 @@ def verify_log(records: Records, heads: Sequence[RecordedLogHead]) -> VerifiedLo
     marks.require_logged()  # (2) each erasure and each approval of an IBAN has its own entry
     confirmed = None
     lossy = set[int]()
-    for each in heads:  # (3) the chain has each head, unless a later restore went back before it
-        head = each.head
+    for stored_head in heads:  # (3) the chain has each head, unless a later restore went back before it
+        head = stored_head.head
         if digests[head.number - 1 : head.number] == [head.digest]:
-            confirmed = each
+            confirmed = stored_head
         elif later := [e.number for e in restores if e.number <= head.number and e.at_s > head.entry_s]:
             lossy.add(later[0])
         else:

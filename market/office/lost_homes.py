@@ -53,8 +53,8 @@ def is_same_home(
 def misnamed_homes(town: Town, records: Records, issued: Sequence[IssuedInvoice]) -> list[str]:
     """Return the homes whose stored invoices are for a different meter and a different customer."""
     by_home = defaultdict[str, list[IssuedInvoice]](list)
-    for each in issued:
-        by_home[each.home].append(each)
+    for document in issued:
+        by_home[document.home].append(document)
     customers = homes_customers(town, records) if issued else {}
     misnamed = []
     for name, home in sorted(records.households_of(set(by_home)).items()):

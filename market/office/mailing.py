@@ -121,20 +121,20 @@ class PostRoom:
             self.records.require_writable()
         unanswered = 0
         with outbox.sending(self.town.invoices):
-            for each in self.chosen(documents, again=again):
+            for mailing in self.chosen(documents, again=again):
                 check_stop()
-                if each.last_s and abs(self.now_s - each.last_s) < pause_s:
+                if mailing.last_s and abs(self.now_s - mailing.last_s) < pause_s:
                     continue
                 if unanswered == MOST_UNANSWERED:
                     raise NoMailServer("the mail server has ended the connection")
                 customers = self._customers
                 try:
-                    letter = self._letter(customers, *outbox.split_name(each.document))
+                    letter = self._letter(customers, *outbox.split_name(mailing.document))
                 except BillingError as damage:
                     # Only report this, because the document may be too old to be sent anyway.
-                    yield replace(each, reason=str(damage))
+                    yield replace(mailing, reason=str(damage))
                     continue
-                done = outbox.record(self.town.invoices, self._send(settings, each, letter))
+                done = outbox.record(self.town.invoices, self._send(settings, mailing, letter))
                 if documents:
                     texts = {"document": done.document, "email": done.address}
                     log_action(self.records, author_of(self.by), ChangeSubject.MAIL, letter.home, {}, texts)

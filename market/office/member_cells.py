@@ -108,12 +108,12 @@ def foreign_treatments(
     now: Sequence[Choice] | UnsetType, before: Sequence[Choice] | UnsetType, currency: str
 ) -> Iterator[CellProblem]:
     """Yield an error for each newly chosen VAT treatment of another country; stored ones are accepted."""
-    for each in now or ():
-        if is_foreign(each.name, currency) and each not in (before or ()):
+    for charge in now or ():
+        if is_foreign(charge.name, currency) and charge not in (before or ()):
             yield CellProblem(
                 "%(text)s is another country's VAT; choose one for a market in %(currency)s",
                 "vat_treatment",
-                text=each.name,
+                text=charge.name,
                 currency=currency,
             )
 

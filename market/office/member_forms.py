@@ -23,10 +23,10 @@ def point_choices(points: Sequence[MeteringPoint]) -> dict[str, list[MeteringPoi
     A Swiss metering point can have both directions, so each of them can also be chosen as "ID DIRECTION".
     """
     choices = dict[str, list[MeteringPoint]]()
-    for each in points:
-        choices.setdefault(each.point, []).append(each)
-        if any(other.point == each.point and other.key != each.key for other in points):
-            choices.setdefault(f"{each.point} {each.direction}", []).append(each)
+    for point in points:
+        choices.setdefault(point.point, []).append(point)
+        if any(other.point == point.point and other.key != point.key for other in points):
+            choices.setdefault(f"{point.point} {point.direction}", []).append(point)
     return choices
 
 

@@ -77,8 +77,8 @@ def fold_members(rows: Sequence[Row], stored: Points, customers: Mapping[str, Cu
         *((0, home, points) for home, points in stored.items() if home not in changed),
         *((row.line, row.cells["home"], found.points[row.line]) for row in found.rows),
     ):
-        for each in kept:
-            owners[each.key].append((line, home, each))
+        for point in kept:
+            owners[point.key].append((line, home, point))
     for one, other in (pair for alike in owners.values() for pair in combinations(alike, 2)):
         if one[2].overlaps(other[2]):
             for line in filter(None, (one[0], other[0])):  # the one's last day may be what frees it

@@ -38,6 +38,12 @@ class MeterRow(msgspec.Struct, frozen=True, kw_only=True):
     signs_before: date | None
 
 
+def _state_of(meter: CertifiedMeter, home: str) -> Literal["waiting", "installed", "revoked"]:
+    if meter.revoked_s:
+        return "revoked"
+    return "installed" if home and meter.installed_for == home else "waiting"
+
+
 def meter_rows(town: Town, records: Records) -> list[MeterRow]:
     """Return all certified meters, the newest first."""
     day = town.settings.calendar.day
@@ -46,11 +52,10 @@ def meter_rows(town: Town, records: Records) -> list[MeterRow]:
 
     def row(each: CertifiedMeter) -> MeterRow:
         home = homes[each.meter].home if each.meter in homes else ""
-        is_installed = bool(home) and each.installed_for == home
         return MeterRow(
             meter=each.meter,
             home=home,
-            state="revoked" if each.revoked_s else "installed" if is_installed else "waiting",
+            state=_state_of(each, home),
             manufacturer=each.manufacturer,
             serial=each.serial,
             lfdi=each.lfdi,

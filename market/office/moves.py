@@ -122,10 +122,10 @@ def move(
         homes = _moved(reported, town.settings.calendar, known)
         earliest = town.earliest_day(today)
         opened = min(town.tariffs.first_days(), default=today)
-        for each in homes:
-            if each.home not in known and max(each.since or date.min, opened) < earliest:
-                raise ChangeTooLate(home=each.home, earliest=earliest)
-            require_invoiced(town, known.get(each.home), each)
+        for household in homes:
+            if household.home not in known and max(household.since or date.min, opened) < earliest:
+                raise ChangeTooLate(home=household.home, earliest=earliest)
+            require_invoiced(town, known.get(household.home), household)
         return homes
 
     return _change(town, records, plan, today=today, save=save, by=by)

@@ -107,12 +107,12 @@ class PriceForm:
         before = {part: list(getattr(tariff, part) or ()) for part in PRICE_FIELDS}
         lists = dict(before)
         problems = list[CellProblem]()
-        for each in (each for each in fields if each.cell in cells):
-            is_same = cells[each.cell].strip().replace(",", ".") == str(each.price)
-            if not is_same or (replaces_later and each.kind):
+        for price_field in (each for each in fields if each.cell in cells):
+            is_same = cells[price_field.cell].strip().replace(",", ".") == str(price_field.price)
+            if not is_same or (replaces_later and price_field.kind):
                 with noting(problems):
-                    price = each.price if is_same else self._price(cells[each.cell], each)
-                    lists[each.key.part] = self._with_price(lists[each.key.part], each, price, first)
+                    price = price_field.price if is_same else self._price(cells[price_field.cell], price_field)
+                    lists[price_field.key.part] = self._with_price(lists[price_field.key.part], price_field, price, first)
         for row in NEW_ROWS:
             with noting(problems):
                 if (new := self._new_line(cells, row, fields)) is not None:

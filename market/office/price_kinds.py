@@ -119,9 +119,10 @@ def may_follow_grid(key: PriceKey, mode: BillingMode) -> bool:
 
 def read_price(text: str, column: str, key: PriceKey, mode: BillingMode, *, is_signed: bool = False) -> Price:
     """Parse a price, such as `11,626`, or `80 %` of the grid price. May raise `CellProblem`."""
-    limits = (
-        _BY_PART[key.part].limits if key.part in _BY_PART else CENTS_PER_KWH if key.field == PER_KWH else FEE
-    )
+    if key.part in _BY_PART:
+        limits = _BY_PART[key.part].limits
+    else:
+        limits = CENTS_PER_KWH if key.field == PER_KWH else FEE
     percent, sign, markup = (each.strip() for each in text.partition("%"))
     if sign and may_follow_grid(key, mode) and not (markup and key == INSIDE):
         amount = read_number(markup.removeprefix("+") or "0", column, limits, is_signed=True)

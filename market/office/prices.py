@@ -144,9 +144,9 @@ def price_rows(tariff: Tariff) -> list[PriceRow] | None:
             return None
         if any(each.per_day for each in (*fixed, *meter_fees)):
             return None
-        for each in (*charges, *feed_in):
-            plain = Rate(cents_per_kwh=each.cents_per_kwh)
-            if any(getattr(each.undated(), name) != getattr(plain, name) for name in plain.__struct_fields__):
+        for rate in (*charges, *feed_in):
+            plain = Rate(cents_per_kwh=rate.cents_per_kwh)
+            if any(getattr(rate.undated(), name) != getattr(plain, name) for name in plain.__struct_fields__):
                 return None
         rows.append(
             PriceRow(

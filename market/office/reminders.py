@@ -99,8 +99,8 @@ async def write_reminders(
         await posting.learn(books, desk.client, desk.today)  # the ledger may know of payments
         due = due_reminders(books, customers, desk.today)
         ready, held = _choose(books, due, homes, fee_cents=fee_cents, anyway=anyway)
-        for each in ready:
-            charged = _with_fee(desk, each) if each.fee_cents else each
+        for reminder in ready:
+            charged = _with_fee(desk, reminder) if reminder.fee_cents else reminder
             written.append(write_reminder(desk.folder, replace(charged, by=desk.by)))
     return ReminderRun(is_written=True, reminders=list(map(listed, written)), held=held)
 

@@ -38,8 +38,8 @@ def unapproved_ibans(town: Town, records: Records, in_file: Mapping[str, Custome
     with records.change_log() as log:
         # This comes first: an IBAN that somebody logs meanwhile is then in one of the two.
         seen = log.seen(ChangeSubject.CUSTOMER) if log.seen(ChangeSubject.UTILITY) else None
-        for each in log.unapproved():
-            found[each.home].append(each.unapproved_iban)
+        for change in log.unapproved():
+            found[change.home].append(change.unapproved_iban)
     not_logged = {
         home: iban
         for home, each in in_file.items()

@@ -152,9 +152,9 @@ def _read(client: Client, ledger: Description, first: int, last: int) -> list[Re
     found: list[LedgerBlock] = []
     size = 0
     with closing(cast("Generator[LedgerBlock]", client.blocks(first, to_height=last))) as stream:
-        for each in stream:
-            found.append(each)
-            size += len(each.block)
+        for item in stream:
+            found.append(item)
+            size += len(item.block)
             if size > MOST_BYTES:
                 break
     events = defaultdict[int, list[Event]](list)

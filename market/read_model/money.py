@@ -120,21 +120,21 @@ def _sum_up_excess(rows: Rows, movements: Iterable[Values]) -> tuple[list[Values
     listed = list[Values]()
     times = dict[tuple[str, int], list[int]]()
     sums = dict[tuple[Any, ...], Values]()
-    for each in movements:
-        if each["kind"] not in MADE_BY_MEMBERS or abs(each["amount_nano"]) >= SMALL_NANO:
-            listed.append(each)
+    for movement in movements:
+        if movement["kind"] not in MADE_BY_MEMBERS or abs(movement["amount_nano"]) >= SMALL_NANO:
+            listed.append(movement)
             continue
-        day = each["party_id"], each["at_s"] // DAY_S * DAY_S
+        day = movement["party_id"], movement["at_s"] // DAY_S * DAY_S
         if day not in times:
             times[day] = _stored_times(rows, *day)
         if len(times[day]) < LISTED_IN_A_DAY:
-            times[day].append(each["at_s"])
-            listed.append(each)
+            times[day].append(movement["at_s"])
+            listed.append(movement)
             continue
-        key, place = (*day, each["kind"]), f"sum/{each['kind']}"
-        amount_nano = each["amount_nano"] + (sums[key]["amount_nano"] if key in sums else 0)
+        key, place = (*day, movement["kind"]), f"sum/{movement['kind']}"
+        amount_nano = movement["amount_nano"] + (sums[key]["amount_nano"] if key in sums else 0)
         sums[key] = {
-            **each,
+            **movement,
             "at_s": times[day][-1],
             "place": place,
             "subject": "",

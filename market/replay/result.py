@@ -188,8 +188,8 @@ def month_result(
     spans = [ledger.calendar.slots_of(day) for day in days]
     slots = range(spans[0].start, spans[-1].stop, spans[0].step)
     bills: dict[str, dict[int, BilledPeriod]] = {each.home: {} for each in homes}
-    for each in sorted(billed, key=lambda each: each.period.slot_start_s):
-        bills.setdefault(each.statement.home, {})[each.period.slot_start_s] = each
+    for period in sorted(billed, key=lambda each: each.period.slot_start_s):
+        bills.setdefault(period.statement.home, {})[period.period.slot_start_s] = period
     rows = [[_day(home, store, span, bills[home.home].get(span.start)) for span in spans] for home in homes]
     months = [bill_month(tariff, list(own.values())) if (own := bills[each.home]) else None for each in homes]
     situations = [
@@ -259,6 +259,6 @@ def _by_sharing(
         ]
         if there:
             meters_wh = {bill.statement.party_id: day.alone_wh for bill, day in there}
-            for each in bill_in_memory(there[0][0].period, meters_wh):
-                by_home[each.statement.party_id].append(each)
+            for period in bill_in_memory(there[0][0].period, meters_wh):
+                by_home[period.statement.party_id].append(period)
     return sum(energy_cost(bill_month(ledger.tariff, own).invoice) for own in by_home.values())

@@ -149,8 +149,8 @@ class Together:
         """Let all towns do their duties up to a time, side by side."""
         try:
             async with asyncio.TaskGroup() as group:
-                for each in self.simulations:
-                    group.create_task(each.run_until(until_s, on_duty, only=only))
+                for simulation in self.simulations:
+                    group.create_task(simulation.run_until(until_s, on_duty, only=only))
         except ExceptionGroup as failures:  # commands explain an error, and not a group
             raise failures.exceptions[0] from None
 
@@ -199,9 +199,9 @@ async def replaying_together(
             assert rule is not None  # noqa: S101 - `open_utilities` has made a test ledger
             clock = JumpingClock(rule, admin, slot_s=town.settings.slot_s)
         simulations: list[Simulation] = []
-        for each in towns:
+        for member_town in towns:
             script = None if simulations else grid
-            started = replaying(each, speed=speed, slow_from_s=slow_from_s, grid=script, shared_clock=clock)
+            started = replaying(member_town, speed=speed, slow_from_s=slow_from_s, grid=script, shared_clock=clock)
             simulations.append(await stack.enter_async_context(started))
             if network is not None:  # the host's books must be there before its guest begins
                 await prepare(simulations[-1].market)

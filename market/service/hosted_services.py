@@ -28,8 +28,8 @@ class HostedServices:
         found: dict[str, list[EventInvitation]] = {self.town.party(each.home): [] for each in homes}
         for event in (await read_board(self.utility, self.town.settings.organisation)).events:
             if event.end_s > at_s:
-                for each in await list_promises(self.utility, event.ref):
-                    found.get(each.party_id, []).append(EventInvitation(event, each))
+                for promise in await list_promises(self.utility, event.ref):
+                    found.get(promise.party_id, []).append(EventInvitation(event, promise))
         return list(found.values())
 
     async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:

@@ -210,8 +210,8 @@ class Hosting:
         """Simulate the devices for one slot, unless that was already done before a restart."""
         end_s = start_s + self._ledger.calendar.slot_s
         if start_s >= houses.ends_s:  # a replay goes on until its last day is billed
-            for each in agents:
-                each.stop()
+            for agent in agents:
+                agent.stop()
             return
         planned_s = max((each.plan.from_s for each in agents if each.plan is not None), default=start_s)
         is_simulated = planned_s == end_s and self._has_reading(agents[0].household, start_s)
@@ -237,8 +237,8 @@ class Hosting:
 
     async def _go_back(self, agents: Sequence[Agent], start_s: int) -> None:
         """Put simulated devices into their state at the start of an earlier slot, and plan from there."""
-        for each in agents:
-            each.plan = None
+        for agent in agents:
+            agent.plan = None
         self._link(agents, start_s)
         batch.observe(agents, start_s)
         await batch.begin_slot(agents, start_s)

@@ -97,13 +97,13 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
             return UNSENT.ok("automatic e-mail has been switched off")
         room = PostRoom(market.town, market.records, int(market.clock.seconds()))
         with suppress(MailBusy, InvoicesHeld):  # a clerk is sending; a restore has its own check
-            for each in room.send(pause_s=RETRY_AFTER_S):
-                if each.state not in {MailState.SENT, MailState.BY_POST}:
+            for mailing in room.send(pause_s=RETRY_AFTER_S):
+                if mailing.state not in {MailState.SENT, MailState.BY_POST}:
                     log.warning(
-                        "an e-mail is not sent", document=each.document, reason=each.reason or each.state
+                        "an e-mail is not sent", document=mailing.document, reason=mailing.reason or mailing.state
                     )
                 # Stop, because a broken server would leave all further e-mails in the same unknown state.
-                if stop.is_set() or each.state is MailState.UNSURE:
+                if stop.is_set() or mailing.state is MailState.UNSURE:
                     break
         return judge_mailings(mailings_of(market.town), now_s=room.now_s)
 

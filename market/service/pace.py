@@ -39,7 +39,7 @@ TICK_WORK: Final = Concern(
 def judge_slots(taken_s: Collection[float], slot_s: int) -> Check:
     """Return the check of the last slots: a warning above half a slot, and failing above a whole one."""
     usual_s = median_low(taken_s)
-    state = State.OK if usual_s <= slot_s / 2 else State.WARNING if usual_s <= slot_s else State.FAILING
+    state = State.of(is_failing=usual_s > slot_s, is_warning=usual_s > slot_s / 2)
     return SLOT_WORK.found(state, f"the work of a slot takes {usual_s:.0f} s of its {slot_s} s")
 
 
@@ -48,7 +48,7 @@ def judge_ticks(taken_s: Collection[float]) -> Check:
     usual_s = median_low(taken_s)
     longest_s = max(taken_s)
     is_slow = usual_s > TICK_S or longest_s > HOLD_S / 2
-    state = State.FAILING if longest_s > HOLD_S - TICK_S else State.WARNING if is_slow else State.OK
+    state = State.of(is_failing=longest_s > HOLD_S - TICK_S, is_warning=is_slow)
     return TICK_WORK.found(
         state,
         f"a tick takes {usual_s:.0f} s of its {TICK_S} s; the longest took {longest_s:.0f} s, "

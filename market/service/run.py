@@ -87,11 +87,11 @@ async def run(
         await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first
         await market.clock.wait_until(event.at_s)
         together = (event, *_waiting(market))
-        for each in sorted(together, key=lambda one: (one.duty, one.at_s)):  # slots must run in order
-            patience_s = market.settings.slot_s if each is event else 0
-            note = await _perform(market, each, until_s=event.at_s + patience_s)
+        for due_event in sorted(together, key=lambda one: (one.duty, one.at_s)):  # slots must run in order
+            patience_s = market.settings.slot_s if due_event is event else 0
+            note = await _perform(market, due_event, until_s=event.at_s + patience_s)
             market.tasks.works(AGENDA)  # a failure is in the journal by now
-            told(each, note)
+            told(due_event, note)
 
 
 async def _first_start(market: Market, now_s: int) -> tuple[int, Duty]:

@@ -101,8 +101,8 @@ def match_owners(
     by_records : returns how well some things fit each of their records
     """
     named = np.empty_like(owner)
-    for each in np.unique(day):
-        those = np.flatnonzero(day == each)
+    for number in np.unique(day):
+        those = np.flatnonzero(day == number)
         fits = clue[np.ix_(those, owner[those])]
         if by_records is not None:
             fits = fits + by_records(those)

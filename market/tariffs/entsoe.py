@@ -72,8 +72,8 @@ def _read_document(root: Element, currency: str, sequence: int) -> PriceSeries:
         raise ValueError(f"has the prices of {len(zones)} bidding zones")
     by_step: dict[int, PriceSeries] = {step_s: {} for step_s in (3_600, 1_800, 900)}
     quarters = 0
-    for each in wanted:
-        for step_s, start_s, end_s, price in _blocks(each, currency):
+    for time_series in wanted:
+        for step_s, start_s, end_s, price in _blocks(time_series, currency):
             if (quarters := quarters + (end_s - start_s) // QUARTER_S) > MAX_PRICES:
                 raise ValueError("has more than ten years of prices")
             put(by_step[step_s], start_s, end_s, price)

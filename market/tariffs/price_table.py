@@ -163,8 +163,8 @@ class _Table:
         candidates = [
             TimeCandidates(names, samples, free, labels) for labels in tries[:: -1 if is_said else 1]
         ]
-        for each in candidates:
-            each.moments.sort()  # a later column may say when the price was published
+        for candidate in candidates:
+            candidate.moments.sort()  # a later column may say when the price was published
         found = candidates[0].choose() or candidates[1].choose()
         remedy = "give the start of each interval, with its time of day"
         if found is None and candidates[0].dates:

@@ -80,7 +80,11 @@ class DutyResult:
         """Return the notes that are not empty, joined by semicolons, with the worst status."""
         parts = list(results)
         statuses = {each.status for each in parts}
-        worst: Status = WAITS if WAITS in statuses else INCOMPLETE if INCOMPLETE in statuses else DONE
+        worst: Status = DONE
+        if WAITS in statuses:
+            worst = WAITS
+        elif INCOMPLETE in statuses:
+            worst = INCOMPLETE
         return cls("; ".join(each.note for each in parts if each.note), worst)
 
 

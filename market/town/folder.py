@@ -372,10 +372,10 @@ class Town:
 
         def plan(known: Mapping[str, Household]) -> Sequence[Household]:
             taken = set(known)
-            for each in homes:
-                if each.home in taken:
-                    raise NameTaken(home=each.home)
-                taken.add(each.home)
+            for household in homes:
+                if household.home in taken:
+                    raise NameTaken(home=household.home)
+                taken.add(household.home)
             return homes
 
         with closing(self.records()) as records:
@@ -426,15 +426,15 @@ class Town:
         opened = min(self.tariffs.first_days(), default=today)
         earliest = self.earliest_day(today)
         periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)
-        for each in homes:
-            if each.home in known:
+        for household in homes:
+            if household.home in known:
                 periods.require_correctable(
-                    known[each.home], each, calendar, opened=opened, earliest=earliest
+                    known[household.home], household, calendar, opened=opened, earliest=earliest
                 )
-            elif not self.is_ledger_name(each.home):
-                raise ChangeRefused(RefusalReason.NO_NAME, home=repr(each.home[:70]))
-            elif not self.is_free_name(each.home):
-                raise NameTaken(home=each.home)
+            elif not self.is_ledger_name(household.home):
+                raise ChangeRefused(RefusalReason.NO_NAME, home=repr(household.home[:70]))
+            elif not self.is_free_name(household.home):
+                raise NameTaken(home=household.home)
         days = periods.changed_days(known, homes, calendar, today=today, earliest=earliest)
         return PeriodChange(known, homes, days)
 

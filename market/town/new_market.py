@@ -32,7 +32,11 @@ def first_settings(
     ledger_address: str = LEDGER_ADDRESS,
 ) -> str:
     """Return the text of a new market's `market.toml`."""
-    text = (OFFICIAL_TEMPLATE if is_official else ON_DEMAND_TEMPLATE if country else TEMPLATE).substitute(
+    if is_official:
+        template = OFFICIAL_TEMPLATE
+    else:
+        template = ON_DEMAND_TEMPLATE if country else TEMPLATE
+    text = template.substitute(
         organisation=organisation,
         chain_id=chain_id,
         time_zone=time_zone,
@@ -75,8 +79,8 @@ def drafting(folder: Path) -> Iterator[Path]:
             yield folder / DRAFT
             require_empty(folder)
             folder.chmod(0o700)  # it will hold readings and accounts
-            for each in (folder / DRAFT).rglob("*"):  # a complete draft must survive a power cut
-                with _opened(each) as descriptor:
+            for path in (folder / DRAFT).rglob("*"):  # a complete draft must survive a power cut
+                with _opened(path) as descriptor:
                     os.fsync(descriptor)
             (folder / DRAFT).rename(folder / COMPLETE)
         finally:
@@ -90,10 +94,10 @@ def finish_set_up(folder: Path) -> None:
         return
     with _locked(folder):
         # The settings come last, so that no other command takes half a market for a whole one.
-        for each in sorted(complete.iterdir(), key=lambda each: each.name == SETTINGS):
-            if os.path.lexists(target := folder / each.name):
+        for path in sorted(complete.iterdir(), key=lambda each: each.name == SETTINGS):
+            if os.path.lexists(target := folder / path.name):
                 raise SettingsError(f"{target}: is in the way of the new market; move it elsewhere")
-            each.rename(target)
+            path.rename(target)
         complete.rmdir()
         files.sync_folder(folder)
 

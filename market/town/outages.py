@@ -57,7 +57,7 @@ def note_outage(town: Town, last_s: int, now_s: int) -> None:
 def after_running(outages: Sequence[Outage], from_s: int, duration_s: int) -> int:
     """Return the time at which the service has run for `duration_s` since `from_s`, not counting outages."""
     until_s = from_s + duration_s
-    for each in outages:
-        if each.from_s < until_s:
-            until_s += max(each.until_s - max(each.from_s, from_s), 0)
+    for outage in outages:
+        if outage.from_s < until_s:
+            until_s += max(outage.until_s - max(outage.from_s, from_s), 0)
     return until_s

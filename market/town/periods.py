@@ -179,10 +179,10 @@ def reassign(
     """Reassign a day's readings to homes whose periods have changed, and mark the day for billing."""
     with records.day(slots.start, [each.home for each in homes], tuple(Source)) as rows:
         affected = homes if rows else ()  # most days of new homes have no readings at all
-        for each in affected:
-            _release(rows, each.home, _on_day(before.get(each.home), day, slots), slots)
-        for each in affected:
-            _claim(rows, each.home, _on_day(each, day, slots), slots)
+        for household in affected:
+            _release(rows, household.home, _on_day(before.get(household.home), day, slots), slots)
+        for household in affected:
+            _claim(rows, household.home, _on_day(household, day, slots), slots)
     if records.is_billed(slots.start):
         records.make_due(slots.start)
 
@@ -323,9 +323,9 @@ def withdraw_readings(
 ) -> None:
     """Mark some slots of a meter's day as missing, for whichever home has them."""
     spans = [(Owner(Source.METER, meter=meter, is_aside=True), slots.start, slots.stop)]
-    for each in homes:
-        own = (period for period in _on_day(each, day, slots) if period.meter == meter)
-        spans += [(Owner(METERS[it.feed_in], each.home), it.start_s, it.end_s) for it in own]
+    for household in homes:
+        own = (period for period in _on_day(household, day, slots) if period.meter == meter)
+        spans += [(Owner(METERS[it.feed_in], household.home), it.start_s, it.end_s) for it in own]
     for owner, start_s, end_s in spans:
         if (known := rows.pop(owner, None)) is not None:
             stays = [

@@ -41,8 +41,8 @@ def with_corrections(month: Month, corrections: Sequence[PriceCorrection]) -> Mo
     """Return a month that is invoiced at the corrected prices."""
     own = [each for each in corrections if each.touches(month.first)]
     tariff = month.tariff
-    for each in own:
-        tariff = each.applied_to(tariff)
+    for correction in own:
+        tariff = correction.applied_to(tariff)
     return replace(month, tariff=tariff, corrected=CorrectedPrices(month.tariff, own)) if own else month
 
 
@@ -52,10 +52,10 @@ def months_to_correct(folder: Path, last_run_on: date, through: date) -> set[dat
     A correction counts for some months after its entry, because a home's invoice may be held back at first.
     """
     months = set()
-    for each in read_corrections(folder):
-        if each.entered_on >= months_later(last_run_on, -MONTHS):
-            month = (each.valid_from or through).replace(day=1)
-            while month <= through and each.touches(month):
+    for correction in read_corrections(folder):
+        if correction.entered_on >= months_later(last_run_on, -MONTHS):
+            month = (correction.valid_from or through).replace(day=1)
+            while month <= through and correction.touches(month):
                 months.add(month)
                 month = months_later(month, 1)
     return months

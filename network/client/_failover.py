@@ -172,12 +172,12 @@ def _details(error: "grpc.Call | grpc.aio.AioRpcError") -> _Details | None:
 def _unpack(status: Status) -> _Details:
     details = _Details(ErrorInfo(), RefusalDetail(), None)
     delay = RetryInfo()
-    for each in status.details:
-        if each.Unpack(delay):
+    for detail in status.details:
+        if detail.Unpack(delay):
             details.retry_after_s = delay.retry_delay.ToTimedelta() / timedelta(seconds=1)
         else:
-            each.Unpack(details.info)
-            each.Unpack(details.refusal)
+            detail.Unpack(details.info)
+            detail.Unpack(details.refusal)
     return details
 
 

@@ -58,5 +58,5 @@ async def list_all_async(client: _Asking, function: str, request: Record, kind: 
         except Refused as refusal:
             pager.shrink(refusal)
         else:
-            for each in pager.take(page):
-                yield each
+            for item in pager.take(page):
+                yield item

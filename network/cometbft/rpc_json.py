@@ -75,11 +75,11 @@ def _fill_field(message: Message, field: _Field, value: Tree) -> None:
         if not isinstance(value, list):
             raise _Misread("is not a list")
         held = getattr(message, field.name)
-        for each in value:
+        for item in value:
             if field.message_type is not None:
-                _fill(held.add(), each)
+                _fill(held.add(), item)
             else:
-                held.append(_scalar(field, each))
+                held.append(_scalar(field, item))
     elif field.message_type is not None:
         _fill(getattr(message, field.name), value)
     else:

@@ -31,9 +31,9 @@ INTERNAL_ERROR: Final = -32603
 def collect_headers(rpc: RpcClient, height: int) -> bytes:
     """Return, as JSON, a node's answers for a snapshot's height. May raise `RpcError`."""
     answers = {f"consensus_params/{height + 1}": rpc.raw("consensus_params", height=height + 1)}
-    for each in range(height, height + HEADERS_AFTER + 1):
-        answers[f"commit/{each}"] = rpc.raw("commit", height=each)
-        answers[f"validators/{each}"] = rpc.raw("validators", height=each, per_page=VALIDATORS_PER_PAGE)
+    for header_height in range(height, height + HEADERS_AFTER + 1):
+        answers[f"commit/{header_height}"] = rpc.raw("commit", height=header_height)
+        answers[f"validators/{header_height}"] = rpc.raw("validators", height=header_height, per_page=VALIDATORS_PER_PAGE)
     return msgspec.json.encode({call: msgspec.Raw(answer) for call, answer in answers.items()})
 
 

@@ -164,10 +164,10 @@ def _require_new(settings: NodeSettings, others: Sequence[NodeSettings]) -> None
     if any(each.node == settings.node for each in others):
         raise FolderError(f"node {settings.node} already exists: choose another name")
     own = set(msgspec.structs.astuple(settings.ports))
-    for each in others:
-        shared = own.intersection(msgspec.structs.astuple(each.ports))
-        if shared and each.host == settings.host:
-            raise FieldError("ports", f"{min(shared)} is a port of {each.node}; choose another first port")
+    for other in others:
+        shared = own.intersection(msgspec.structs.astuple(other.ports))
+        if shared and other.host == settings.host:
+            raise FieldError("ports", f"{min(shared)} is a port of {other.node}; choose another first port")
 
 
 def _free_name(others: Sequence[NodeSettings], organisation: str) -> str:

@@ -121,12 +121,12 @@ def offer_seat(network: NetworkFolder, application: Application, voter: str, *, 
 def _require_not_removed(client: Client, organisation: str) -> None:
     """Refuse an organisation that was voted out, because its earlier admission would still seem to count."""
     removal = None
-    for each in list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal):
-        action = each.action
-        if each.status is not Status.EXECUTED or not isinstance(action, AddOrganisation | RemoveOrganisation):
+    for proposal in list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal):
+        action = proposal.action
+        if proposal.status is not Status.EXECUTED or not isinstance(action, AddOrganisation | RemoveOrganisation):
             continue
         if action.organisation == organisation:
-            removal = each.number if isinstance(action, RemoveOrganisation) else None
+            removal = proposal.number if isinstance(action, RemoveOrganisation) else None
     if removal is not None:
         raise JoiningRefused(
             f"{organisation} was removed by proposal {removal}: to readmit it, propose `add_organisation` "

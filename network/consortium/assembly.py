@@ -141,11 +141,11 @@ def _one_of_each(spec: NetworkSpec, handed_in: Sequence[SignedFounder]) -> list[
     """Return the parts in the order of the network file."""
     names = [member.name for member in spec.members]
     found: dict[str, SignedFounder] = {}
-    for each in handed_in:
-        name = each.founder.organisation
+    for part in handed_in:
+        name = part.founder.organisation
         if name not in names:
             raise FoundingRefused(f"{name} is no organisation of the network file: leave its part out")
-        if found.setdefault(name, each) != each:
+        if found.setdefault(name, part) != part:
             raise FoundingRefused(f"there are two different parts of {name}: ask {name} which is its own")
     if missing := [name for name in names if name not in found]:
         raise FoundingRefused(f"no part of {', '.join(missing)}: every organisation hands in one")

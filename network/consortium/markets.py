@@ -63,13 +63,13 @@ def judge_markets(
 ) -> list[MarketReadiness]:
     """Return the readiness of each reported program, and an entry for each silent market service."""
     found = {(name, "service"): MarketReadiness(organisation=name, program="service") for name in with_market}
-    for each in sorted(declared, reverse=True):  # where gateways differ, the oldest counts
-        found[each.organisation, each.name] = MarketReadiness(
-            organisation=each.organisation,
-            program=each.name,
-            release=each.release,
-            newest_rules=each.newest_rules,
-            ready=each.newest_rules >= rules,
+    for program in sorted(declared, reverse=True):  # where gateways differ, the oldest counts
+        found[program.organisation, program.name] = MarketReadiness(
+            organisation=program.organisation,
+            program=program.name,
+            release=program.release,
+            newest_rules=program.newest_rules,
+            ready=program.newest_rules >= rules,
         )
     return [found[key] for key in sorted(found)]
 
@@ -87,10 +87,10 @@ def market_warnings(markets: Sequence[MarketReadiness] | None, rules: int) -> It
     if markets is None:
         yield "the members' markets were not asked: that needs a running node, and an `admin` folder here"
         return
-    for each in markets:
-        if each.ready is False:
+    for market in markets:
+        if market.ready is False:
             yield (
-                f"the {each.program} of {each.organisation} is too old for rules {rules}: its bills stop "
+                f"the {market.program} of {market.organisation} is too old for rules {rules}: its bills stop "
                 "at a field that it does not know. Ask for an upgrade before the vote"
             )
     if silent := [each.organisation for each in markets if each.ready is None]:

@@ -27,8 +27,8 @@ class NodeMetrics(Collector):
         survey = self._links.survey
         peer_ids = {peer.partition("@")[0] for peer in self._links.peers}
         signs = GaugeMetricFamily("wattloom_validator_signs", "1 if the validator signs.", labels=["node"])
-        for each in survey.validators:
-            signs.add_metric([each.node], each.signs)
+        for validator in survey.validators:
+            signs.add_metric([validator.node], validator.signs)
         yield signs
 
         spare = GaugeMetricFamily("wattloom_validators_spare", "How many more validators may fail.")

@@ -155,8 +155,8 @@ def sign_founder(
     )
     statement = _statement(terms, founder)
     signatures = [authority.sign(statement), tls.sign(statement)]
-    for each in keys.values():
-        signatures += [each.node.sign(statement), each.validator.sign(statement)]
+    for node_keys in keys.values():
+        signatures += [node_keys.node.sign(statement), node_keys.validator.sign(statement)]
     return SignedFounder(founder=founder, signatures=signatures)
 
 

@@ -157,7 +157,9 @@ def _status(probe: Probe, roots: Mapping[int, str], ends_s: int) -> NodeStatus:
 
 def _state(probe: Probe) -> str:
     if probe.answer is None:
-        return "failed" if probe.stopped else "silent" if probe.running else "stopped"
+        if probe.stopped:
+            return "failed"
+        return "silent" if probe.running else "stopped"
     if _overdue_s(probe, probe.answer) > STALLED_AFTER_S:
         return "stalled"
     return "catching up" if probe.answer.catching_up else "running"

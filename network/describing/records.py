@@ -198,5 +198,5 @@ def _walk(kind: inspect.Type) -> Iterator[type]:
         case inspect.ListType(item_type=item):
             yield from _walk(item)
         case inspect.UnionType(types=types):
-            for each in types:
-                yield from _walk(each)
+            for member in types:
+                yield from _walk(member)

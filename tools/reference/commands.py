@@ -63,8 +63,8 @@ def _commands(group: Command) -> dict[str, Command]:
 
 def _leaves(command: Command) -> Iterator[Command]:
     if isinstance(command, PanelGroup):
-        for each in _commands(command).values():
-            yield from _leaves(each)
+        for subcommand in _commands(command).values():
+            yield from _leaves(subcommand)
     else:
         yield command
 

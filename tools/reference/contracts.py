@@ -74,8 +74,8 @@ def _contract(contract: Contract) -> Iterator[str]:
         for each in functions
     ]
     yield from table(("function", "kind", "roles", "what it does"), rows)
-    for each in functions:
-        yield from _function(contract, each, writer)
+    for function in functions:
+        yield from _function(contract, function, writer)
     yield from _events(contract, writer)
     if contract.name != "registry":  # its refusals concern membership, and are on the index
         yield from ("## Refusals", "", *refusal_table(f"chaincode.{contract.name}.errors"))

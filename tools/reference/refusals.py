@@ -83,6 +83,6 @@ def _text(node: ast.expr) -> str:
 
 
 def _below(kind: type[Exception]) -> Iterator[type[Exception]]:
-    for each in kind.__subclasses__():
-        yield each
-        yield from _below(each)
+    for subclass in kind.__subclasses__():
+        yield subclass
+        yield from _below(subclass)

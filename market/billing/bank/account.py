@@ -138,9 +138,9 @@ def statement_of_account(books: Receivables, account: str) -> AccountStatement:
         *(each for case in cases for each in _write_offs(case)),
     ]
     entries, balance_cents = [], 0
-    for each in sorted(found, key=lambda each: each.day):
-        balance_cents += each.cents
-        entries.append(replace(each, balance_cents=balance_cents))
+    for entry in sorted(found, key=lambda each: each.day):
+        balance_cents += entry.cents
+        entries.append(replace(entry, balance_cents=balance_cents))
     sums = msgspec.structs.asdict(balance_of(books, account))
     return AccountStatement(**sums, entries=entries, items=[each.item() for each in claims])
 
@@ -234,9 +234,9 @@ def _movement_kind(decision: Decision, movement: Movement) -> EntryKind:
 
 
 def _write_offs(case: Case) -> Iterator[AccountEntry]:
-    for each in changes_in(case):
+    for change in changes_in(case):
         yield _entry(
-            each.claim, each.day, EntryKind.WRITE_OFF if each.cents > 0 else EntryKind.WRITE_BACK, -each.cents
+            change.claim, change.day, EntryKind.WRITE_OFF if change.cents > 0 else EntryKind.WRITE_BACK, -change.cents
         )
 
 

@@ -26,12 +26,12 @@ class BlockingReturns:
         shown = [each for each in journal.decisions.values() if each.order in by_id]
         undone = {each.order for each in shown if each.is_return}
         self._returns: dict[str, list[tuple[Order, str]]] = defaultdict(list)
-        for each in sorted(shown, key=lambda each: journal.movements[each.movement_id].day):
-            order, movement = by_id[each.order], journal.movements[each.movement_id]
+        for outcome in sorted(shown, key=lambda each: journal.movements[each.movement_id].day):
+            order, movement = by_id[outcome.order], journal.movements[outcome.movement_id]
             returns = self._returns[order.iban]
-            if each.is_return and movement.reason in ENDS_ACCOUNT | ENDS_MANDATE:
+            if outcome.is_return and movement.reason in ENDS_ACCOUNT | ENDS_MANDATE:
                 returns.append((order, movement.reason))
-            elif each.order not in undone:
+            elif outcome.order not in undone:
                 returns[:] = [
                     (back, reason)
                     for back, reason in returns

@@ -246,19 +246,19 @@ def _unbacked(month: str, books: Receivables) -> Iterator[str]:
 
 def _write_off_rows(books: Receivables) -> Iterator[WriteOffRow]:
     cases = (case for account in books.cases for case in books.cases_of(account))
-    for each in (change for case in cases for change in changes_in(case)):
-        head = each.claim.head
+    for write_off in (change for case in cases for change in changes_in(case)):
+        head = write_off.claim.head
         yield WriteOffRow(
-            day=each.day,
+            day=write_off.day,
             invoice=head.number,
             home=head.home,
             name=head.customer.name,
             vat_id=head.customer.vat_id,
-            note=each.note,
-            net_cents=each.cents - each.vat_cents,
+            note=write_off.note,
+            net_cents=write_off.cents - write_off.vat_cents,
             vat_percent=head.invoice.vat_percent,
-            vat_cents=each.vat_cents,
-            gross_cents=each.cents,
+            vat_cents=write_off.vat_cents,
+            gross_cents=write_off.cents,
         )
 
 
@@ -358,11 +358,11 @@ def _kind(movement: Movement, decision: Decision) -> str:
 def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) -> Iterator[Sum]:
     """Yield the control sum of invoices: net, VAT, income and credit against the total due."""
     by_rate: Counter[tuple[Decimal, str]] = Counter()
-    for each in rows:
-        credited = TREATMENTS[each.income_treatment].percent if each.income_treatment else each.vat_percent
-        by_rate[each.vat_percent, "net"] += each.net_cents
-        by_rate[each.vat_percent, "VAT"] += each.vat_cents
-        by_rate[credited, "self-billed VAT"] += each.self_billed_vat_cents
+    for row in rows:
+        credited = TREATMENTS[row.income_treatment].percent if row.income_treatment else row.vat_percent
+        by_rate[row.vat_percent, "net"] += row.net_cents
+        by_rate[row.vat_percent, "VAT"] += row.vat_cents
+        by_rate[credited, "self-billed VAT"] += row.self_billed_vat_cents
     items = [
         Sum(check="invoices", item=item, vat_percent=rate, cents=by_rate[rate, item])
         for rate in sorted({rate for rate, _ in by_rate})
@@ -400,9 +400,9 @@ def _open_sums(
     """Return the control sum that compares invoices minus payments with the amount open today."""
 
     def item_of(day: date, within: str, later: str) -> str:
-        return (
-            "open at the start" if _cut(day, month) < month else later if _cut(day, month) > month else within
-        )
+        if _cut(day, month) < month:
+            return "open at the start"
+        return later if _cut(day, month) > month else within
 
     cents: Counter[str] = Counter()
     for invoice in issued:

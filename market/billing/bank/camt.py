@@ -207,13 +207,13 @@ class _Reader:
         return net if net and sum(each.cents for each in net) == cents else [replace(whole, is_lump=True)]
 
     def _parts(self, whole: Movement, details: list[Element]) -> Iterator[Movement]:
-        for each in details:
-            amounts = (each.find(path) for path in ("Amt", "AmtDtls/TxAmt/Amt", "AmtDtls/InstdAmt/Amt"))
+        for detail in details:
+            amounts = (detail.find(path) for path in ("Amt", "AmtDtls/TxAmt/Amt", "AmtDtls/InstdAmt/Amt"))
             own = (amount for amount in amounts if amount is not None and amount.get("Ccy") == self.currency)
             if (amount := next(own, None)) is not None:
-                sign = {"CRDT": 1, "DBIT": -1}.get(_text(each, "CdtDbtInd"), 1 if whole.cents > 0 else -1)
+                sign = {"CRDT": 1, "DBIT": -1}.get(_text(detail, "CdtDbtInd"), 1 if whole.cents > 0 else -1)
                 cents = sign * self._cents(amount)
-                yield _detailed(replace(whole, cents=cents, fee_cents=self._fee(each, cents)), each)
+                yield _detailed(replace(whole, cents=cents, fee_cents=self._fee(detail, cents)), detail)
 
     def _fee(self, element: Element, cents: int) -> int:
         """Return the charges in an amount: a return's difference to the original amount, or those stated."""

@@ -62,11 +62,11 @@ async def take_out(
     from_credit : the numbers of those that may use a home's credit, as they stand against unpaid invoices
     """
     paid = []
-    for each in invoices:
-        amount_nano = -each.payment.ledger_nano
+    for invoice in invoices:
+        amount_nano = -invoice.payment.ledger_nano
         try:
             if amount_nano > 0:
-                await _count_once(client, "accounts:burn", each.party_id, amount_nano, each.reference)
+                await _count_once(client, "accounts:burn", invoice.party_id, amount_nano, invoice.reference)
         except Refused as refusal:
             if refusal.code == NotFound.code:  # a restored ledger lacks the account until the home is billed
                 continue
@@ -74,11 +74,11 @@ async def take_out(
                 raise
             # `burn` checks the balance first, so it may refuse a payout that it made before a crash.
             if await find_payments(
-                client, [PaymentRef(party_id=each.party_id, reference=each.reference)]
-            ) or (each.number in from_credit and await _take_from_credit(client, each)):
-                paid.append(each)
+                client, [PaymentRef(party_id=invoice.party_id, reference=invoice.reference)]
+            ) or (invoice.number in from_credit and await _take_from_credit(client, invoice)):
+                paid.append(invoice)
         else:
-            paid.append(each)
+            paid.append(invoice)
     return paid
 
 

@@ -107,8 +107,8 @@ class Repeats:
         self._by_source: dict[tuple[MovementSource, int], _EqualAmounts] = defaultdict(_EqualAmounts)
         self._details_by_entry: dict[int, list[Movement]] = defaultdict(list)
         self._lumps_by_amount: dict[int, list[Movement]] = defaultdict(list)
-        for each in journal.movements.values():
-            self.add(each)
+        for movement in journal.movements.values():
+            self.add(movement)
 
     def is_known(self, movement: Movement) -> bool:
         """Tell whether a movement is already known from the same kind of document."""
@@ -235,8 +235,8 @@ class Overlap:
     def __init__(self, earlier: Iterable[Movement]) -> None:
         self._earlier: dict[tuple[date, int], _EqualAmounts] = defaultdict(_EqualAmounts)
         self._taken: set[str] = set()
-        for each in earlier:
-            self._earlier[each.day, each.cents].add(each)
+        for movement in earlier:
+            self._earlier[movement.day, movement.cents].add(movement)
 
     def take_order(self, movement: Movement, orders: Container[str]) -> bool:
         """Tell whether a movement is a certain duplicate, as a bank executes or returns an order once."""
@@ -277,9 +277,9 @@ class Overlap:
 def proven_twice(shown: Iterable[Movement]) -> Iterator[Movement]:
     """Yield movements that repeat an earlier one in the same statement, and so are separate payments."""
     seen = set[tuple[object, ...]]()
-    for each in shown:
-        if (marks := (each.day, each.cents, *_content(each))) in seen:
-            yield each
+    for movement in shown:
+        if (marks := (movement.day, movement.cents, *_content(movement))) in seen:
+            yield movement
         seen.add(marks)
 
 

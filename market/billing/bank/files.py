@@ -176,7 +176,7 @@ async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
 def collection_of(invoices: Sequence[IssuedInvoice], numbers: str) -> Collection:
     """Return the amounts to post to the ledger once banks have collected these invoices."""
     owed_nano: dict[str, int] = {}
-    for each in invoices:
-        if each.payment.ledger_nano > 0:
-            owed_nano[each.party_id] = owed_nano.get(each.party_id, 0) + each.payment.ledger_nano
+    for invoice in invoices:
+        if invoice.payment.ledger_nano > 0:
+            owed_nano[invoice.party_id] = owed_nano.get(invoice.party_id, 0) + invoice.payment.ledger_nano
     return Collection(reference=f"invoices-{numbers}", owed_nano=owed_nano)

@@ -58,15 +58,15 @@ def with_balances(
         fixed = _fix_set_offs(before, books, heads)
     held = {each.invoice.number for each in planning.make_plan(folder, new, checker, books).held}
     by_account = defaultdict[str, list[IssuedInvoice]](list)
-    for each in new:
-        by_account[books.accounts[each.number]].append(each)
+    for invoice in new:
+        by_account[books.accounts[invoice.number]].append(invoice)
     balances = {}
     for account, documents in by_account.items():
         shared = _account_balance(books, account, first_new=new[0].number)
         shared = replace(shared, fixed_set_offs=fixed.get(account, {}))
-        for each in documents:
-            own = _for_document(shared, books.claims[each.number], books.claims.get(each.claim_number))
-            balances[each.number] = replace(own, is_held=each.number in held)
+        for invoice in documents:
+            own = _for_document(shared, books.claims[invoice.number], books.claims.get(invoice.claim_number))
+            balances[invoice.number] = replace(own, is_held=invoice.number in held)
     return [replace(each, balance=balances[each.number]) for each in new]
 
 

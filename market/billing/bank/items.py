@@ -144,8 +144,8 @@ def open_items(folder: Path, home: str | None = None) -> list[OpenItem]:
 def open_cents(folder: Path) -> dict[str, int]:
     """Return each invoiced home's open amount; negative if the utility owes it."""
     found: Counter[str] = Counter()
-    for each in open_items(folder):
-        found[each.home] += each.open_cents
+    for item in open_items(folder):
+        found[item.home] += item.open_cents
     return dict(found)
 
 

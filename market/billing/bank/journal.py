@@ -216,11 +216,11 @@ class Journal:
         }
         found = []
         ibans = set[str]()
-        for each in sorted(self._not_superseded(balanced), key=lambda each: each.last_day or date.min):
-            if each.iban in ibans and (each.iban, each.opening_cents) not in seen:
-                found.append(each)
-            ibans.add(each.iban)
-            seen.add((each.iban, each.opening_cents))
+        for statement in sorted(self._not_superseded(balanced), key=lambda each: each.last_day or date.min):
+            if statement.iban in ibans and (statement.iban, statement.opening_cents) not in seen:
+                found.append(statement)
+            ibans.add(statement.iban)
+            seen.add((statement.iban, statement.opening_cents))
         return found
 
     def _not_superseded(self, summaries: list[Summary]) -> list[Summary]:

@@ -179,8 +179,8 @@ def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
     sign = 1 if movement.cents > 0 else -1
     left_cents = movement.cents
     shares = dict[int, int]()
-    for each in sorted(claims, key=lambda each: sign * each.unpaid_cents >= 0):  # credits are set off first
-        shares[last := each.head.number] = sign * min(sign * each.unpaid_cents, max(sign * left_cents, 0))
+    for claim in sorted(claims, key=lambda each: sign * each.unpaid_cents >= 0):  # credits are set off first
+        shares[last := claim.head.number] = sign * min(sign * claim.unpaid_cents, max(sign * left_cents, 0))
         left_cents -= shares[last]
     shares[last] += left_cents
     return Decision(

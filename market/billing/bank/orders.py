@@ -67,17 +67,17 @@ def _orders(file: Path) -> Iterator[Order]:
     for batch in root.iterfind("*/PmtInf"):
         is_debit = batch.findtext("PmtMtd") == "DD"
         day = batch.findtext("ReqdColltnDt" if is_debit else "ReqdExctnDt/Dt", "")
-        for each in batch.iterfind("DrctDbtTxInf" if is_debit else "CdtTrfTxInf"):
-            if named := END_TO_END.fullmatch(each.findtext("PmtId/EndToEndId", "")):
-                cents = int(Decimal(each.findtext("InstdAmt" if is_debit else "Amt/InstdAmt", "")) * 100)
+        for transaction in batch.iterfind("DrctDbtTxInf" if is_debit else "CdtTrfTxInf"):
+            if named := END_TO_END.fullmatch(transaction.findtext("PmtId/EndToEndId", "")):
+                cents = int(Decimal(transaction.findtext("InstdAmt" if is_debit else "Amt/InstdAmt", "")) * 100)
                 yield Order(
                     number=int(named[1]),
                     attempt=int(named[2] or 1),
                     end_to_end_id=named[0],
                     cents=cents if is_debit else -cents,
                     day=date.fromisoformat(day),
-                    iban=each.findtext("DbtrAcct/Id/IBAN" if is_debit else "CdtrAcct/Id/IBAN", ""),
-                    mandate=each.findtext("DrctDbtTx/MndtRltdInf/MndtId", ""),
+                    iban=transaction.findtext("DbtrAcct/Id/IBAN" if is_debit else "CdtrAcct/Id/IBAN", ""),
+                    mandate=transaction.findtext("DrctDbtTx/MndtRltdInf/MndtId", ""),
                     batch_id=batch.findtext("PmtInfId", ""),
                     message_id=message_id,
                     file=file.name,

@@ -188,12 +188,12 @@ def _add_debits(batch: ET.Element, utility: Utility, chosen: list[Instruction], 
     creditor = _add(batch, "CdtrSchmeId/Id/PrvtId/Othr")
     _add(creditor, "Id", checks.creditor_id_of(utility))
     _add(creditor, "SchmeNm/Prtry", "SEPA")
-    for each in chosen:
-        customer = each.customer
+    for instruction in chosen:
+        customer = instruction.customer
         payment = ET.SubElement(batch, "DrctDbtTxInf")
         assert customer.mandate is not None, "see `faults_of`"  # noqa: S101 - for the type checker
-        _add(payment, "PmtId/EndToEndId", each.reference)
-        _add(payment, "InstdAmt", _total([each])).set("Ccy", rules.CURRENCY)
+        _add(payment, "PmtId/EndToEndId", instruction.reference)
+        _add(payment, "InstdAmt", _total([instruction])).set("Ccy", rules.CURRENCY)
         mandate = _add(payment, "DrctDbtTx/MndtRltdInf")
         _add(mandate, "MndtId", customer.mandate.reference)
         _add(mandate, "DtOfSgntr", str(customer.mandate.signed_on))
@@ -204,7 +204,7 @@ def _add_debits(batch: ET.Element, utility: Utility, chosen: list[Instruction], 
         _add_bank(payment, "Dbtr", customer)
         _add_party(payment, "Dbtr", customer, utility, has_address=checks.needs_address(utility, customer))
         _add_account(payment, "Dbtr", customer)
-        _add(payment, "RmtInf/Ustrd", _purpose(utility, each.invoice))
+        _add(payment, "RmtInf/Ustrd", _purpose(utility, instruction.invoice))
 
 
 def _add_payouts(batch: ET.Element, utility: Utility, chosen: list[Instruction]) -> None:
@@ -216,16 +216,16 @@ def _add_payouts(batch: ET.Element, utility: Utility, chosen: list[Instruction])
     _add_account(batch, "Dbtr", utility)
     _add_bank(batch, "Dbtr", utility)
     _add(batch, "ChrgBr", "SLEV")
-    for each in chosen:
-        customer = each.customer
+    for instruction in chosen:
+        customer = instruction.customer
         payment = ET.SubElement(batch, "CdtTrfTxInf")
-        _add(payment, "PmtId/EndToEndId", each.reference)
-        _add(payment, "Amt/InstdAmt", _total([each])).set("Ccy", rules.CURRENCY)
+        _add(payment, "PmtId/EndToEndId", instruction.reference)
+        _add(payment, "Amt/InstdAmt", _total([instruction])).set("Ccy", rules.CURRENCY)
         if customer.bic:  # the payee's bank is the only one that may be left out
             _add_bank(payment, "Cdtr", customer)
         _add_party(payment, "Cdtr", customer, utility, has_address=checks.needs_address(utility, customer))
         _add_account(payment, "Cdtr", customer)
-        _add(payment, "RmtInf/Ustrd", _purpose(utility, each.invoice))
+        _add(payment, "RmtInf/Ustrd", _purpose(utility, instruction.invoice))
 
 
 def _add_francs(batch: ET.Element, utility: Utility, chosen: list[Instruction]) -> None:
@@ -235,13 +235,13 @@ def _add_francs(batch: ET.Element, utility: Utility, chosen: list[Instruction]) 
     member = _add(batch, "DbtrAgt/FinInstnId/ClrSysMmbId")
     _add(member, "ClrSysId/Cd", "CHBCC")
     _add(member, "MmbId", stdnum.iban.compact(utility.iban)[4:9])  # the bank's number, so no BIC is needed
-    for each in chosen:
-        customer = each.customer
+    for instruction in chosen:
+        customer = instruction.customer
         payment = ET.SubElement(batch, "CdtTrfTxInf")
         address = swiss.swiss_address(customer, utility)
         assert address is not None, "see `faults_of`"  # noqa: S101 - for the type checker
-        _add(payment, "PmtId/EndToEndId", each.reference)
-        _add(payment, "Amt/InstdAmt", _total([each])).set("Ccy", swiss.FRANCS)
+        _add(payment, "PmtId/EndToEndId", instruction.reference)
+        _add(payment, "Amt/InstdAmt", _total([instruction])).set("Ccy", swiss.FRANCS)
         payee = _add(payment, "Cdtr")
         _add(payee, "Nm", swiss.swiss_text(customer.account_holder or customer.name, 70))
         postal = _add(payee, "PstlAdr")
@@ -249,7 +249,7 @@ def _add_francs(batch: ET.Element, utility: Utility, chosen: list[Instruction]) 
             if text:
                 _add(postal, tag, text)
         _add_account(payment, "Cdtr", customer)
-        _add(payment, "RmtInf/Ustrd", _purpose(utility, each.invoice))
+        _add(payment, "RmtInf/Ustrd", _purpose(utility, instruction.invoice))
 
 
 def _add_party(

@@ -210,34 +210,34 @@ def make_plan(
         stored = issued_numbers(folder)
         new = [each for each in invoices if each.number not in stored]
         books = Receivables(folder, new=msgspec.convert(new, list[InvoiceHead], from_attributes=True))
-    for each in invoices:
-        claim = books.claims[each.number]
+    for invoice in invoices:
+        claim = books.claims[invoice.number]
         cents = claim.unpaid_cents
-        if _lacks_rest_of_run(each, books, banked):
-            cents = min(cents, each.pay_cents, key=abs)
+        if _lacks_rest_of_run(invoice, books, banked):
+            cents = min(cents, invoice.pay_cents, key=abs)
         is_set_off = bool(claim.set_off_cents) or cents != claim.unpaid_cents
-        plan.set_off.update([each.number] if is_set_off else [])
-        if each.payment.due_cents < 0:  # anything beyond the document's own amount needs a refund
-            cents = max(cents, each.payment.due_cents)
-        is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
-        if each.number in ordered or not is_for_bank or cents * each.payment.due_cents <= 0:
-            plan.unordered.append(each)
+        plan.set_off.update([invoice.number] if is_set_off else [])
+        if invoice.payment.due_cents < 0:  # anything beyond the document's own amount needs a refund
+            cents = max(cents, invoice.payment.due_cents)
+        is_for_bank = sepa.can_collect(invoice) or sepa.can_pay_out(invoice)
+        if invoice.number in ordered or not is_for_bank or cents * invoice.payment.due_cents <= 0:
+            plan.unordered.append(invoice)
             may_reopen = is_set_off or claim.written_off_cents
-            if is_for_bank and may_reopen and each.number not in ordered:
-                plan.resting.add(each.number)
+            if is_for_bank and may_reopen and invoice.number not in ordered:
+                plan.resting.add(invoice.number)
         else:
-            it = checker.instruction(each, cents, each.reference)
+            it = checker.instruction(invoice, cents, invoice.reference)
             faults = checker.faults(it)
-            if each.number in waiting.in_doubt:  # a release covers only one reason for a hold
+            if invoice.number in waiting.in_doubt:  # a release covers only one reason for a hold
                 faults.append(IN_DOUBT)
-            elif each.number not in waiting.released:
+            elif invoice.number not in waiting.released:
                 faults += ended.faults(it) + ([MARKED] if cents < 0 and claim.rests_on_mark else [])
             if faults:
-                plan.held.append(HeldPayment(each, faults, cents))
+                plan.held.append(HeldPayment(invoice, faults, cents))
                 continue
             plan.ready.append(it)
-        if each.number in waiting.uncovered:
-            plan.uncovered.append(HeldPayment(each, [UNCOVERED], cents))
+        if invoice.number in waiting.uncovered:
+            plan.uncovered.append(HeldPayment(invoice, [UNCOVERED], cents))
     if checker.guard is not None:
         plan.hold_for_approval(checker.guard.held(plan.ready, books))
     return plan

@@ -89,7 +89,10 @@ class Debt:
     def next_payment(self, *, is_back: bool) -> PaymentRef:
         """Return the ledger reference of the debt's next payment."""
         number = self.tally.payments + 1
-        prefix = f"back-{number}-" if is_back else f"paid-{number}-" if number > 1 else ""
+        if is_back:
+            prefix = f"back-{number}-"
+        else:
+            prefix = f"paid-{number}-" if number > 1 else ""
         return PaymentRef(party_id=self.party_id, reference=prefix + self.reference)
 
     def note(self, amount_nano: int) -> None:

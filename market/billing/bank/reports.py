@@ -52,8 +52,8 @@ def same_payments(new: Iterable[Movement], known: Iterable[Movement]) -> Iterato
     """Yield pairs of a new movement and the known movement that it repeats; no movement is paired twice."""
     groups = defaultdict[Hashable, tuple[list[Movement], list[Movement]]](lambda: ([], []))
     for side, movements in enumerate((new, known)):
-        for each in movements:
-            groups[each.day, each.cents, each.is_lump][side].append(each)
+        for movement in movements:
+            groups[movement.day, movement.cents, movement.is_lump][side].append(movement)
     for group in groups.values():
         if all(group):
             yield from _pairs(*group)
@@ -64,14 +64,14 @@ def _pairs(new: list[Movement], known: list[Movement]) -> Iterator[tuple[Movemen
     for evidence in EVIDENCE:
         waiting = defaultdict[Hashable, deque[Movement]](deque)
         paired = set[str]()
-        for each in known:
-            waiting[evidence(each)].append(each)
-        for each in new:
-            alike = waiting[key] if (key := evidence(each)) else deque[Movement]()
-            if twin := next((it for it in alike if not contradict(each, it)), None):
+        for movement in known:
+            waiting[evidence(movement)].append(movement)
+        for movement in new:
+            alike = waiting[key] if (key := evidence(movement)) else deque[Movement]()
+            if twin := next((it for it in alike if not contradict(movement, it)), None):
                 alike.remove(twin)
-                paired |= {each.movement_id, twin.movement_id}
-                yield each, twin
+                paired |= {movement.movement_id, twin.movement_id}
+                yield movement, twin
         new, known = ([each for each in side if each.movement_id not in paired] for side in (new, known))
     if len(new) == len(known):  # with equal numbers on both sides, any pairing gives the same result
         yield from (pair for pair in zip(new, known, strict=True) if not contradict(*pair))

@@ -60,8 +60,8 @@ async def reserve_for_run(
     ]
     await _reserve(client, payouts)
     needed: Counter[str] = Counter()
-    for each in payouts:
-        needed[each.party_id] += each.amount_nano
+    for payout in payouts:
+        needed[payout.party_id] += payout.amount_nano
     now = await read_accounts(client, needed)
     return all(now[it].own_nano >= min(nano, before[it].own_nano) for it, nano in needed.items())
 

@@ -68,8 +68,8 @@ async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> 
     utility, or an auditor.
     """
     by_period: dict[PeriodRef, list[Statement]] = defaultdict(list)
-    for each in statements:
-        by_period[each.period].append(each)
+    for statement in statements:
+        by_period[statement.period].append(statement)
     return [
         billed
         for ref, of_period in by_period.items()
@@ -148,11 +148,11 @@ async def _read_period(
     }
     served = await read_served(client, ref)
     found = dict[str, BilledPeriod]()
-    for each in statements:
-        bill = bills.get(each.party_id)
-        known = found.get(each.party_id)
+    for statement in statements:
+        bill = bills.get(statement.party_id)
+        known = found.get(statement.party_id)
         if bill is not None and (known is None or known.statement.digest != bill.digest):
-            found[each.party_id] = BilledPeriod(
-                each, period, sums[bill.sums], trades[each.party_id], bill, served.get(each.party_id, ())
+            found[statement.party_id] = BilledPeriod(
+                statement, period, sums[bill.sums], trades[statement.party_id], bill, served.get(statement.party_id, ())
             )
     return list(found.values())

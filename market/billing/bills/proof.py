@@ -186,15 +186,25 @@ def make_proof(
         state = client.prove_state([*wanted.keys, *served], known)
         if wanted.is_in(state):
             archived = wanted.archived
-            is_capped = any(each.gain_cap for each in statements)
             return BillProof(
-                format=4 if _has_joint(state, archived) else 3 if is_capped else 2 if archived else 1,
+                format=_oldest_format(statements, state, archived),
                 periods=periods,
                 state=state,
                 archived=archived or UNSET,
             )
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
     raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
+
+
+def _oldest_format(
+    statements: Sequence[Statement], state: StateProof, archived: Sequence[ProvenRow]
+) -> Literal[1, 2, 3, 4]:
+    """Return the oldest format that can express a proof, so that earlier releases can check it."""
+    if _has_joint(state, archived):
+        return 4
+    if any(statement.gain_cap for statement in statements):
+        return 3
+    return 2 if archived else 1
 
 
 def _has_joint(state: StateProof, archived: Sequence[ProvenRow]) -> bool:
@@ -319,8 +329,8 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
         found = _Findings(state)
         found.take_archived(proof)  # or the roots of their archives
         _require_order([each.statement for each in proof.periods])  # (2) one home, and no period twice
-        for each in proof.periods:
-            found.add(each)  # (3) statement and tariff have the ledger's hashes, and make its amount
+        for period in proof.periods:
+            found.add(period)  # (3) statement and tariff have the ledger's hashes, and make its amount
         month = None if found.wrong else found.month(date.min, date.max)  # (4) at the tariff's prices
         invoice = proof.invoice
         invoice_cents = None if month is None else found.total_cents(invoice, month)
@@ -364,15 +374,15 @@ class _Findings:
     def take_archived(self, proof: BillProof) -> None:
         """Accept the rows of dropped periods, if each has a Merkle path to a verified root."""
         organisation = proof.periods[0].statement.period.organisation
-        for each in proof.archived or ():
-            archive = self._get(keys.archive(organisation, each.slot_start_s), Archive)
+        for archived_period in proof.archived or ():
+            archive = self._get(keys.archive(organisation, archived_period.slot_start_s), Archive)
             if archive.phase is ArchivePhase.STATED:
-                raise ProofInvalid(f"the ledger has not checked the archive of {each.row.key}")
+                raise ProofInvalid(f"the ledger has not checked the archive of {archived_period.row.key}")
             try:
-                merkle.verify(merkle.Proof.decode(each.path), bytes.fromhex(archive.root), encode(each.row))
+                merkle.verify(merkle.Proof.decode(archived_period.path), bytes.fromhex(archive.root), encode(archived_period.row))
             except ProofRejected as error:
-                raise ProofInvalid(f"the ledger has not archived this value under {each.row.key}") from error
-            self.state[each.row.key] = each.row.value
+                raise ProofInvalid(f"the ledger has not archived this value under {archived_period.row.key}") from error
+            self.state[archived_period.row.key] = archived_period.row.value
 
     def add(self, proven: ProvenPeriod) -> None:
         """Check a period's statement and tariff against its proven bill, and record the findings."""

@@ -35,8 +35,8 @@ async def read_served(client: LedgerClient, ref: PeriodRef) -> dict[str, list[Se
     async for event in list_events(client, ref.organisation, from_s=ref.slot_start_s):
         if event.period_start_s != ref.slot_start_s:
             break
-        for each in filter(moves_money, await list_promises(client, event.ref)):
-            found[each.party_id].append(ServicePayment(event, each))
+        for promise in filter(moves_money, await list_promises(client, event.ref)):
+            found[promise.party_id].append(ServicePayment(event, promise))
     return found
 
 

@@ -62,8 +62,8 @@ def find_imbalances(
     by_tariff : each home's days that are invoiced without a bill, because the ledger has closed them
     """
     by_period: dict[int, list[BilledPeriod]] = defaultdict(list)
-    for each in billed:
-        by_period[each.period.slot_start_s].append(each)
+    for period in billed:
+        by_period[period.period.slot_start_s].append(period)
     found = {}
     for start_s, periods in sorted(by_period.items()):
         day = local_time(start_s, tariff.zone).date()

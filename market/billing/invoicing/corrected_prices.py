@@ -100,13 +100,13 @@ class CorrectedPrices:
 
     def _inside_prices(self, billed: Ints, old_utility: Ints, new_utility: Ints, days: Ints) -> Ints:
         inside = billed
-        for each in sorted(self.corrections, key=lambda each: each.key == INSIDE):
-            due = (each.first <= days) & (days < each.end)
-            if each.key == INSIDE:
-                stated = with_inside_price(SharingKey(), each.price).inside_prices(new_utility)
+        for correction in sorted(self.corrections, key=lambda each: each.key == INSIDE):
+            due = (correction.first <= days) & (days < correction.end)
+            if correction.key == INSIDE:
+                stated = with_inside_price(SharingKey(), correction.price).inside_prices(new_utility)
                 inside = inside if stated is None else np.where(due, stated, inside)
                 continue
-            for percent in filter(None, (*(each.earlier_percents or ()), each.inside_percent)):
+            for percent in filter(None, (*(correction.earlier_percents or ()), correction.inside_percent)):
                 # A key may have been edited, so only the billed price shows whether it held on that day.
                 follows = due & (billed == percent_of(old_utility, percent))
                 inside = np.where(follows, percent_of(new_utility, percent), inside)
@@ -121,15 +121,15 @@ def _shared(month: HomeMonth, billed: Sequence[BilledPeriod], *, is_joint: bool)
     starts_s = month.delivered.starts_s
     shared_wh = np.zeros_like(starts_s)
     gain = np.zeros_like(starts_s)
-    for each in billed:
-        if (at := int(np.searchsorted(starts_s, each.period.slot_start_s))) == starts_s.size or starts_s[
+    for period in billed:
+        if (at := int(np.searchsorted(starts_s, period.period.slot_start_s))) == starts_s.size or starts_s[
             at
-        ] != each.period.slot_start_s:
+        ] != period.period.slot_start_s:
             continue  # the day is not the home's
-        if is_joint and not each.sums.joint:
+        if is_joint and not period.sums.joint:
             continue
-        slots = slot_bills(each.period, each.sums, each.statement.energy(each.trades))
-        own = slice(at, at + each.period.slots)
+        slots = slot_bills(period.period, period.sums, period.statement.energy(period.trades))
+        own = slice(at, at + period.period.slots)
         inside = slots.joint_nano_per_wh if is_joint else slots.inside_nano_per_wh
         saved = slots.shortfall_nano_per_wh - slots.fee_nano_per_wh - inside
         shared_wh[own] = slots.joint_wh if is_joint else slots.shared_wh - slots.joint_wh

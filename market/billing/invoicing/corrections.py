@@ -103,16 +103,16 @@ def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
     """
     sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
     changes: dict[int, list[Difference]] = {}
-    for each in sorted(issued, key=lambda each: each.number):
-        if each.kind is DocumentKind.REISSUE:
-            changes[each.number] = changes[each.claim_number]
+    for document in sorted(issued, key=lambda each: each.number):
+        if document.kind is DocumentKind.REISSUE:
+            changes[document.number] = changes[document.claim_number]
             continue
         own = []
-        for month in each.months:
-            before = standing_of(sent[each.home], month)
-            own += before.changes_by(each.of_month(month)) if before else [whole_of(each.of_month(month))]
-        changes[each.number] = [*(own or [whole_of(each)]), *each.differences, *each.extras.instalments]
-        sent[each.home].append(each)
+        for month in document.months:
+            before = standing_of(sent[document.home], month)
+            own += before.changes_by(document.of_month(month)) if before else [whole_of(document.of_month(month))]
+        changes[document.number] = [*(own or [whole_of(document)]), *document.differences, *document.extras.instalments]
+        sent[document.home].append(document)
     return changes
 
 

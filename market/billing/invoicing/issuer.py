@@ -136,9 +136,9 @@ class Issuer:
         self.waiting_months = set[date]()
         self._others: dict[str, list[IssuedInvoice]] = defaultdict(list)
         self._number = after_number
-        for each in sorted(issued, key=lambda each: each.number):
-            (self.sent if each.months else self._others)[each.home].append(each)
-            self._number = max(self._number, each.number)
+        for document in sorted(issued, key=lambda each: each.number):
+            (self.sent if document.months else self._others)[document.home].append(document)
+            self._number = max(self._number, document.number)
         self._customers = customers
         self._accounts = dict(accounts)
         self._today = today
@@ -173,8 +173,8 @@ class Issuer:
         by_home: dict[str, list[BilledPeriod]] = {
             home: [] for home in (*self._customers.homes, *month.by_tariff, *(month.by_split or ()))
         }
-        for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
-            by_home.setdefault(each.statement.home, []).append(each)
+        for billed in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
+            by_home.setdefault(billed.statement.home, []).append(billed)
         count = len(self.new)
         wrong = dict[str, list[str]]()
         days = list[Sequence[DayFigures]]()
@@ -261,10 +261,10 @@ class Issuer:
         for home, small in sorted(self._small.items()):
             until = self._customers.homes[home].until
             has_had_last = until is not None and until <= max(each.last for each in self.sent[home])
-            for each in list(small):
-                if each.figures and (has_had_last or each.difference.month <= last_chance):
-                    small.remove(each)
-                    self._corrected[home].append(each.figures)
+            for correction in list(small):
+                if correction.figures and (has_had_last or correction.difference.month <= last_chance):
+                    small.remove(correction)
+                    self._corrected[home].append(correction.figures)
             self._issue_corrections(home)
             if differences := [each.difference for each in small if each.figures]:
                 waiting[home] = differences
@@ -476,11 +476,11 @@ class Issuer:
     def _cancel_instalments(self) -> None:
         """Cancel open instalments for months that a late-reported move has removed from a home's stay."""
         for home in sorted(self._others.keys() & self._customers.homes.keys()):
-            for each in self._open_instalments(home):
-                if not _is_there(self._customers.homes[home], each.first):
-                    heading = self._heading(home, each.party_id)
-                    changes = [whole_of(each)]
-                    self._add(make_cancellation(heading, each, changes, is_reissued=False))
+            for instalment in self._open_instalments(home):
+                if not _is_there(self._customers.homes[home], instalment.first):
+                    heading = self._heading(home, instalment.party_id)
+                    changes = [whole_of(instalment)]
+                    self._add(make_cancellation(heading, instalment, changes, is_reissued=False))
 
     def _payment(
         self,

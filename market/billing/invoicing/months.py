@@ -179,11 +179,11 @@ def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
     days = set[date]()
     from_s = 0
     end_s = 0
-    for each in periods:
-        if each.period.slot_start_s != end_s:
-            from_s = each.period.slot_start_s
-        end_s = each.period.end_s
-        first = max(month.day(from_s - 1) + DAY, month.day(each.period.slot_start_s))
+    for billed in periods:
+        if billed.period.slot_start_s != end_s:
+            from_s = billed.period.slot_start_s
+        end_s = billed.period.end_s
+        first = max(month.day(from_s - 1) + DAY, month.day(billed.period.slot_start_s))
         days.update(first + more * DAY for more in range((month.day(end_s) - first).days))
     return days
 
@@ -210,9 +210,9 @@ def _faults(
     for day, slot_s in slots_s:
         if slot_s != slots_s[0][1]:
             yield f"{day}: has slots of another length than earlier days"
-    for each in own:
-        if mismatch := each.mismatch():
-            yield f"{month.day(each.period.slot_start_s)}: {mismatch}"
+    for billed in own:
+        if mismatch := billed.mismatch():
+            yield f"{month.day(billed.period.slot_start_s)}: {mismatch}"
     moved = [month.day(each.period.slot_start_s) for each in outside if not is_withdrawn(each)]
     for named in name_days([day for day in moved if day in month.due]):
         yield f"{named}: {MOVE_WAITS}"

@@ -124,8 +124,8 @@ class NumberRanges:
         self._numbers: list[int] = []
         self._last_of_year: dict[int, int] = {}
         self._last: dict[tuple[str, int], tuple[int, int]] = {}
-        for each in _heads(folder) if utility.invoice_prefix else ():
-            self._note(each.number, each.year, each.numbers)
+        for head in _heads(folder) if utility.invoice_prefix else ():
+            self._note(head.number, head.year, head.numbers)
         gap = read_gap(folder)
         for key, serial in last_serials(gap.last_printed or ()).items():
             self._last[key] = max(self._last.get(key, (0, 0)), (serial, gap.last_number))

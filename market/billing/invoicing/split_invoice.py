@@ -118,10 +118,10 @@ SPLIT_COLUMNS: Final = ("slot_start", "metering_point", "received_kwh", "given_k
 def split_table(statements: Sequence[SplitStatement], zone: tzinfo) -> bytes:
     """Return a CSV table of some months; IDs are letters and digits, so no cell needs quotes."""
     rows = [",".join(SPLIT_COLUMNS)]
-    for each in (point for statement in statements for point in statement.points):
-        prices = {nano: f"{Decimal(nano * WH_PER_KWH) / NANO:f}" for nano in set(each.nano_per_wh)}
-        before, after = (f",{each.point},", ",,") if each.sign > 0 else (f",{each.point},,", ",")
-        slots = zip(_times(each.slots, zone), each.shared_milli_wh, each.arrays()[1].tolist(), strict=True)
+    for point_statement in (point for statement in statements for point in statement.points):
+        prices = {nano: f"{Decimal(nano * WH_PER_KWH) / NANO:f}" for nano in set(point_statement.nano_per_wh)}
+        before, after = (f",{point_statement.point},", ",,") if point_statement.sign > 0 else (f",{point_statement.point},,", ",")
+        slots = zip(_times(point_statement.slots, zone), point_statement.shared_milli_wh, point_statement.arrays()[1].tolist(), strict=True)
         rows += [
             f"{at}{before}{wh / MILLI_WH_PER_KWH:.6f}{after}{prices[nano]}" for at, wh, nano in slots if wh
         ]
@@ -133,18 +133,18 @@ def _lines(point: PointStatement, tariff: Tariff) -> Iterator[InvoiceLine]:
     days = _ordinals(point.slots, tariff.zone)
     prices = point.arrays()[1]
     windows = _windows(point, tariff) if len(point.nano_per_wh) > 1 else {}
-    for each in (each for each in point.by_price() if each.milli_wh):
-        own = {times: due[prices == each.nano_per_wh] for times, due in windows.items()}
+    for priced in (each for each in point.by_price() if each.milli_wh):
+        own = {times: due[prices == priced.nano_per_wh] for times, due in windows.items()}
         is_timed = bool(own) and np.any(list(own.values()), axis=0).all()
         times = " / ".join(times for times, due in own.items() if is_timed and due.any())
-        first, last = (date.fromordinal(int(day)) for day in days[prices == each.nano_per_wh][[0, -1]])
+        first, last = (date.fromordinal(int(day)) for day in days[prices == priced.nano_per_wh][[0, -1]])
         yield InvoiceLine(
             part,
             ", ".join(filter(None, (name, point.point, times))),
-            Decimal(each.milli_wh) / MILLI_WH_PER_KWH,
+            Decimal(priced.milli_wh) / MILLI_WH_PER_KWH,
             "kWh",
-            Decimal(each.nano_per_wh * WH_PER_KWH) / NANO,
-            each.amount_nano,
+            Decimal(priced.nano_per_wh * WH_PER_KWH) / NANO,
+            priced.amount_nano,
             **({} if first.day == 1 and _ends_month(last) else {"first": first, "last": last}),  # type: ignore[arg-type]
         )
 
@@ -156,8 +156,8 @@ def _windows(point: PointStatement, tariff: Tariff) -> dict[str, Bools]:
         rates = (*rates, *(tariff.grid_prices or ()))
     calendar = _calendar(point.slots, tariff.zone)
     found = dict[str, Bools]()
-    for each in (each for each in rates if each.part_of_week):
-        found[each.part_of_week] = each.holds(calendar) | found.get(each.part_of_week, False)
+    for rate in (each for each in rates if each.part_of_week):
+        found[rate.part_of_week] = rate.holds(calendar) | found.get(rate.part_of_week, False)
     return found
 
 
@@ -173,15 +173,15 @@ def _ends_month(day: date) -> bool:
 
 def _days(statement: SplitStatement, zone: tzinfo, provisional: Container[date]) -> tuple[DayFigures, ...]:
     totals: dict[int, list[int]] = {}
-    for each in statement.points:
-        days = _ordinals(each.slots, zone)
-        energy, prices = each.arrays()
+    for point in statement.points:
+        days = _ordinals(point.slots, zone)
+        energy, prices = point.arrays()
         firsts = np.flatnonzero(np.diff(days, prepend=-1))
         rows = np.add.reduceat([energy, energy * prices // MILLI], firsts, axis=1).T.tolist()
         for day, (milli_wh, nano) in zip(days[firsts].tolist(), rows, strict=True):
             total = totals.setdefault(day, [0, 0, 0])
-            total[each.sign < 0] += milli_wh
-            total[2] += each.sign * nano
+            total[point.sign < 0] += milli_wh
+            total[2] += point.sign * nano
     return tuple(
         DayFigures(
             day=date.fromordinal(day),

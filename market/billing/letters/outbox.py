@@ -133,9 +133,9 @@ def record(folder: Path, mailing: Mailing) -> Mailing:
 
 def doubt_unsent(folder: Path, since: date | None) -> None:
     """After a restore, mark pending e-mails as `UNSURE`, because the lost machine may have sent them."""
-    for each in read_mailings(folder, since).values():
-        if each.state is MailState.WAITING:
+    for mailing in read_mailings(folder, since).values():
+        if mailing.state is MailState.WAITING:
             record(
                 folder,
-                Mailing(document=each.document, state=MailState.UNSURE, reason="restored from a backup"),
+                Mailing(document=mailing.document, state=MailState.UNSURE, reason="restored from a backup"),
             )

@@ -69,10 +69,10 @@ def _qr_bills(reminder: Reminder) -> dict[int, int]:
     """Return the amount of each overdue invoice's QR-bill, after deducting credits from the oldest."""
     found = {}
     credit_cents = -sum(min(each.open_cents, 0) for each in reminder.lines)
-    for each in reminder.lines:
-        if each.open_cents > credit_cents:
-            found[each.number] = each.open_cents - credit_cents
-        credit_cents = max(credit_cents - max(each.open_cents, 0), 0)
+    for line in reminder.lines:
+        if line.open_cents > credit_cents:
+            found[line.number] = line.open_cents - credit_cents
+        credit_cents = max(credit_cents - max(line.open_cents, 0), 0)
     fits = all(fits_qr_bill(reminder.utility, reminder.currency, cents) for cents in found.values())
     return found if fits else {}
 
@@ -80,15 +80,15 @@ def _qr_bills(reminder: Reminder) -> dict[int, int]:
 def _invoices(page: Letter, reminder: Reminder, words: Wording) -> None:
     heads = (words.say("Items"), words.say("Date"), words.say("Due on"), words.say("Open amount"))
     page.band(heads, *COLUMNS)
-    for each in reminder.lines:
-        is_debt = each.open_cents > 0
+    for line in reminder.lines:
+        is_debt = line.open_cents > 0
         name = (
-            words.say("Invoice %(number)s", number=each.printed_number)
+            words.say("Invoice %(number)s", number=line.printed_number)
             if is_debt
-            else words.say("Your credit from invoice %(number)s", number=each.printed_number)
+            else words.say("Your credit from invoice %(number)s", number=line.printed_number)
         )
-        due = words.day(each.due_on) if is_debt else ""
-        page.row((name, words.day(each.issued_on), due, words.money(each.open_cents)), *COLUMNS)
+        due = words.day(line.due_on) if is_debt else ""
+        page.row((name, words.day(line.issued_on), due, words.money(line.open_cents)), *COLUMNS)
     page.row((words.say("Total"), "", "", words.money(reminder.total_cents)), *COLUMNS, bold=True, ruled=True)
     page.ln(4)
 

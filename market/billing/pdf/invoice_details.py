@@ -106,16 +106,16 @@ class _Details:
                 words.say("Billed so far (invoice %(number)s)", number=issued.printed(issued.corrects)),
                 -issued.before_cents,
             )
-        for each in issued.differences:
-            if parts := ", ".join(self._parts(each)):
+        for difference in issued.differences:
+            if parts := ", ".join(self._parts(difference)):
                 values = {
-                    "month": words.month(each.month),
-                    "number": issued.printed(each.corrects),
+                    "month": words.month(difference.month),
+                    "number": issued.printed(difference.corrects),
                     "parts": parts,
                 }
                 yield (
                     words.say("Correction of %(month)s (invoice %(number)s): %(parts)s", **values),
-                    each.total_cents,
+                    difference.total_cents,
                 )
         if issued.extras.instalments:
             cents = sum(each.total_cents for each in issued.extras.instalments)

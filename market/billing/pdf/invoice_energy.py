@@ -154,14 +154,14 @@ def _day_bars(issued: IssuedInvoice, words: Wording) -> list[_Bar]:
     """Return a bar for each day; a quarter has room for only two dates in each month."""
     bars = []
     estimated = [each.day for each in issued.days if each.estimated]
-    for each in issued.days:
-        day, mark = each.day, "*" * each.estimated
+    for billed_day in issued.days:
+        day, mark = billed_day.day, "*" * billed_day.estimated
         if issued.extras.months:
             has_date = day.day in (1, 15) and all(abs((day - one).days) > 3 for one in estimated)
             label = words.short_day(day) if has_date else mark
         else:
             label = f"{day.day}{mark}" if mark or day.day % 5 == 0 or day == issued.first else ""
-        bars.append(_Bar((day - issued.first).days, label, [getattr(each, flow) for flow, _, _ in FLOWS]))
+        bars.append(_Bar((day - issued.first).days, label, [getattr(billed_day, flow) for flow, _, _ in FLOWS]))
     return bars
 
 

@@ -114,11 +114,11 @@ def document_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
             total=words.money(issued.invoice.total_cents),
             amount=words.money(-sum(each.total_cents for each in extras.instalments)),
         )
-    for each in extras.reissued:
+    for reissue in extras.reissued:
         yield words.say(
             "Invoice %(number)s has been issued again as invoice %(later)s.",
-            number=issued.printed(each.number),
-            later=issued.printed(each.reissued_as),
+            number=issued.printed(reissue.number),
+            later=issued.printed(reissue.reissued_as),
         )
 
 
@@ -131,9 +131,9 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
         paper.row((words.name(line.name) if is_ours else line.name, words.cents(line.cents)), *AMOUNTS)
     net = Counter[Decimal]()
     vat = Counter[Decimal]()
-    for each in changes:
-        net[each.vat_percent] += each.net_cents
-        vat[each.vat_percent] += each.vat_cents
+    for change in changes:
+        net[change.vat_percent] += change.net_cents
+        vat[change.vat_percent] += change.vat_cents
     stated = {
         each.vat_percent for each in changes if _is_stated(issued, each.vat_percent, each.vat_treatment)
     }
@@ -167,10 +167,10 @@ def draw_months(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> No
     has_vat = states_vat(issued)
     heads = (words.say("Charges"), words.say("VAT"), words.say("Income"), words.say("Total"))
     rows: list[tuple[str, ...]] = [(words.say("Month by month"), *heads)]
-    for each in months:
-        it = each.invoice
+    for month in months:
+        it = month.invoice
         cents = (it.net_cents, it.vat_cents, it.income_cents + it.income_vat_cents, it.total_cents)
-        rows.append((words.month(each.first), *map(words.cents, cents)))
+        rows.append((words.month(month.first), *map(words.cents, cents)))
     _draw_sums(paper, rows, (0, 1, 2, 3, 4) if has_vat else (0, 1, 3, 4))
     paper.note(
         words.say("Each month and its VAT are rounded to cents by themselves.")
@@ -185,10 +185,10 @@ def draw_instalments(paper: PdfDocument, issued: IssuedInvoice, words: Wording) 
         return
     heads = (words.say("Without VAT"), words.say("Rate"), words.say("VAT"), words.say("Total"))
     rows = [(words.say("Instalments that we deduct"), *heads)]
-    for each in deducted:
-        title = words.say("Invoice %(number)s", number=issued.printed(each.corrects))
-        net, vat, total = map(words.cents, (-each.net_cents, -each.vat_cents, -each.total_cents))
-        rows.append((f"{words.month(each.month)} ({title})", net, _rate(each.vat_percent, words), vat, total))
+    for instalment in deducted:
+        title = words.say("Invoice %(number)s", number=issued.printed(instalment.corrects))
+        net, vat, total = map(words.cents, (-instalment.net_cents, -instalment.vat_cents, -instalment.total_cents))
+        rows.append((f"{words.month(instalment.month)} ({title})", net, _rate(instalment.vat_percent, words), vat, total))
     net_cents = sum(each.net_cents for each in deducted)
     vat_cents = sum(each.vat_cents for each in deducted)
     for name, net_sum, vat_sum in (

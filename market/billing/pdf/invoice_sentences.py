@@ -219,12 +219,12 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             before=words.money(issued.before_cents),
             **values,
         )
-    for each in issued.extras.months:
+    for month in issued.extras.months:
         yield words.say(
             "%(month)s: %(total)s in place of %(before)s",
-            month=words.month(each.first),
-            total=words.money(each.invoice.total_cents),
-            before=words.money(each.before_cents or 0),
+            month=words.month(month.first),
+            total=words.money(month.invoice.total_cents),
+            before=words.money(month.before_cents or 0),
         )
     if issued.invoice.vat_treatment or issued.invoice.income_treatment:
         yield (

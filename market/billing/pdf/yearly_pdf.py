@@ -96,11 +96,11 @@ def _draw_account(page: Letter, statement: YearlyStatement, words: Wording) -> N
         (words.short_span(first, first), words.say("Previous balance"), "", words.cents(balance_cents)),
         *ENTRIES,
     )
-    for each in statement.entries:
-        balance_cents += each.cents
-        day = words.short_span(each.day, each.day)
-        name = _name(each, statement, words)
-        page.row((day, name, words.cents(each.cents), words.cents(balance_cents)), *ENTRIES)
+    for entry in statement.entries:
+        balance_cents += entry.cents
+        day = words.short_span(entry.day, entry.day)
+        name = _name(entry, statement, words)
+        page.row((day, name, words.cents(entry.cents), words.cents(balance_cents)), *ENTRIES)
     closing = words.say("Balance in your favour") if balance_cents < 0 else words.say("Balance")
     page.row(
         (words.short_span(last, last), closing, "", words.money(balance_cents)),

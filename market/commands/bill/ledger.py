@@ -179,12 +179,12 @@ def settle_period(
         if official is None
         else read_split(official, measured, connections_kw=connections_kw),
     )
-    for each in statements:
-        files.write_new(to / f"{each.home}.json", encode(each), mode=0o600)
+    for statement in statements:
+        files.write_new(to / f"{statement.home}.json", encode(statement), mode=0o600)
 
     def keep(changed: list[Statement]) -> None:
-        for each in changed:
-            files.replace(to / f"{each.home}.json", encode(each), mode=0o600)
+        for statement in changed:
+            files.replace(to / f"{statement.home}.json", encode(statement), mode=0o600)
 
     amounts = ledger.run(lambda client: settle(client, statements, keep=keep))
     typer.echo(f"{readings}: {measured.understood}")
@@ -314,7 +314,9 @@ def _kind_of_proof(file: Path) -> type[BillProof | SplitProof] | None:
         if file.stat().st_size > MOST_BYTES:
             fail(f"{file}: has more than {MOST_BYTES >> 20} MiB, so it is neither a proof nor a statement")
         text = file.read_bytes()
-        return BillProof if b'"bill-proof"' in text else SplitProof if b'"split-proof"' in text else None
+        if b'"bill-proof"' in text:
+            return BillProof
+        return SplitProof if b'"split-proof"' in text else None
     except OSError as error:
         fail(f"{file}: cannot be read: {error.strerror}")
 

@@ -137,8 +137,8 @@ def show_limits(
         show_json(groups)
     elif not groups:
         typer.echo(f"{shown} has no limits and no plan; state a limit with wattloom grid limit")
-    for each in [] if as_json else groups:
-        _show(each, calendar)
+    for group in [] if as_json else groups:
+        _show(group, calendar)
     problems = [sentence for each in groups for sentence in each.problems]
     for sentence in problems:
         warn(sentence)

@@ -105,9 +105,10 @@ def event(name: ProgrammeName, start: Start, ledger: LedgerOptions, as_json: AsJ
     print_record(report, f"{name} from {desk.time(shown.start_s)} is {shown.phase}", as_json=as_json)
     if as_json:
         return
-    for each in calls_of(shown) if shown.terms.service is Service.RESERVE else ():
-        kind = "call" if not each.is_test else "test" if shown.calls else "test, unless it is called before,"
-        typer.echo(f"{kind} from {desk.time(each.start_s)} to {desk.time(each.end_s)}")
+    for call in calls_of(shown) if shown.terms.service is Service.RESERVE else ():
+        test = "test" if shown.calls else "test, unless it is called before,"
+        kind = test if call.is_test else "call"
+        typer.echo(f"{kind} from {desk.time(call.start_s)} to {desk.time(call.end_s)}")
     columns = ("home", "kW", "asked kWh", "delivered kWh", "earned", "penalty", "note")
     show_table(columns, [_promise_row(shown, each) for each in report.promises])
     if shown.relief_wh < shown.delivered_wh:

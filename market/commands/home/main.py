@@ -289,10 +289,10 @@ def add_on(
 
 def _pairs(answers: list[str]) -> dict[str, str]:
     given: dict[str, str] = {}
-    for each in answers:
-        name, _, value = (part.strip() for part in each.partition("="))
+    for answer in answers:
+        name, _, value = (part.strip() for part in answer.partition("="))
         if not (name and value) or name in given:
-            fail(f"--set {each}: write NAME=VALUE, and each name once, such as grid=sensor.grid_power")
+            fail(f"--set {answer}: write NAME=VALUE, and each name once, such as grid=sensor.grid_power")
         given[name] = value
     return given
 
@@ -370,9 +370,9 @@ def _with_portal(
 
     if problem := portal_problem(portal):
         fail(f"--portal: {problem}")
-    for each in gateways:
-        if not is_address(each):
-            fail(f"--gateway {each}: write host:port, such as node.example.org:7460")
+    for gateway in gateways:
+        if not is_address(gateway):
+            fail(f"--gateway {gateway}: write host:port, such as node.example.org:7460")
     changes: dict[str, object] = {"portal": portal.rstrip("/")}
     if gateways:
         changes["gateways"] = tuple(gateways)

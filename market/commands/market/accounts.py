@@ -141,8 +141,8 @@ def _show_balances(found: Sequence[AccountBalance]) -> None:
         for e in found
     ]
     show_table(("homes", "name", "balance", "open", "to pay out", "kept"), rows)
-    for each in found:
-        _warn_of_unbacked(each)
+    for account in found:
+        _warn_of_unbacked(account)
 
 
 def _show_statement(found: AccountStatement) -> None:

@@ -88,12 +88,12 @@ def backup(
         tell("it is encrypted: keep it on another machine, and its private key in a third place")
     else:
         tell("it holds private keys and all homes' data: encrypt it, and keep it on another machine")
-    for each in taking.named_elsewhere(town):
-        warn(f"{each} is outside the market's folder, and not in the backup")
-    for each in taken.left_out:
-        warn(f"{each}; it is not in the backup")
-    for each in taken.warnings:
-        warn(each)
+    for path in taking.named_elsewhere(town):
+        warn(f"{path} is outside the market's folder, and not in the backup")
+    for omission in taken.left_out:
+        warn(f"{omission}; it is not in the backup")
+    for warning in taken.warnings:
+        warn(warning)
     if taken.problems:
         fail(f"the market is damaged, and so is its backup: {'; '.join(taken.problems)}", exit_code=1)
 
@@ -130,8 +130,8 @@ def verify_backup(
     with cleaning_up_when_stopped(), show_progress() as shown:
         facts = verify(file, replay=replay, key=key, tell=shown.show, warn=warnings.append)
     show_facts({"whole": True, **_shown(facts)}, as_json=as_json)
-    for each in warnings:
-        warn(each)
+    for warning in warnings:
+        warn(warning)
     if replay and not facts.is_solo:
         warn("--replay: no block was executed, for they are on the network; see `wattloom ledger verify`")
 

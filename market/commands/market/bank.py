@@ -155,8 +155,8 @@ def arrears(
     found, problem = at_desk(folder, BankDesk.arrears)
     if problem:
         warn(f"payments that only the ledger knows may be missing: {problem}")
-    for each in found.after_gap[-3:]:
-        warn(f"a statement may be missing before {each.statement_id}, so arrears may be false")
+    for statement in found.after_gap[-3:]:
+        warn(f"a statement may be missing before {statement.statement_id}, so arrears may be false")
     if found.uncounted:
         warn(f"the ledger still lacks payments or returns of invoices {_listed(found.uncounted)}")
     if as_json:
@@ -236,9 +236,9 @@ def _show_outcome(folder: Path, found: BookingResult, *, as_json: bool) -> None:
         )
     for account in found.other_accounts:
         warn(f"the statements of {account} are left out: it is not the utility's account")
-    for each in found.after_gap:
+    for statement in found.after_gap:
         warn(
-            f"a statement may be missing before {each.statement_id}: no other closes with its opening balance"
+            f"a statement may be missing before {statement.statement_id}: no other closes with its opening balance"
         )
     _end_booking(found)
 

@@ -162,9 +162,9 @@ def bookkeeping(
             files.replace(written[-1], content, mode=files.PRIVATE)
     if to is not None and year is not None:
         with closing(town.records()) as records:
-            for each in yearly_statements(town, records, year, market_today(town, records)):
-                written.append(to / each.name)
-                files.replace(written[-1], each.pdf, mode=files.PRIVATE)
+            for statement in yearly_statements(town, records, year, market_today(town, records)):
+                written.append(to / statement.name)
+                files.replace(written[-1], statement.pdf, mode=files.PRIVATE)
     if as_json:
         show_json(export)
     else:
@@ -179,19 +179,19 @@ def bookkeeping(
 
 def _show_state(named: Named, state: "BankFilesState") -> None:
     rows = []
-    for each in state.files[:FILES]:
-        is_late = each.hand_in_by < state.today
-        step = f"{'was to be handed in' if is_late else 'hand it in'} by {each.hand_in_by}"
+    for bank_file in state.files[:FILES]:
+        is_late = bank_file.hand_in_by < state.today
+        step = f"{'was to be handed in' if is_late else 'hand it in'} by {bank_file.hand_in_by}"
         rows.append(
-            (each.name, each.payments, money(each.cents), each.day, "booked" if each.is_booked else step)
+            (bank_file.name, bank_file.payments, money(bank_file.cents), bank_file.day, "booked" if bank_file.is_booked else step)
         )
     if rows:
         show_table(("file", "payments", "amount", "paid on", "state"), rows)
     else:
         typer.echo("there are no bank files yet; they come with the invoices")
-    for each in state.files:
-        if each.hand_in_from:
-            warn(f"{each.name}: some banks take it only from {each.hand_in_from}, 14 days before it is due")
+    for bank_file in state.files:
+        if bank_file.hand_in_from:
+            warn(f"{bank_file.name}: some banks take it only from {bank_file.hand_in_from}, 14 days before it is due")
     if notices := [notice for each in state.files for notice in each.notices]:
         show_table(
             ("invoice", "home", "amount", "collected on", "mandate"),
@@ -226,6 +226,6 @@ def _show_payments(named: Named, payments: Sequence["ReadyPayment"]) -> None:
 
 
 def _show_waiting(named: Named, waiting: Sequence["WaitingPayment"]) -> None:
-    for each in waiting:
-        for field, what in each.faults:
-            typer.echo(f"{each.home}: invoice {named(each.number)} waits: {field}: {what}")
+    for invoice in waiting:
+        for field, what in invoice.faults:
+            typer.echo(f"{invoice.home}: invoice {named(invoice.number)} waits: {field}: {what}")

@@ -61,10 +61,10 @@ def charters(folder: Folder, as_json: AsJson = False) -> None:
             return
         if not found:
             typer.echo("no charter names your utility; `wattloom market propose-charter` proposes one")
-        for each in found:
-            typer.echo(f"{each.short_id}  {each.terms.name}: {state_in_words(each)}")
-            if each.state not in (CharterState.EXPIRED, CharterState.ENDED):
-                _show_terms(desk, each.terms, found)
+        for charter in found:
+            typer.echo(f"{charter.short_id}  {charter.terms.name}: {state_in_words(charter)}")
+            if charter.state not in (CharterState.EXPIRED, CharterState.ENDED):
+                _show_terms(desk, charter.terms, found)
 
 
 def propose_charter(
@@ -181,5 +181,5 @@ def _show_terms(desk: _Desk, charter: Charter, others: list[OwnCharter]) -> None
     today = desk.town.settings.calendar.day(desk.utility.describe().block_time_s)
     words = charter_words(desk.town, desk.records, charter, today, others=others)
     for mark, sentences in (("-", words.terms), ("!", [*words.warnings, words.misfit])):
-        for each in filter(None, sentences):
-            typer.echo(textwrap.fill(each, LINE_WIDTH, initial_indent=f"  {mark} ", subsequent_indent="    "))
+        for sentence in filter(None, sentences):
+            typer.echo(textwrap.fill(sentence, LINE_WIDTH, initial_indent=f"  {mark} ", subsequent_indent="    "))

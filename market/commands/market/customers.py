@@ -280,15 +280,15 @@ def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: 
     if as_json:
         show_json(result)
         return
-    for each in result.new:
-        values = {field.column: field.after for field in each.fields}
-        points = [field.after for field in each.fields if field.column == "metering_point"]
+    for change in result.new:
+        values = {field.column: field.after for field in change.fields}
+        points = [field.after for field in change.fields if field.column == "metering_point"]
         meters = points or [f"meter {values['meter']}", f"from {values['since']}"]
-        parts = (each.name, values.get("address"), *meters)
-        typer.echo(f"new      {each.home}: {_line(', '.join(filter(None, parts)))}")
-    for each in result.changed:
-        for column, before, after in map(msgspec.structs.astuple, each.fields):
-            typer.echo(f"changed  {each.home}, {column}: {_line(before) or '-'} -> {_line(after) or '-'}")
+        parts = (change.name, values.get("address"), *meters)
+        typer.echo(f"new      {change.home}: {_line(', '.join(filter(None, parts)))}")
+    for change in result.changed:
+        for column, before, after in map(msgspec.structs.astuple, change.fields):
+            typer.echo(f"changed  {change.home}, {column}: {_line(before) or '-'} -> {_line(after) or '-'}")
     for remark in result.warnings:
         warn(_placed(remark, file))
     for remark in result.faults:

@@ -171,8 +171,8 @@ def _show(desk: "DocumentDesk", new: Sequence["IssuedInvoice"], *, write: bool, 
         for each in listed
     ]
     show_table(("invoice", "kind", "name", "amount", "by bank", "due on"), rows)
-    for each in listed if write else ():
-        typer.echo(f"to send: {desk.town.invoices / each.file}")
+    for document in listed if write else ():
+        typer.echo(f"to send: {desk.town.invoices / document.file}")
     if not write:
         typer.echo("nothing is written without --write")
     elif any(each.by_bank_cents for each in listed):

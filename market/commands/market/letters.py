@@ -65,8 +65,8 @@ def remind(
         )
 
     run = at_desk(folder, act)
-    for each in run.held:
-        warn(f"{each.home} is not reminded. {each.hindrance and each.hindrance.sentence}")
+    for reminder in run.held:
+        warn(f"{reminder.home} is not reminded. {reminder.hindrance and reminder.hindrance.sentence}")
     if fee_cents and (free := [each.home for each in run.reminders if not each.fee_cents]):
         warn(f"no fee for {', '.join(free)}: the customer is gone, or a restore may have lost such a fee")
     if as_json:
@@ -105,8 +105,8 @@ def mail(
         room = PostRoom(town, records, market_now_s(town, records) if town.is_simulated else int(time.time()))
         if send:
             try:
-                for each in room.send(documents or (), again=again):
-                    found.append(each)  # an error must not lose those before it
+                for mailing in room.send(documents or (), again=again):
+                    found.append(mailing)  # an error must not lose those before it
             except NoMailServer as error:
                 problem = str(error)
         else:

@@ -119,13 +119,13 @@ def _show(town: Town, outcome: ChangeResult, *, as_json: bool) -> None:
     if as_json:
         show_json(outcome)
         return
-    for each in outcome.homes:
-        if each.is_taken_back:
-            typer.echo(f"{each.home}: takes part on no day")
+    for home in outcome.homes:
+        if home.is_taken_back:
+            typer.echo(f"{home.home}: takes part on no day")
             continue
-        since = f"from {each.since} " if each.since else ""
-        typer.echo(f"{each.home}: takes part {since}until {each.until or 'further notice'}")
-        for meter in each.meters:
+        since = f"from {home.since} " if home.since else ""
+        typer.echo(f"{home.home}: takes part {since}until {home.until or 'further notice'}")
+        for meter in home.meters:
             typer.echo(f"  {_meter(town, meter)}")
     if outcome.days:
         typer.echo(f"{_span(outcome.days)}: readings follow at once, bills the next morning, then invoices")

@@ -42,11 +42,11 @@ def show_months(town: Town, records: Records, today: date, *, as_json: bool) -> 
         show_table(("home", "metering point", "missing", "provisional"), rows)
     if len(gaps) > MOST_GAPS:
         typer.echo(f"and {len(gaps) - MOST_GAPS} more; --json lists all")
-    for each in months:
-        if each.unassigned:
-            warn(f"{each.month:%Y-%m}: no member has {', '.join(each.unassigned[:MOST_GAPS])} on some days")
-        if each.uneven_slots and not each.missing:
-            warn(f"{each.month:%Y-%m}: received and given energy differ in {each.uneven_slots} quarter hours")
+    for month in months:
+        if month.unassigned:
+            warn(f"{month.month:%Y-%m}: no member has {', '.join(month.unassigned[:MOST_GAPS])} on some days")
+        if month.uneven_slots and not month.missing:
+            warn(f"{month.month:%Y-%m}: received and given energy differ in {month.uneven_slots} quarter hours")
 
 
 def kwh(milli_wh: int) -> str:

@@ -156,14 +156,14 @@ def _of_views(town: Town) -> dict[str, Any]:
 
 
 def _show_notes(notes: Sequence["FileNote"], noted: int) -> None:
-    for each in notes:
+    for note in notes:
         typer.echo(
-            _printable(f"{each.path.with_suffix('')} {'is refused' if each.is_refused else 'has notes'}:")
+            _printable(f"{note.path.with_suffix('')} {'is refused' if note.is_refused else 'has notes'}:")
         )
-        for sentence in each.sentences[:SENTENCES]:
+        for sentence in note.sentences[:SENTENCES]:
             typer.echo(f"  {_printable(sentence)}")
-        if len(each.sentences) > SENTENCES:
-            typer.echo(_printable(f"  and {len(each.sentences) - SENTENCES} more in {each.path}"))
+        if len(note.sentences) > SENTENCES:
+            typer.echo(_printable(f"  and {len(note.sentences) - SENTENCES} more in {note.path}"))
     if notes:
         more = f"{noted - len(notes)} more files have notes. " if noted > len(notes) else ""
         typer.echo(f"{more}To clear a note, delete the .txt file beside its meter file.")
@@ -173,12 +173,12 @@ def _show_checks(town: Town, checks: Sequence[Check]) -> None:
     """Print the health checks, the worst last, so that it stays visible in a terminal."""
     fine = [each.key for each in checks if each.state is State.OK]
     typer.echo(textwrap.fill(f"{len(fine)} of {len(checks)} checks are ok: {', '.join(fine)}", WIDTH))
-    for each in sorted(checks, key=lambda check: check.state.level)[len(fine) :]:
-        typer.echo(_printable(f"{each.state.upper()} {each.key}: {each.sentence}"))
+    for shown in sorted(checks, key=lambda check: check.state.level)[len(fine) :]:
+        typer.echo(_printable(f"{shown.state.upper()} {shown.key}: {shown.sentence}"))
         for name, value in (
-            ("since", _moment(town, each.since_s)),
-            ("affects", each.affects),
-            ("do", each.remedy),
+            ("since", _moment(town, shown.since_s)),
+            ("affects", shown.affects),
+            ("do", shown.remedy),
         ):
             typer.echo(_printable(f"{name:>9}  {value}"))
 
@@ -344,9 +344,9 @@ class _Line:
         """Add a day."""
         self.days += 1
         self.rest_nano += rest_nano
-        for each in (trades.session, trades.orders):
-            self.traded_wh += sum(each.energy_wh)
-            self.trades_nano += sum(each.paid_nano)
+        for traded in (trades.session, trades.orders):
+            self.traded_wh += sum(traded.energy_wh)
+            self.trades_nano += sum(traded.paid_nano)
 
     def cells(self) -> tuple[object, ...]:
         """Return the line's table cells."""

@@ -103,30 +103,30 @@ def utilities(
 def _show(found: UtilitiesMonth) -> None:
     if not found.statements:
         typer.echo("nobody owes anything; debts arise when homes of different members trade")
-    for each in found.statements:
-        typer.echo(f"{found.month} (UTC) with {each.partner}; positive amounts are owed to {found.own}")
+    for statement in found.statements:
+        typer.echo(f"{found.month} (UTC) with {statement.partner}; positive amounts are owed to {found.own}")
         rows = [
             (
-                "From before rules 3" if each.is_carried_over else "Brought forward",
+                "From before rules 3" if statement.is_carried_over else "Brought forward",
                 0,
-                balance_cents(each.opening_nano),
+                balance_cents(statement.opening_nano),
             ),
-            *((name_line(line), line.energy_wh, line_cents(line.amount_nano)) for line in each.exact_lines),
-            *([("Rounding to cents", 0, each.rounding_cents)] if each.rounding_cents else []),
-            *_provision_rows(each),
-            ("Balance of the month", 0, balance_cents(each.closing_nano)),
-            ("Since then", 0, each.later_cents),
-            ("On the ledger now", 0, balance_cents(each.ledger_nano)),
+            *((name_line(line), line.energy_wh, line_cents(line.amount_nano)) for line in statement.exact_lines),
+            *([("Rounding to cents", 0, statement.rounding_cents)] if statement.rounding_cents else []),
+            *_provision_rows(statement),
+            ("Balance of the month", 0, balance_cents(statement.closing_nano)),
+            ("Since then", 0, statement.later_cents),
+            ("On the ledger now", 0, balance_cents(statement.ledger_nano)),
         ]
         show_table(
             ("for", "kWh", f"amount ({found.currency})"),
             [(name, _kwh(abs(wh)) if wh else "", money(cents)) for name, wh, cents in rows],
         )
-        if each.provisions:
+        if statement.provisions:
             typer.echo("a provision is rounded up to steps of 10 kWh for privacy, and is owed in full")
-        if each.shared:
-            _show_shared(each.shared, found.currency)
-        typer.echo(_next_step(found, each))
+        if statement.shared:
+            _show_shared(statement.shared, found.currency)
+        typer.echo(_next_step(found, statement))
 
 
 def _show_shared(shared: SharedEnergy, currency: str) -> None:

@@ -25,18 +25,18 @@ def choose_series(recording: Recording) -> None:
     kept = [each for series in homes.values() for each in _Home(recording, series).chosen()]
     asked = {each.subject for each in recording.findings.entries if each.verdict is Treatment.ASKED}
     meanings = defaultdict[str, dict[str, str]](dict)
-    for each in kept:
-        meanings[each.subject].setdefault(_in_words(each), each.part)
+    for candidate in kept:
+        meanings[candidate.subject].setdefault(_in_words(candidate), candidate.part)
     for subject, parts in meanings.items():
         differs = len(set(parts.values())) > 1
         if subject not in asked:
             words = (f"{said} in {part}" if differs else said for said, part in parts.items())
             recording.findings.understood(subject, "; ".join(words))
-    for each in kept:
-        if each.kind:
-            recording.findings.understood(f"column {each.column}", "values, as the kind of each row says")
-        if each.fault is not None:
-            recording.leave_out(each.home, each.fault)
+    for candidate in kept:
+        if candidate.kind:
+            recording.findings.understood(f"column {candidate.column}", "values, as the kind of each row says")
+        if candidate.fault is not None:
+            recording.leave_out(candidate.home, candidate.fault)
     counted = set(map(id, kept))
     used = {each.home for each in kept}
     recording.series = {
@@ -52,16 +52,19 @@ def _name(raw: RawSeries) -> Name:
 
 def _in_words(raw: RawSeries) -> str:
     name = _name(raw)
-    unit = raw.unit or "an unknown unit"
-    direction = "use less generation" if name.net else "use" if raw.channel is Channel.LOAD else "generation"
-    form = (
-        f"running total in {unit}"
-        if raw.counter
-        else f"mean {unit}"
-        if _form(raw)
-        else f"{unit} per interval"
-    )
+    if name.net:
+        direction = "use less generation"
+    else:
+        direction = "use" if raw.channel is Channel.LOAD else "generation"
+    form = form_in_words(raw, raw.unit or "an unknown unit")
     return f"{direction}{' by the layout' * name.assumed}, {form}"
+
+
+def form_in_words(raw: RawSeries, unit: object) -> str:
+    """Say whether a series holds running totals, mean power or the energy of each interval."""
+    if raw.counter:
+        return f"running total in {unit}"
+    return f"mean {unit}" if _form(raw) else f"{unit} per interval"
 
 
 def _form(raw: RawSeries) -> int:
@@ -108,20 +111,20 @@ class _Home:
             )
         for channel in (Channel.LOAD, Channel.PV):
             self._choose([each for each in self._series if each.channel is channel])
-        for each in self._series:
-            self._doubt(each)
+        for candidate in self._series:
+            self._doubt(candidate)
         doubt_use(self._recording, self._series)
         if self._series and not any(
             each.channel is Channel.LOAD and not _name(each).register for each in self._series
         ):
-            for each in (each for each in blank if each.channel is Channel.LOAD and not each.counter):
-                self._recording.findings.warn(f"{each.home}: {each.subject} has no values", home=each.home)
+            for candidate in (each for each in blank if each.channel is Channel.LOAD and not each.counter):
+                self._recording.findings.warn(f"{candidate.home}: {candidate.subject} has no values", home=candidate.home)
         return self._series
 
     def _drop(self, reason: str, is_dropped: Callable[[RawSeries], bool]) -> None:
         dropped = [each for each in self._series if is_dropped(each)]
-        for each in dropped:
-            self._recording.findings.ignored(each.subject, reason)
+        for candidate in dropped:
+            self._recording.findings.ignored(candidate.subject, reason)
         self._series = [each for each in self._series if not any(each is other for other in dropped)]
 
     def _drop_beside(self, reason: str, is_worse: Callable[[RawSeries, RawSeries], bool]) -> None:
@@ -187,9 +190,9 @@ class _Home:
         """
         by_kind = len({each.kind for each in rivals}) > 1
         texts = {id(each): each.kind if each.kind and by_kind else each.column for each in rivals}
-        for each in sorted(rivals, key=_is_little_known)[::-1]:
-            text = texts[id(each)]
-            role = "use" if each.channel is Channel.LOAD else "generation"
+        for candidate in sorted(rivals, key=_is_little_known)[::-1]:
+            text = texts[id(candidate)]
+            role = "use" if candidate.channel is Channel.LOAD else "generation"
             added = " ".join(read_options(name, role)[0] for name in dict.fromkeys(texts.values()))
             ignored, other, own = read_options(
                 text, "ignore", "generation" if role == "use" else "use", f"{role}, home NAME"
@@ -200,14 +203,14 @@ class _Home:
                 other,
                 own,
             ]
-            self._recording.part = each.part
+            self._recording.part = candidate.part
             self._recording.question(
-                each.subject,
-                each.lines[0],
-                each.column,
-                f"{each.kind} {problem}".strip(),
+                candidate.subject,
+                candidate.lines[0],
+                candidate.column,
+                f"{candidate.kind} {problem}".strip(),
                 options,
-                ("rows" if text == each.kind else "columns", text),
+                ("rows" if text == candidate.kind else "columns", text),
             )
 
 

@@ -45,10 +45,10 @@ def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
 def _follows_the_sun(series: Sequence[RawSeries]) -> bool:
     sums = np.zeros(24)
     counts = np.zeros(24)
-    for each in series:
-        hours = np.asarray(each.clock_s) // 3600 % 24
-        values = np.asarray(each.values)
-        values = np.abs(np.diff(values, prepend=values[:1])) if each.counter else values
+    for candidate in series:
+        hours = np.asarray(candidate.clock_s) // 3600 % 24
+        values = np.asarray(candidate.values)
+        values = np.abs(np.diff(values, prepend=values[:1])) if candidate.counter else values
         known = ~np.isnan(values)
         sums += np.bincount(hours[known], values[known], 24)
         counts += np.bincount(hours[known], minlength=24)

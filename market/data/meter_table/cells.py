@@ -91,8 +91,12 @@ class Cells:
         except DataError as fault:
             if column.fixed is not None or len(column.places) > 1 or not EITHER.fullmatch(cell):
                 return fault
-            role = "use" if column.name.channel is Channel.LOAD else "generation"
-            role = "net" if column.name.net else role if column.described else "energy"
+            if column.name.net:
+                role = "net"
+            elif column.described:
+                role = "use" if column.name.channel is Channel.LOAD else "generation"
+            else:
+                role = "energy"
             options = read_options(column.label, f"{role}, decimal point", f"{role}, decimal comma")
             return self._recording.ask(line, column.label, fault.problem, options)
         return self._recording.fail(line, self._header.names[at], f"{cell!r} is too large", "correct it")

@@ -100,7 +100,11 @@ class Meanings:
         stated = read_name(unit)
         whole = self._titles.whole
         if other := rows.other or stated.other or (whole.other if not column.described else ""):
-            subject = f"rows {kind}" if rows.other else f"rows in {unit}" if stated.other else column.subject
+            subject = column.subject
+            if rows.other:
+                subject = f"rows {kind}"
+            elif stated.other:
+                subject = f"rows in {unit}"
             findings.ignored(subject, other)
             return None
         if unit and (

@@ -331,7 +331,10 @@ class Columns:
         is_own = is_own and all(SUMS.fullmatch(fold(each)) or _is_proper(each) for each in own)
         has_numbers = any(text.isdecimal() or read_name(text).meter_id for text in texts)
         for at, column in enumerate(energy):
-            home = own[at] if is_own else _without_known(texts[at]) if self._home_columns else ""
+            if is_own:
+                home = own[at]
+            else:
+                home = _without_known(texts[at]) if self._home_columns else ""
             if column.home:
                 if column.name.meter_id and column.name.channel and not column.name.device:
                     column.name = replace(column.name, unknown=frozenset())  # the name of the meter's place

@@ -112,7 +112,8 @@ class RowReader:
             columns = [list(compress(column, kept)) for column in columns]
             lines = lines[wanted]
         keys = [columns[at] for at in self._keys]
-        cells = keys[0] if len(keys) == 1 else zip(*keys, strict=True) if keys else repeat((), count)
+        key_tuples = zip(*keys, strict=True) if keys else repeat((), count)
+        cells = keys[0] if len(keys) == 1 else key_tuples
         groups = self._group_of.of(cells, count, np.int64)
         times = when.clock_s[wanted], when.offset_s[wanted], when.length_s[wanted]
         return _Batch(groups, lines, *times, *self._cells.read(columns, groups, lines))

@@ -99,8 +99,8 @@ def _created_s(own: Sequence[SeriesDelivery], start_s: int, end_s: int) -> Ints 
     if len({each.created_s for each in own}) == 1:
         return own[0].created_s
     found = Versioned.blank(start_s, end_s)
-    for each in own:
-        found.take(each)
+    for delivery in own:
+        found.take(delivery)
     return found.versions // 4
 
 
@@ -163,8 +163,8 @@ class Deliveries:
     def points(self) -> Iterator[PointCurves]:
         """Yield the merged curves of each metering point and direction, ordered by ID."""
         by_point: dict[tuple[str, PointDirection], list[SeriesDelivery]] = {}
-        for each in self.all:
-            by_point.setdefault((each.point, each.direction), []).append(each)
+        for delivery in self.all:
+            by_point.setdefault((delivery.point, delivery.direction), []).append(delivery)
         self.part, self._count = "", 0
         self._require_values(by_point)
         for (point, direction), own in sorted(by_point.items()):
@@ -222,11 +222,11 @@ class Deliveries:
         if len(own) == 1 and (own[0].start_s, own[0].end_s) == (start_s, end_s):
             return own[0].curve
         found = Versioned.blank(start_s, end_s)
-        for each in sorted(own, key=lambda each: (each.created_s, each.role), reverse=True):
-            if (rivals := found.take(each)).any():
+        for delivery in sorted(own, key=lambda each: (each.created_s, each.role), reverse=True):
+            if (rivals := found.take(delivery)).any():
                 when = local_time(start_s + int(rivals.argmax()) * STEP_S, time_zone(self.zone))
                 problem = (
-                    f"has two equally new values of {each.point} ({each.kind}) for {when:%Y-%m-%d %H:%M}"
+                    f"has two equally new values of {delivery.point} ({delivery.kind}) for {when:%Y-%m-%d %H:%M}"
                 )
                 raise self.fail(problem, "give only the one that counts")
         return found.curve

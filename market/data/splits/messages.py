@@ -171,12 +171,12 @@ def _read_consumption_record(found: Deliveries, root: Element) -> bool:
 
 def _positions(found: Deliveries, subject: str, data: Element) -> tuple[int, EnergyCurve]:
     values = []
-    for each in data.iterfind("EP"):
-        start_s, end_s = (_instant_s(found, _text(each, name), name) for name in ("DTF", "DTT"))
+    for element in data.iterfind("EP"):
+        start_s, end_s = (_instant_s(found, _text(element, name), name) for name in ("DTF", "DTT"))
         if start_s % STEP_S or end_s - start_s != STEP_S:
-            raise found.fail(f"the value from {_text(each, 'DTF')} is of no quarter hour", column=subject)
+            raise found.fail(f"the value from {_text(element, 'DTF')} is of no quarter hour", column=subject)
         values.append(
-            (start_s // STEP_S, _text(each, "BQ"), METHODS.get(_text(each, "MM"), Quality.PROVISIONAL))
+            (start_s // STEP_S, _text(element, "BQ"), METHODS.get(_text(element, "MM"), Quality.PROVISIONAL))
         )
     first = min(values)[0]
     last = max(values)[0]
@@ -239,10 +239,10 @@ def _observations(
     if start_s % STEP_S or end_s % STEP_S or end_s <= start_s or not (is_cancelled or step == ("15", "MIN")):
         raise found.fail("has no period of whole quarter hours, at a Resolution of 15 MIN", column=subject)
     values = []
-    for each in () if is_cancelled else data.iterfind("Observation"):
-        if not re.fullmatch(r"[0-9]{1,9}", number := _text(each, "Position")):
+    for observation in () if is_cancelled else data.iterfind("Observation"):
+        if not re.fullmatch(r"[0-9]{1,9}", number := _text(observation, "Position")):
             raise found.fail(f"has the Sequence {number!r}", column=subject)
-        quality = CONDITIONS.get(_text(each, "Condition"), Quality.PROVISIONAL)
-        values.append((int(number) - 1, _text(each, "Volume"), quality))
+        quality = CONDITIONS.get(_text(observation, "Condition"), Quality.PROVISIONAL)
+        values.append((int(number) - 1, _text(observation, "Volume"), quality))
     unit = "KWH" if is_cancelled else _text(data, "Product/MeasureUnit")
     return start_s, _curve(found, subject, (end_s - start_s) // STEP_S, values, unit)

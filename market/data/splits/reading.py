@@ -56,10 +56,10 @@ def read_split_file(file: Path, *, unwanted: Collection[SeriesKind] = ()) -> Spl
         raise reasons[0] if reasons and not found.findings.layout else empty
     has_shares = any(SeriesKind.SHARED in each.series for each in points)
     # In SDAT, the shares may be in other files.
-    for each in points if has_shares or found.findings.layout != SDAT else ():
-        if lacking := np.count_nonzero(each.measured().quality[each.shared().quality == Quality.MISSING]):
+    for point in points if has_shares or found.findings.layout != SDAT else ():
+        if lacking := np.count_nonzero(point.measured().quality[point.shared().quality == Quality.MISSING]):
             found.findings.warn(
-                f"{each.point} has no share that can be true in {lacking} measured quarter hours"
+                f"{point.point} has no share that can be true in {lacking} measured quarter hours"
             )
     created_s = max(each.created_s for each in found.all) or None
     return SplitFile(

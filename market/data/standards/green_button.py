@@ -203,9 +203,9 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
     flows: dict[Channel | None, Flow] = {}
     for channel in dict.fromkeys(each.channel for each in usable):
         shares: dict[tuple[str, ...], list[Readings]] = {}
-        for each in series:
-            if each.channel is channel:
-                shares.setdefault(each.share, []).append(each.readings)
+        for curve in series:
+            if curve.channel is channel:
+                shares.setdefault(curve.share, []).append(curve.readings)
         parts = {share: grid.flow(Readings.together(each)) for share, each in shares.items()}
         flows[channel] = _added(parts) if parts else Flow.blank(grid.size)
     count = grid.step_s // grid.fine_s
@@ -258,7 +258,11 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
         readings = readings._replace(kwh=-readings.kwh)
     phase = said.get("phase", "") if said.get("phase") in SINGLE_PHASES else "0"
     share = (phase, *(said.get(name, "0") for name in ("tou", "cpp", "consumptionTier")))
-    rank = 2 * (TOTALS if is_total else POWER if unit == W else INTERVALS) + (set(share) != {"0"})
+    if is_total:
+        form = TOTALS
+    else:
+        form = POWER if unit == W else INTERVALS
+    rank = 2 * form + (set(share) != {"0"})
     return _Series(subject, channel, rank, share, readings)
 
 
@@ -274,8 +278,9 @@ def _other_than_energy(said: Mapping[str, str]) -> str:
 
 def _too_long(length_s: int) -> str:
     days = round(length_s / DAY_S)
-    every = f"{length_s / 60:g} minutes" if not days else "day" if days == 1 else f"{days} days"
-    return f"a value every {every}"
+    if not days:
+        return f"a value every {length_s / 60:g} minutes"
+    return "a value every day" if days == 1 else f"a value every {days} days"
 
 
 def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> list[_Series]:
@@ -284,27 +289,27 @@ def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> lis
     Raises `DataError` if a running total falls, or is read less often than hourly.
     """
     kept = []
-    for each in series:
-        first_s = each.readings.start_s.min()
-        last_s = each.readings.start_s.max()
+    for curve in series:
+        first_s = curve.readings.start_s.min()
+        last_s = curve.readings.start_s.max()
         better = [
-            other.readings for other in series if other.channel is each.channel and other.rank < each.rank
+            other.readings for other in series if other.channel is curve.channel and other.rank < curve.rank
         ]
         if any(other.start_s.min() <= last_s and first_s <= other.start_s.max() for other in better):
-            recording.findings.ignored(each.subject, "other readings count the same energy")
+            recording.findings.ignored(curve.subject, "other readings count the same energy")
             continue
-        form = ("", ", from a running total", ", from mean power")[each.rank // 2]
-        if each.channel is None and any(other.channel for other in series):
+        form = ("", ", from a running total", ", from mean power")[curve.rank // 2]
+        if curve.channel is None and any(other.channel for other in series):
             form += "; it counts only where a forward or reverse reading is lacking"
-        recording.findings.understood(each.subject, MEANINGS[each.channel] + form)
-        readings = grown(recording, home, each.readings) if each.rank // 2 == TOTALS else each.readings
+        recording.findings.understood(curve.subject, MEANINGS[curve.channel] + form)
+        readings = grown(recording, home, curve.readings) if curve.rank // 2 == TOTALS else curve.readings
         if not readings.is_regular.any():
             problem = f"the running total of {home} is not read every hour or more often"
-            raise recording.fail(int(each.readings.lines[0]), "value", problem, "ask for interval data")
+            raise recording.fail(int(curve.readings.lines[0]), "value", problem, "ask for interval data")
         days, places = np.unique(readings.start_s // DAY_S, return_inverse=True)
         wanted = np.array([recording.wants(Moment(day * DAY_S, 0)) for day in days.tolist()])[places]
         if (wanted & readings.is_regular).any():
-            kept.append(each._replace(readings=readings.chosen(wanted)))
+            kept.append(curve._replace(readings=readings.chosen(wanted)))
     return kept
 
 

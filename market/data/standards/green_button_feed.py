@@ -79,10 +79,10 @@ class Links:
         self.all = [each for each in resources if each.kind == kind]
         self._own: dict[str, list[Resource]] = {}
         self._related: dict[str, list[Resource]] = {}
-        for each in self.all:
+        for entry in self.all:
             for index, relation in ((self._own, "self"), (self._related, "related")):
-                for link in dict.fromkeys(each.links.get(relation, ())):
-                    index.setdefault(link, []).append(each)
+                for link in dict.fromkeys(entry.links.get(relation, ())):
+                    index.setdefault(link, []).append(entry)
         self._kind = kind
         order = [each.kind for each in resources if each.kind in (kind, BLOCK)]
         self.take_turns = order[-1:] == [BLOCK] and (kind, kind) not in pairwise(order)

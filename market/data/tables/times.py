@@ -115,7 +115,9 @@ class TimeCandidates:
 def label_in(name: str) -> Label | None:
     """Tell by a column's name whether its times mark the start or the end of intervals; None if neither."""
     name = fold(name)
-    return Label.START if START.search(name) else Label.END if END.search(name) else None
+    if START.search(name):
+        return Label.START
+    return Label.END if END.search(name) else None
 
 
 def _by_content(samples: Samples, is_named: Mapping[int, bool]) -> tuple[list[int], list[int], list[int]]:

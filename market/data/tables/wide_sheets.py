@@ -62,10 +62,10 @@ def streamed_book(archive: zipfile.ZipFile, streaming: Streaming) -> StreamedBoo
         }
         strings = _strings(archive)
         sheets = dict[str, Iterator[Block] | None]()
-        for each in islice(_elements(book, "sheet"), MOST_SHEETS):
-            blocks = _blocks(_rows(archive, paths[each["id"]], strings))
+        for sheet in islice(_elements(book, "sheet"), MOST_SHEETS):
+            blocks = _blocks(_rows(archive, paths[sheet["id"]], strings))
             first = list(islice(blocks, 1))
-            sheets[html.unescape(each["name"])] = chain(first, blocks) if streaming.wanted(first) else None
+            sheets[html.unescape(sheet["name"])] = chain(first, blocks) if streaming.wanted(first) else None
     except (KeyError, UnicodeError, DamagedSheet):
         return None
     if sheets.get(streaming.named):

@@ -198,14 +198,14 @@ def _joined(asked: list[Asked]) -> list[Asked]:
     if len(asked) > MOST_VALUES:
         raise GridError(f"intervals: has more than {MOST_VALUES:,} values; use longer intervals")
     joined: list[Asked] = []
-    for each in sorted(asked):
-        follows = joined and joined[-1].payload is each.payload
-        if follows and joined[-1].end_s > each.start_s:
-            raise GridError(f"intervals: two values of {each.payload} overlap")
-        if follows and (joined[-1].end_s, joined[-1].value) == (each.start_s, each.value):
-            joined[-1] = joined[-1]._replace(end_s=each.end_s)
+    for interval in sorted(asked):
+        follows = joined and joined[-1].payload is interval.payload
+        if follows and joined[-1].end_s > interval.start_s:
+            raise GridError(f"intervals: two values of {interval.payload} overlap")
+        if follows and (joined[-1].end_s, joined[-1].value) == (interval.start_s, interval.value):
+            joined[-1] = joined[-1]._replace(end_s=interval.end_s)
         else:
-            joined.append(each)
+            joined.append(interval)
     return joined
 
 

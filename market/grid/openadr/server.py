@@ -64,8 +64,8 @@ class VtnClient:
         self._url = url.rstrip("/")
         self._token = ""
         self._token_url = token_url or f"{self._url}/auth/token"
-        for each in (self._url, self._token_url):
-            _require_safe(each)
+        for address in (self._url, self._token_url):
+            _require_safe(address)
         self.client_id = client_id
         self._secret = secret
         self._grants: dict[str, list[_Grant]] = {}

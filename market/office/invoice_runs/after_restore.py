@@ -83,7 +83,7 @@ def before_lost_moves(lost: Sequence[IssuedInvoice], records: Records, month: da
 
 def _meters(records: Records) -> Iterator[tuple[str, str, date | None, date | None]]:
     """Yield each home's meter and each member's metering points, with their first and last days."""
-    for each in records.households():
-        yield each.home, each.meter, each.since, each.until
+    for household in records.households():
+        yield household.home, household.meter, household.since, household.until
     for home, points in records.points().items():
         yield from ((home, point.point, point.since, point.until) for point in points)

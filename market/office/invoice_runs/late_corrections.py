@@ -46,7 +46,7 @@ def outdated_bills(
     """Yield those bills of a day that were computed from other readings than the stored ones."""
     start_s = town.settings.slots_of(day).start
     known = readings_of(town, records, day).known
-    for each in billed:
-        reading = known.get(each.statement.home) if each.period.slot_start_s == start_s else None
-        if reading is not None and reading.net_wh != list(each.statement.metered_wh.values):
-            yield each
+    for period in billed:
+        reading = known.get(period.statement.home) if period.period.slot_start_s == start_s else None
+        if reading is not None and reading.net_wh != list(period.statement.metered_wh.values):
+            yield period

@@ -275,9 +275,9 @@ def _outdated_days(
     outdated = set[tuple[str, date]]()
     warnings = list[str]()
     for day in days:
-        for each in outdated_bills(office.town, office.records, day, billed):
-            home = each.statement.home
-            if any(each.statement.private_wh.values):  # the tariff would charge for this energy again
+        for period in outdated_bills(office.town, office.records, day, billed):
+            home = period.statement.home
+            if any(period.statement.private_wh.values):  # the tariff would charge for this energy again
                 warnings.append(
                     f"{home}, {day}: new readings are not billed, because the day has private trades; "
                     "write a charge or credit for the difference"
@@ -292,9 +292,9 @@ def provisional_homes(town: Town, month: Month) -> dict[str, list[date]]:
     if town.mode.estimates_readings:
         return {}
     found = defaultdict[str, set[date]](set)
-    for each in month.billed:
-        if each.statement.estimated:
-            found[each.statement.home].add(month.day(each.period.slot_start_s))
+    for period in month.billed:
+        if period.statement.estimated:
+            found[period.statement.home].add(month.day(period.period.slot_start_s))
     for home, days in month.by_tariff.items():
         found[home] = (found[home] - days.keys()) | {day for day, each in days.items() if each.estimated}
     return {home: sorted(days) for home, days in found.items() if days}

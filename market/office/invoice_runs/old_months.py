@@ -87,9 +87,9 @@ def _due_months(
     billed_s = office.records.first_billed_days()
     opened = first_closed_day(town)
     begin = town.settings.day.first_invoiced_month or date.min
-    for each in office.records.households():
-        home = each.home
-        stay = customers.homes.get(each.home, each)
+    for household in office.records.households():
+        home = household.home
+        stay = customers.homes.get(household.home, household)
         first = town.settings.calendar.day(billed_s[home]) if home in billed_s else date.max
         if terms.period_of(home) != "month":  # its first months may have only days that were never opened
             first = min(first, opened)

@@ -75,9 +75,9 @@ async def choose_months(
 
 def _reweighted(folder: Path, last: RunReport) -> Iterator[date]:
     """Yield the invoiced months of weights that were entered lately, as `months_to_correct` does."""
-    for each in read_weights(folder):
-        month = each.since
-        while month <= last.through and each.entered_on >= months_later(last.today, -MONTHS):
+    for weights in read_weights(folder):
+        month = weights.since
+        while month <= last.through and weights.entered_on >= months_later(last.today, -MONTHS):
             yield month
             month = months_later(month, 1)
 

@@ -149,11 +149,11 @@ class DocumentDesk:
             )
             new = replace(new, corrects=old.claim_number if old else None)
             gone = others.cancelled(sent)
-            for each in (each for each in sent if each.issued_on == self.today and each.number not in gone):
-                if (each.invoice, each.first, each.corrects) == (new.invoice, day, new.corrects):
+            for document in (each for each in sent if each.issued_on == self.today and each.number not in gone):
+                if (document.invoice, document.first, document.corrects) == (new.invoice, day, new.corrects):
                     raise DocumentRefused(
                         "The same was written today as number %(number)s. For another, change the text.",
-                        number=each.number,
+                        number=document.number,
                     )
             return self._keep([others.with_reissues(new, sent)], write)
 
@@ -167,17 +167,17 @@ class DocumentDesk:
                     "write a credit.",
                     number=number,
                 )
-            for each in (each for each in sent if each.months):
-                if any(one.corrects == old.claim_number for one in each.extras.instalments):
+            for document in (each for each in sent if each.months):
+                if any(one.corrects == old.claim_number for one in document.extras.instalments):
                     raise DocumentRefused(
                         "Invoice %(number)s has deducted this instalment, so it stays.",
-                        number=each.number,
+                        number=document.number,
                     )
             gone = others.cancelled(sent)
-            for each in (each for each in sent if each.kind is DocumentKind.CREDIT):
-                if each.corrects == old.claim_number and each.number not in gone:
+            for document in (each for each in sent if each.kind is DocumentKind.CREDIT):
+                if document.corrects == old.claim_number and document.number not in gone:
                     raise DocumentRefused(
-                        "Credit %(number)s belongs to this document. Cancel that first.", number=each.number
+                        "Credit %(number)s belongs to this document. Cancel that first.", number=document.number
                     )
             changes = changes_of(sent)[number]
             return self._keep([others.make_cancellation(heading, old, changes, is_reissued=False)], write)
@@ -332,11 +332,11 @@ class DocumentDesk:
         if write:
             ask_for_run(self.town)  # first, so that a crash leaves no payment without its bank file
             note_last_invoice(self.town, self.records, signed[-1].number)
-            for each in signed:
-                _write(self.town.invoices, each)
-                texts = {"document": each.kind.value, "invoices": str(each.number)}
-                texts["amount"] = money(each.asked_cents)
-                log_action(self.records, author_of(self.by), ChangeSubject.DOCUMENT, each.home, {}, texts)
+            for document in signed:
+                _write(self.town.invoices, document)
+                texts = {"document": document.kind.value, "invoices": str(document.number)}
+                texts["amount"] = money(document.asked_cents)
+                log_action(self.records, author_of(self.by), ChangeSubject.DOCUMENT, document.home, {}, texts)
             note_written(self.town.invoices)
         return signed
 

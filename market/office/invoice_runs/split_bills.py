@@ -285,10 +285,10 @@ def kept_tariff(billed: Tariff | None, stated: Tariff) -> Tariff:
 
 def _obstacles(values: SplitMonth, own: Sequence[OwnValues], *, takes_provisional: bool) -> Iterator[str]:
     faults = {Quality.MISSING: NO_VALUES} | ({} if takes_provisional else {Quality.ESTIMATED: NOT_FINAL})
-    for each in own:
+    for point_values in own:
         for quality, reason in faults.items():
-            if days := name_days(each.days_of(quality, values.calendar)):
-                yield f"{each.point.point}, {', '.join(days)}: {reason}"
+            if days := name_days(point_values.days_of(quality, values.calendar)):
+                yield f"{point_values.point.point}, {', '.join(days)}: {reason}"
 
 
 def _too_much(
@@ -302,11 +302,11 @@ def _too_much(
     """
     most_milli_wh = max(SPIKE_KW, OVER_CONNECTION * connection_kw) * MILLI_WH_PER_KWH * STEP_S / 3_600
     slots = month_slots(values.calendar, values.first)
-    for each in own:
-        opposite = others[each.point.direction][slots.index(each.slots.start) :][: len(each.slots)]
-        found = (each.shared_milli_wh > most_milli_wh) & (each.shared_milli_wh > 2 * opposite)
-        if days := name_days(each.days_with(found, values.calendar)):
-            yield f"{each.point.point}, {', '.join(days)}: {TOO_MUCH}"
+    for point_values in own:
+        opposite = others[point_values.point.direction][slots.index(point_values.slots.start) :][: len(point_values.slots)]
+        found = (point_values.shared_milli_wh > most_milli_wh) & (point_values.shared_milli_wh > 2 * opposite)
+        if days := name_days(point_values.days_with(found, values.calendar)):
+            yield f"{point_values.point.point}, {', '.join(days)}: {TOO_MUCH}"
 
 
 def _priced(own: OwnValues, tariff: SlotPrices) -> PointStatement:

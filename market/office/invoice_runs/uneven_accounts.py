@@ -61,8 +61,8 @@ async def book_void_bills(office: Office, bills: Iterable[VoidBill]) -> None:
     if months := {each.reference.removeprefix(VOID) for each in amounts_nano} - {*(gap.void_months or ())}:
         void_months = tuple(sorted({*months, *(gap.void_months or ())}))
         write_gap(office.town.invoices, replace(gap, void_months=void_months))
-    for each in await find_payments(office.bank, list(amounts_nano)):
-        del amounts_nano[PaymentRef(party_id=each.party_id, reference=each.reference)]
+    for payment in await find_payments(office.bank, list(amounts_nano)):
+        del amounts_nano[PaymentRef(party_id=payment.party_id, reference=payment.reference)]
     for ref, nano in amounts_nano.items():
         amount = Amount(party_id=ref.party_id, amount_nano=abs(nano), reference=ref.reference)
         try:

@@ -199,6 +199,6 @@ def _meanings() -> dict[str, str]:
 
 
 def _kinds(kind: type[ChaincodeError]) -> Iterator[type[ChaincodeError]]:
-    for each in kind.__subclasses__():
-        yield each
-        yield from _kinds(each)
+    for subclass in kind.__subclasses__():
+        yield subclass
+        yield from _kinds(subclass)

@@ -81,18 +81,18 @@ def read_members(client: Client) -> list[MemberRow]:
         [("registry", keys.organisation(each)) for each in sorted(names)], read_lineage(town)
     )
     found = []
-    for each in (decode(value.value.encode(), Organisation) for value in proof.values):
-        seats = [seat for seat in validators.seats if seat.organisation == each.organisation]
-        issuer = issuers.get(each.organisation, Issuer(organisation=each.organisation))
-        votes = sum(seat.power for seat in seats) or int(each.organisation in validators.electors)
+    for member in (decode(value.value.encode(), Organisation) for value in proof.values):
+        seats = [seat for seat in validators.seats if seat.organisation == member.organisation]
+        issuer = issuers.get(member.organisation, Issuer(organisation=member.organisation))
+        votes = sum(seat.power for seat in seats) or int(member.organisation in validators.electors)
         found.append(
             MemberRow(
-                organisation=each.organisation,
+                organisation=member.organisation,
                 votes=votes,
                 validators=[seat.node for seat in seats],
                 liable_nano=issuer.liable_nano,
                 limit_nano=issuer.limit_nano,
-                authority_ends_s=parse(each.ca_certificate).not_after_s,
+                authority_ends_s=parse(member.ca_certificate).not_after_s,
             )
         )
     return found

@@ -116,10 +116,11 @@ def is_binary(value: object) -> bool:
 
 def plain(text: str) -> str:
     """Replace unprintable characters in a member's text, which could hide or reorder the text around them."""
-    return "".join(
-        each if each.isprintable() else " " if each.isspace() else "\N{REPLACEMENT CHARACTER}"
-        for each in text
-    )
+    return "".join(character if character.isprintable() else _substitute(character) for character in text)
+
+
+def _substitute(unprintable: str) -> str:
+    return " " if unprintable.isspace() else "\N{REPLACEMENT CHARACTER}"
 
 
 def is_party(value: object) -> bool:

@@ -80,14 +80,14 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
                 gettext("See the amount and the day:"),
                 url_for("money.show"),
             )
-    for each in issued.values():
+    for invoice in issued.values():
         yield MailNotice(
-            f"invoice/{each.number}",
-            portal.slots_of(each.issued_on).stop,
-            gettext("Your invoice for %(month)s is ready", month=month_name(each.first))
-            if len(each.months) == 1
-            else gettext("Your invoice %(number)s is ready", number=each.printed_number),
-            gettext("See what your energy cost:") if each.months else gettext("See the amount and the day:"),
+            f"invoice/{invoice.number}",
+            portal.slots_of(invoice.issued_on).stop,
+            gettext("Your invoice for %(month)s is ready", month=month_name(invoice.first))
+            if len(invoice.months) == 1
+            else gettext("Your invoice %(number)s is ready", number=invoice.printed_number),
+            gettext("See what your energy cost:") if invoice.months else gettext("See the amount and the day:"),
             url_for("money.show"),
         )
 

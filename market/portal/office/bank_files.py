@@ -114,13 +114,13 @@ def statements() -> Response:
     content = io.BytesIO()
     homes = set[str]()
     with zipfile.ZipFile(content, "w") as archive:
-        for each in (
+        for statement in (
             yearly_statements(portal.town, portal.records, year, portal.today())
             if 2000 <= year <= portal.today().year
             else ()
         ):
-            archive.writestr(each.name, each.pdf)
-            homes.add(each.home)
+            archive.writestr(statement.name, statement.pdf)
+            homes.add(statement.home)
     if not homes:
         raise ConsoleError(gettext("No customer has invoices or payments in this year."), 404)
     note_visits(homes, CUSTOMER)

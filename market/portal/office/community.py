@@ -90,8 +90,8 @@ def _community_cells(page: CommunityPage) -> dict[str, str]:
 def translated_faults(bad: BadCells | CellProblem) -> dict[str, str]:
     """Return the first problem of each cell, with any quoted reason in the user's language too."""
     problems = bad.problems if isinstance(bad, BadCells) else [bad]
-    for each in (each for each in problems if "reason" in each.values):
-        each.values["reason"] = translated(each.values["reason"])
+    for problem in (each for each in problems if "reason" in each.values):
+        problem.values["reason"] = translated(problem.values["reason"])
     return {each.column: each.said(gettext) for each in reversed(problems)}
 
 

@@ -128,7 +128,9 @@ def status_of(result: ImportResult) -> int:
     """Return the HTTP status code for a preview or an import."""
     if result.is_applied:
         return 200
-    return 422 if result.faults else 409 if "digest" in request.form else 200
+    if result.faults:
+        return 422
+    return 409 if "digest" in request.form else 200
 
 
 def separator() -> str:

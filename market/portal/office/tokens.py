@@ -65,10 +65,10 @@ def issue() -> ResponseReturnValue:
 def revoke() -> ResponseReturnValue:
     """End the token with the ID `token` at once."""
     portal = the_portal()
-    for each in portal.accounts.tokens.all():
-        if each.token_id == request.form.get("token"):
-            portal.accounts.tokens.revoke(each)
-            log_action(portal.records, the_author(), ChangeSubject.TOKEN, "", {"token": each.label}, {})
+    for token in portal.accounts.tokens.all():
+        if token.token_id == request.form.get("token"):
+            portal.accounts.tokens.revoke(token)
+            log_action(portal.records, the_author(), ChangeSubject.TOKEN, "", {"token": token.label}, {})
     return redirect(url_for(".show"), 303)
 
 

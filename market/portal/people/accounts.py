@@ -432,9 +432,9 @@ class Accounts:
             invited = list(map(_account, connection.execute(seen.order_by(accounts.c.home)).mappings()))
             if save:
                 connection.execute(delete(invitations).where(ending))
-                for each in (name, *guests):
-                    connection.execute(delete(accounts).where(accounts.c.name == each))
-                    self.passkeys.forget(connection, each)
+                for account_name in (name, *guests):
+                    connection.execute(delete(accounts).where(accounts.c.name == account_name))
+                    self.passkeys.forget(connection, account_name)
         return Removal(account=account, guests=guests, links=links, invited=invited)
 
     def export(self, home: str) -> dict[str, list[dict[str, object]]]:

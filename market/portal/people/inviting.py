@@ -104,18 +104,18 @@ class Inviting:
         end_misaddressed(town, records, accounts, only)
         signed_up = accounts.homes_with_accounts()
         invited_s = accounts.invited_homes()
-        for each in records.households():
+        for household in records.households():
             if (
-                state_of(each, today) is HomeState.LEFT
-                or each.wants_erasure
-                or (only and each.home not in only)
+                state_of(household, today) is HomeState.LEFT
+                or household.wants_erasure
+                or (only and household.home not in only)
             ):
                 continue
-            if each.home in signed_up:
+            if household.home in signed_up:
                 way = InvitationMethod.HAS_ACCOUNT
-            elif each.home in invited_s and invited_s[each.home] >= again_before_s:
+            elif household.home in invited_s and invited_s[household.home] >= again_before_s:
                 way = InvitationMethod.INVITED
-            elif (customer := self._customers.get(each.home)) is None:
+            elif (customer := self._customers.get(household.home)) is None:
                 way = InvitationMethod.NO_CUSTOMER
             else:
                 way = (
@@ -123,7 +123,7 @@ class Inviting:
                     if town.mail and re.match(MAIL_ADDRESS, customer.email)
                     else InvitationMethod.LETTER
                 )
-            self.ways[way].append(each.home)
+            self.ways[way].append(household.home)
 
     def send_mails(
         self, *, most: int | None = None, progress: Callable[[int], None] = lambda _: None, by: str = ""

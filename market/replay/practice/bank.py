@@ -81,8 +81,8 @@ def bookings(counter: Path, invoices: Iterable[IssuedInvoice]) -> list[AccountEn
     """Return all past and future bookings, by day; a file that was handed in twice counts once."""
     found: dict[str, AccountEntry] = {}
     for file in sorted(counter.glob("????-??-??/*.xml")):
-        for each in orders_in(file, date.fromisoformat(file.parent.name)):
-            found.setdefault(each.reference, each)
+        for order in orders_in(file, date.fromisoformat(file.parent.name)):
+            found.setdefault(order.reference, order)
     ordered = sorted(found.values())
     return sorted([*ordered, *_returned(ordered), *_transfers(invoices)])
 
@@ -133,11 +133,11 @@ def _returned(ordered: Iterable[AccountEntry]) -> Iterator[AccountEntry]:
 
 def _transfers(invoices: Iterable[IssuedInvoice]) -> Iterator[AccountEntry]:
     """Yield the bank transfers of customers without a mandate, each on its invoice's due date."""
-    for each in invoices:
-        customer = each.customer
-        if customer.mandate is None and each.pay_cents > 0:
-            item = Item(Decimal(each.pay_cents).scaleb(-2), customer.name, customer.iban, each.reference)
-            yield AccountEntry(_weekday(each.due_on), f"transfer-{each.number}", TRANSFER, [item])
+    for invoice in invoices:
+        customer = invoice.customer
+        if customer.mandate is None and invoice.pay_cents > 0:
+            item = Item(Decimal(invoice.pay_cents).scaleb(-2), customer.name, customer.iban, invoice.reference)
+            yield AccountEntry(_weekday(invoice.due_on), f"transfer-{invoice.number}", TRANSFER, [item])
 
 
 def _weekday(day: date) -> date:
@@ -207,9 +207,9 @@ def _element(path: str, *content: Element | str) -> Element:
     """Return nested elements, such as `Id/IBAN`, of which the innermost has a text or children."""
     name, _, within = path.partition("/")
     element = Element(name)
-    for each in [_element(within, *content)] if within else content:
-        if isinstance(each, str):
-            element.text = each
+    for child in [_element(within, *content)] if within else content:
+        if isinstance(child, str):
+            element.text = child
         else:
-            element.append(each)
+            element.append(child)
     return element

@@ -123,14 +123,14 @@ def _series(town: Town, slots: range) -> list[_Series]:
 
 def _members(town: Town, country: str, first: date, series: Sequence[_Series]) -> bytes:
     rows = []
-    for each in series if town.settings.is_official else series[:-1]:
-        member, number = MEMBERS[each.member], each.member + 1
-        row = {"Zählpunkt": _point(country, each.member, is_second=each.feeds_in and country == "AT")}
+    for point in series if town.settings.is_official else series[:-1]:
+        member, number = MEMBERS[point.member], point.member + 1
+        row = {"Zählpunkt": _point(country, point.member, is_second=point.feeds_in and country == "AT")}
         if town.settings.is_official:
-            row |= {"Energierichtung": "Erzeugung" if each.feeds_in else "Verbrauch"}
+            row |= {"Energierichtung": "Erzeugung" if point.feeds_in else "Verbrauch"}
         row |= {"Beginn": f"{first:%d.%m.%Y}", "Name": member.name, "Straße": f"Sonnenweg {number}"}
         row |= {"PLZ": "4020", "Ort": "Linz"} if country == "AT" else {"PLZ": "8002", "Ort": "Zürich"}
-        row |= {"IBAN": _iban(country, each.member)}
+        row |= {"IBAN": _iban(country, point.member)}
         if country == "AT":
             mandate = (f"M-{number}", row["Beginn"]) if member.has_mandate else ("", "")
             row |= dict(zip(("Mandatsreferenz", "Mandatsdatum"), mandate, strict=True))
@@ -160,10 +160,10 @@ def _report(town: Town, slots: range, series: Sequence[_Series]) -> bytes:
         supply = series[-1].metered_wh[at]
         demand = sum(each.metered_wh[at] for each in series[:-1])
         row: list[object] = [f"{local_time(at_s, town.settings.zone):%d.%m.%Y %H:%M}"]
-        for each in series:
-            wh, shared = each.metered_wh[at], each.shared_wh[at]
+        for point in series:
+            wh, shared = point.metered_wh[at], point.shared_wh[at]
             values = (
-                (wh, wh, wh - shared) if each.feeds_in else (wh, wh, wh * supply / max(demand, 1), shared)
+                (wh, wh, wh - shared) if point.feeds_in else (wh, wh, wh * supply / max(demand, 1), shared)
             )
             row += [one for value in values for one in (round(value / 1_000, 6), "L1")]
         sheet.append(row)
@@ -225,10 +225,10 @@ def _statement(town: Town, country: str, today: date) -> bytes | None:
         return None
 
     def transfers() -> Iterator[bank.AccountEntry]:
-        for each in (each for each in invoices if not each.customer.mandate and each.pay_cents > 0):
-            text = reference_of(each.utility, each.number) if country == "CH" else each.reference
-            item = bank.Item(Decimal(each.pay_cents).scaleb(-2), each.customer.name, each.customer.iban, text)
-            yield bank.AccountEntry(today, f"transfer-{each.number}", bank.TRANSFER, [item])
+        for invoice in (each for each in invoices if not each.customer.mandate and each.pay_cents > 0):
+            text = reference_of(invoice.utility, invoice.number) if country == "CH" else invoice.reference
+            item = bank.Item(Decimal(invoice.pay_cents).scaleb(-2), invoice.customer.name, invoice.customer.iban, text)
+            yield bank.AccountEntry(today, f"transfer-{invoice.number}", bank.TRANSFER, [item])
 
     files = sorted((town.invoices / BANK).glob("*.xml"))
     ordered = [each._replace(day=today) for file in files for each in bank.orders_in(file, today)]

@@ -64,14 +64,14 @@ async def copy_again(town: Town, records: Records, utility: LedgerClient) -> lis
     """Copy archived days missing from the records, as after a restore; return those that cannot be copied."""
     copied = records.archived_roots()
     lost = []
-    for each in await list_archives(utility, town.settings.organisation) or ():
-        if copied.get(each.slot_start_s) != each.root:
+    for archive in await list_archives(utility, town.settings.organisation) or ():
+        if copied.get(archive.slot_start_s) != archive.root:
             try:
-                await _keep_copy(town, records, utility, each.slot_start_s)
+                await _keep_copy(town, records, utility, archive.slot_start_s)
             except Refused as refusal:
                 if refusal.code != Archived.code:
                     raise
-                lost.append(town.settings.calendar.day(each.slot_start_s))
+                lost.append(town.settings.calendar.day(archive.slot_start_s))
     return lost
 
 

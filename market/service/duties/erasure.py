@@ -59,19 +59,19 @@ def ask_for_erasure(records: Records, household: Household, today: date) -> None
 def erase_due(town: Town, records: Records, today: date) -> list[str]:
     """Erase the homes that are due, and return a note for each. One that is blocked is tried again daily."""
     notes = []
-    for each in records.households():
-        if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
+    for household in records.households():
+        if household.wants_erasure and household.until is not None and erasure_day(household.until) <= today:
             check_stop()
             try:
-                unsettled = "; ".join(_unsettled(town, records, each.home, each.until))
-                if unsettled := unsettled or _never_invoiced(town, records, each, each.until):
-                    notes.append(f"{each.home} is not erased yet: {unsettled}")
+                unsettled = "; ".join(_unsettled(town, records, household.home, household.until))
+                if unsettled := unsettled or _never_invoiced(town, records, household, household.until):
+                    notes.append(f"{household.home} is not erased yet: {unsettled}")
                     continue
-                _erase(town, records, each.home)
+                _erase(town, records, household.home)
             except (OSError, WattloomError) as error:
-                notes.append(f"{each.home} is not erased yet: {error}")
+                notes.append(f"{household.home} is not erased yet: {error}")
             else:
-                notes.append(f"{each.home} is erased")
+                notes.append(f"{household.home} is erased")
     return notes
 
 

@@ -246,13 +246,13 @@ def _without_losses(proof: Prove, event: GridEvent, promises: Sequence[Promise])
     """
     stated = {each.party_id: each.delivered_wh for each in proof.deliveries}
     total_wh = sum(map(sum, stated.values()))
-    for each in promises:
-        if delivered_wh := stated.get(each.party_id):
-            earned_nano, penalty_nano = due(event, each.power_w, delivered_wh)
+    for promise in promises:
+        if delivered_wh := stated.get(promise.party_id):
+            earned_nano, penalty_nano = due(event, promise.power_w, delivered_wh)
             if proof.relief_wh < total_wh:  # netting reduces the pay, but not the penalty
                 earned_nano = earned_nano * proof.relief_wh // total_wh
             if penalty_nano > earned_nano:
-                stated[each.party_id] = []
+                stated[promise.party_id] = []
     return replace(
         proof,
         deliveries=[Delivery(party_id=party_id, delivered_wh=wh) for party_id, wh in stated.items()],

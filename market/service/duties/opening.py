@@ -100,11 +100,11 @@ async def admit_late(market: Market, homes: Sequence[Household], day: date) -> l
     because the ledger refused them or because they are now listed in `market.without_key`.
     """
     refused, is_changed = [], False
-    for each in homes:
-        if not await was_registered(market, each.home, day):
+    for household in homes:
+        if not await was_registered(market, household.home, day):
             is_changed, market.connections_kw = True, {}  # after a failure, too, homes are matched again
-            if not await _add_home(market, each):
-                refused.append(each.home)
+            if not await _add_home(market, household):
+                refused.append(household.home)
     if is_changed:
         await _match_homes(market)
     return refused

@@ -60,10 +60,10 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
         return
     since_s = moment.market_s - SHOWN_S
     found = {kind: list[str]() for kind in FindingKind}
-    for each in records.meter_findings(since_s=since_s):
-        if each.kind is not FindingKind.REFUSED or meters[each.lfdi].revoked_s is None:
-            found[each.kind].append(
-                f"{meters[each.lfdi].meter} on {moment.day(each.day_start_s)} ({each.detail})"
+    for finding in records.meter_findings(since_s=since_s):
+        if finding.kind is not FindingKind.REFUSED or meters[finding.lfdi].revoked_s is None:
+            found[finding.kind].append(
+                f"{meters[finding.lfdi].meter} on {moment.day(finding.day_start_s)} ({finding.detail})"
             )
     households = records.households()
     last_s = records.last_signed_days()

@@ -49,8 +49,8 @@ class SimulatedMeters:
     def stop(self) -> None:
         """Start no further step of any meter."""
         self._stopped.set()
-        for each in self._peers:
-            each.close()
+        for peer in self._peers:
+            peer.close()
 
     def enrol(self, meters: Sequence[CertifiedMeter], *, now_s: int) -> list[str]:
         """Set the meters that run from now on, and enrol those that are new."""

@@ -70,22 +70,22 @@ def check_communities(
     doubted = set[str]()
     ours = set(listed or (accepted for accepted, *_ in stored.values() if accepted))
     was_taken = cache(partial(_was_taken, town))
-    for each in months:
-        before, *others = stored.get(each.key, [""])
+    for month in months:
+        before, *others = stored.get(month.key, [""])
         if listed and {before, *others} - ours - {""}:
-            check.foreign.add(each.key)
-            check.communities[each.key] = ""
-        if not each.community:
+            check.foreign.add(month.key)
+            check.communities[month.key] = ""
+        if not month.community:
             continue
-        if listed is not None and ours and each.community not in ours:
-            raise _refusal(file, each.community, ours)
-        if listed is None and before not in ("", each.community):
-            if each.community not in ours and not was_taken(each.community):
-                raise _refusal(file, each.community, [before])
-            doubted.add(each.community)
-        elif each.community not in ours and _contradicts(records, each):
-            doubted.add(each.community)
-        check.communities[each.key] = each.community
+        if listed is not None and ours and month.community not in ours:
+            raise _refusal(file, month.community, ours)
+        if listed is None and before not in ("", month.community):
+            if month.community not in ours and not was_taken(month.community):
+                raise _refusal(file, month.community, [before])
+            doubted.add(month.community)
+        elif month.community not in ours and _contradicts(records, month):
+            doubted.add(month.community)
+        check.communities[month.key] = month.community
     named = set(check.communities.values()) - {""}
     if listed is not None and not ours and len(named) > 1:
         problem = f"has values of several communities ({_named(named)})"
@@ -118,9 +118,9 @@ def _was_taken(town: Town, community: str) -> bool:
     """Tell whether a recent file in the inbox's `done/` names a community; earlier releases stored no IDs."""
     kept = [each for each in (town.inbox / "done").glob("*") if each.suffix.lower() in XML_SUFFIXES]
     newest = sorted(kept, key=lambda each: each.lstat().st_mtime_ns, reverse=True)[:MOST_SEARCHED]
-    for each in newest:
+    for path in newest:
         with suppress(DataError):
-            if read_apart(each, partial(names_community, each, community)):
+            if read_apart(path, partial(names_community, path, community)):
                 return True
     return False
 

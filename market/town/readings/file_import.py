@@ -344,9 +344,9 @@ def _wanted_days(
 def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:
     """Return the homes that have or have had each meter."""
     found: dict[str, list[Household]] = {}
-    for each in homes:
-        for meter in {period.meter for period in each.meters_between(0, FOR_EVER_S)}:
-            found.setdefault(meter, []).append(each)
+    for household in homes:
+        for meter in {period.meter for period in household.meters_between(0, FOR_EVER_S)}:
+            found.setdefault(meter, []).append(household)
     return ByMeter(found)
 
 

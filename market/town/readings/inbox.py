@@ -285,9 +285,9 @@ def files_beyond_connections(town: Town) -> list[FileNote]:
 def dismiss_note(town: Town, name: str, *, is_refused: bool) -> bool:
     """Delete the note on a file, so that the file is never imported again; tell whether there was one."""
     with _sorting(town):
-        for each in file_notes(town, sys.maxsize)[0]:
-            if (each.path.stem, each.is_refused) == (name, is_refused):
-                each.path.unlink()
+        for note in file_notes(town, sys.maxsize)[0]:
+            if (note.path.stem, note.is_refused) == (name, is_refused):
+                note.path.unlink()
                 return True
     return False
 
@@ -365,7 +365,9 @@ def _take_waiting(
 def _verdict(imported: ImportedFile) -> str:
     if not imported.is_taken:
         return "is refused"
-    return "is used in part" if imported.left_out else "has warnings" if imported.warnings else ""
+    if imported.left_out:
+        return "is used in part"
+    return "has warnings" if imported.warnings else ""
 
 
 def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
@@ -383,15 +385,15 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
     first = list[FileNote]()
     last = list[FileNote]()
     counts = Counter[str]()
-    for each in found:
+    for path in found:
         if len(first) >= most:
             break
-        sentences = each.read_text(encoding="utf-8", errors="replace").splitlines()
+        sentences = path.read_text(encoding="utf-8", errors="replace").splitlines()
         if own := _OF_HOME.fullmatch(sentences[-1] if sentences else ""):
             counts[own[1]] += 1
         place = last if own and counts[own[1]] > NOTES_OF_HOME else first
         if len(place) < most:
-            place.append(FileNote(each, each.parent.name == REFUSED, sentences))
+            place.append(FileNote(path, path.parent.name == REFUSED, sentences))
     return [*first, *last][:most], len(found)
 
 

@@ -70,10 +70,10 @@ def keep_messages(
         stored = transaction.delivered(meter, slots.start)
         curves = {PointDirection(name): _unpacked(slots.start, packed) for name, packed in stored.items()}
         changed = np.zeros((slots.stop - slots.start) // STEP_S, bool)
-        for each in of_day:
-            known = curves.setdefault(each.direction, Versioned.blank(slots.start, slots.stop))
+        for delivery in of_day:
+            known = curves.setdefault(delivery.direction, Versioned.blank(slots.start, slots.stop))
             before = _matrix(known)
-            known.take(each)
+            known.take(delivery)
             changed |= np.any(_matrix(known) != before, axis=0)
         if any(_is_passed_over(known, way, of_day, slots) for way, known in curves.items()):
             kept.passed_over.add(meter)
@@ -101,9 +101,9 @@ def _is_passed_over(
 ) -> bool:
     """Tell whether any of a file's values for a day differ from those in effect after its import."""
     own = Versioned.blank(slots.start, slots.stop)
-    for each in deliveries:
-        if each.direction is direction:
-            own.take(each)
+    for delivery in deliveries:
+        if delivery.direction is direction:
+            own.take(delivery)
     differs = (own.curve.milli_wh != known.curve.milli_wh) | (
         (own.curve.quality > 0) != (known.curve.quality > 0)
     )
@@ -144,11 +144,11 @@ def _by_day(
     deliveries: Sequence[SeriesDelivery], calendar: SlotCalendar
 ) -> Iterator[tuple[date, list[SeriesDelivery]]]:
     found: dict[date, list[SeriesDelivery]] = {}
-    for each in deliveries:
-        first = calendar.day(each.start_s)
-        last = calendar.day(each.end_s - 1)
+    for delivery in deliveries:
+        first = calendar.day(delivery.start_s)
+        last = calendar.day(delivery.end_s - 1)
         for number in range((last - first).days + 1):
-            found.setdefault(first + timedelta(days=number), []).append(each)
+            found.setdefault(first + timedelta(days=number), []).append(delivery)
     return ((day, found[day]) for day in sorted(found))
 
 

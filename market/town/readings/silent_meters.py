@@ -44,8 +44,8 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
         }  # a day that still waits may lose readings
         doubted = [each for name, each in homes.items() if name not in read and each.takes_part(day)]
         known, lacking = readings_of(town, records, day, homes=doubted)
-        for each in lacking:
-            found.setdefault(each.home, ([], []))[0].append(day)
+        for household in lacking:
+            found.setdefault(household.home, ([], []))[0].append(day)
         for name in (name for name, reading in known.items() if reading.is_estimated):
             found.setdefault(name, ([], []))[1].append(day)
     silent = []

@@ -98,14 +98,14 @@ def _require_shares(file: Path, found: SplitFile) -> None:
         problem = f"has more than {MOST_POINTS:,} metering points"
         raise DataError(file=file, problem=problem, remedy="give the files of one community")
     has_shares = found.layout == SDAT  # its shares may come in other files
-    for each in found.points:
-        if not (each.point + each.community).isprintable():  # PostgreSQL cannot store a NUL
-            problem = f"the metering point {each.point[:LONGEST_ID]!r} has an invisible character"
+    for point in found.points:
+        if not (point.point + point.community).isprintable():  # PostgreSQL cannot store a NUL
+            problem = f"the metering point {point.point[:LONGEST_ID]!r} has an invisible character"
             raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
-        shared = each.shared()
-        has_shares |= bool(shared.quality.any() or each.cancelled)
-        if len(each.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():
-            problem = f"{each.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
+        shared = point.shared()
+        has_shares |= bool(shared.quality.any() or point.cancelled)
+        if len(point.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():
+            problem = f"{point.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
             raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
     if not has_shares:
         remedy = "export the community's energy data with all series, not the meters' readings alone"
@@ -118,20 +118,20 @@ def _is_total_only(found: SplitFile, point: PointCurves) -> bool:
 
 
 def _months(calendar: SlotCalendar, found: SplitFile, now_s: int) -> Iterator[DeliveredMonth]:
-    for each in found.points:
+    for point in found.points:
         check_stop()
-        shared = each.shared()
-        wholes = (each.measured(), each.participating())
+        shared = point.shared()
+        wholes = (point.measured(), point.participating())
         rows = (*shared, *(np.where(one.quality, one.milli_wh, UNKNOWN_MILLI_WH) for one in wholes))
-        stated_s = np.broadcast_to(each.created_s, each.slots)  # a zip file has messages of many days
+        stated_s = np.broadcast_to(point.created_s, point.slots)  # a zip file has messages of many days
         created_s = np.where(stated_s > 0, np.minimum(stated_s, now_s), now_s)
-        month = calendar.day(each.start_s).replace(day=1)
-        while (slots := month_slots(calendar, month)).start < each.end_s:
-            offset = (each.start_s - slots.start) // STEP_S
+        month = calendar.day(point.start_s).replace(day=1)
+        while (slots := month_slots(calendar, month)).start < point.end_s:
+            offset = (point.start_s - slots.start) // STEP_S
             new = _in_month(rows, offset, len(slots), created_s)
-            cancelled = np.isin(np.arange(len(slots)) - offset, each.cancelled)
-            key = slots.start, (each.point, each.direction)
-            yield DeliveredMonth(key, each.community, new, cancelled, _is_total_only(found, each))
+            cancelled = np.isin(np.arange(len(slots)) - offset, point.cancelled)
+            key = slots.start, (point.point, point.direction)
+            yield DeliveredMonth(key, point.community, new, cancelled, _is_total_only(found, point))
             month = months_later(month, 1)
 
 

@@ -103,9 +103,9 @@ class SplitMonth:
         """Return what all members have received, or given, in each slot, (T,)."""
         slots = month_slots(self.calendar, self.first)
         total = np.zeros(len(slots), dtype=np.int64)
-        for each in self.values:
-            if each.point.direction is direction:
-                total[slots.index(each.slots.start) :][: len(each.slots)] += each.shared_milli_wh
+        for point_values in self.values:
+            if point_values.point.direction is direction:
+                total[slots.index(point_values.slots.start) :][: len(point_values.slots)] += point_values.shared_milli_wh
         return total
 
     def quality(self) -> MonthQuality:
@@ -172,8 +172,8 @@ def assign_month(
     """Give a month's stored values to the members that have their metering points."""
     owners = dict[PointKey, list[tuple[str, MeteringPoint]]]()
     for home, points in members.items():
-        for each in points if home in stays else ():
-            owners.setdefault(each.key, []).append((home, each))
+        for owned in points if home in stays else ():
+            owners.setdefault(owned.key, []).append((home, owned))
     slots = month_slots(calendar, first)
     found = list[OwnValues]()
     unassigned = list[PointKey]()
