@@ -1,11 +1,14 @@
 import re
+import runpy
 import subprocess
 from collections import Counter
 from functools import cache
 
 import pytest
 import typer
+from typer.testing import CliRunner
 
+from chaincode.testing import MemoryLedger, caller
 from tests.docs.pages import ROOT, Page, pages
 from tests.needs import missing
 from wattloom.cli import LazyCommand, app
@@ -111,6 +114,18 @@ def test_every_make_target_that_is_mentioned_exists(page):
 
 def test_the_readme_names_its_two_commands():
     assert MAKE.findall(Page(ROOT / "README.md").blocks()[0].text) == ["serve", "test"]
+
+
+def test_the_contract_in_the_readme_passes_the_linter_and_runs(tmp_path):
+    [source] = [block.text for block in Page(ROOT / "README.md").blocks() if block.language == "python"]
+    file = tmp_path / "pledges.py"
+    file.write_text(source)
+    assert CliRunner().invoke(app, ["lint-chaincode", str(file)]).exit_code == 0
+
+    names = runpy.run_path(str(file))
+    ledger = MemoryLedger([names["pledges"]])
+    ledger.submit(caller("riverside.ann", "home"), "pledges:pledge", names["Pledge"](energy_wh=500))
+    assert [event.name for event in ledger.events] == ["pledged"]
 
 
 def test_every_page_is_in_an_index():
