@@ -41,7 +41,10 @@ def used(tops: Sequence[int]) -> tuple[float, int]:
     for top in map(psutil.Process, tops):
         for process in (top, *top.children(recursive=True)):
             with suppress(psutil.NoSuchProcess):
-                cpu_s, size_bytes = cpu_s + sum(process.cpu_times()[:4]), size_bytes + process.memory_info().rss
+                cpu_s, size_bytes = (
+                    cpu_s + sum(process.cpu_times()[:4]),
+                    size_bytes + process.memory_info().rss,
+                )
     return cpu_s, size_bytes
 
 

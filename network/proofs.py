@@ -104,7 +104,9 @@ def verify_state(proof: StateProof, genesis_hash: bytes) -> Header:
     header = _verify_header(proof.signed, chain_id, validators, since=since)  # (3) the last set has signed
     for proven in proof.values:  # (4) the state root covers each value
         try:
-            verify_state_proof(proven.path, header.app_hash, proven.contract, proven.key, proven.value.encode())
+            verify_state_proof(
+                proven.path, header.app_hash, proven.contract, proven.key, proven.value.encode()
+            )
         except ProofRejected as error:
             raise ProofRejected(f"the ledger does not have this value under {proven.key}") from error
     return header

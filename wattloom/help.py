@@ -143,7 +143,9 @@ def _parameter_panels(parameters: Iterable[Parameter]) -> Iterator[tuple[str, "R
 
     panels: dict[str, list[RenderableType]] = {"Arguments": [], "Options": []}
     for parameter in parameters:
-        title = parameter.rich_help_panel or ("Arguments" if isinstance(parameter, TyperArgument) else "Options")
+        title = parameter.rich_help_panel or (
+            "Arguments" if isinstance(parameter, TyperArgument) else "Options"
+        )
         entries = panels.setdefault(title, [])
         entries.append(Text(spelling(parameter), style="bold cyan"))
         entries.append(Padding.indent(Text(explanation(parameter)), 4))

@@ -102,7 +102,11 @@ def _draft_later_questions(recording: Recording) -> None:
     for column_series in series:  # a layout sums only the columns that it lists, so list the clear ones too
         entries = draft.get("rows" if column_series.kind else "columns")
         text = column_series.kind or column_series.column
-        is_plain = column_series.name and not column_series.name.net and read_name(text).channel is column_series.channel
+        is_plain = (
+            column_series.name
+            and not column_series.name.net
+            and read_name(text).channel is column_series.channel
+        )
         if isinstance(entries, dict) and is_plain and OPEN in entries.values():
             entries.setdefault(text, "use" if column_series.channel is Channel.LOAD else "generation")
 

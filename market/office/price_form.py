@@ -111,8 +111,12 @@ class PriceForm:
             is_same = cells[price_field.cell].strip().replace(",", ".") == str(price_field.price)
             if not is_same or (replaces_later and price_field.kind):
                 with noting(problems):
-                    price = price_field.price if is_same else self._price(cells[price_field.cell], price_field)
-                    lists[price_field.key.part] = self._with_price(lists[price_field.key.part], price_field, price, first)
+                    price = (
+                        price_field.price if is_same else self._price(cells[price_field.cell], price_field)
+                    )
+                    lists[price_field.key.part] = self._with_price(
+                        lists[price_field.key.part], price_field, price, first
+                    )
         for row in NEW_ROWS:
             with noting(problems):
                 if (new := self._new_line(cells, row, fields)) is not None:

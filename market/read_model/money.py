@@ -41,7 +41,7 @@ class Moved(NamedTuple):
     subject: str
 
 
-def moved_by(event: Event) -> Iterator[Moved]:
+def moved_by(event: Event) -> Iterator[Moved]:  # noqa: C901 - a flat table with one case for each event
     """Yield the account movements that are contained in the event itself; most events have none."""
     match event.contract, event.name:
         case "accounts", "minted":

@@ -201,7 +201,9 @@ async def replaying_together(
         simulations: list[Simulation] = []
         for member_town in towns:
             script = None if simulations else grid
-            started = replaying(member_town, speed=speed, slow_from_s=slow_from_s, grid=script, shared_clock=clock)
+            started = replaying(
+                member_town, speed=speed, slow_from_s=slow_from_s, grid=script, shared_clock=clock
+            )
             simulations.append(await stack.enter_async_context(started))
             if network is not None:  # the host's books must be there before its guest begins
                 await prepare(simulations[-1].market)

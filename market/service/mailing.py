@@ -100,7 +100,9 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
             for mailing in room.send(pause_s=RETRY_AFTER_S):
                 if mailing.state not in {MailState.SENT, MailState.BY_POST}:
                     log.warning(
-                        "an e-mail is not sent", document=mailing.document, reason=mailing.reason or mailing.state
+                        "an e-mail is not sent",
+                        document=mailing.document,
+                        reason=mailing.reason or mailing.state,
                     )
                 # Stop, because a broken server would leave all further e-mails in the same unknown state.
                 if stop.is_set() or mailing.state is MailState.UNSURE:

@@ -34,8 +34,10 @@ def first_settings(
     """Return the text of a new market's `market.toml`."""
     if is_official:
         template = OFFICIAL_TEMPLATE
+    elif country:
+        template = ON_DEMAND_TEMPLATE
     else:
-        template = ON_DEMAND_TEMPLATE if country else TEMPLATE
+        template = TEMPLATE
     text = template.substitute(
         organisation=organisation,
         chain_id=chain_id,

@@ -33,7 +33,9 @@ def collect_headers(rpc: RpcClient, height: int) -> bytes:
     answers = {f"consensus_params/{height + 1}": rpc.raw("consensus_params", height=height + 1)}
     for header_height in range(height, height + HEADERS_AFTER + 1):
         answers[f"commit/{header_height}"] = rpc.raw("commit", height=header_height)
-        answers[f"validators/{header_height}"] = rpc.raw("validators", height=header_height, per_page=VALIDATORS_PER_PAGE)
+        answers[f"validators/{header_height}"] = rpc.raw(
+            "validators", height=header_height, per_page=VALIDATORS_PER_PAGE
+        )
     return msgspec.json.encode({call: msgspec.Raw(answer) for call, answer in answers.items()})
 
 

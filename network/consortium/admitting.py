@@ -123,7 +123,9 @@ def _require_not_removed(client: Client, organisation: str) -> None:
     removal = None
     for proposal in list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal):
         action = proposal.action
-        if proposal.status is not Status.EXECUTED or not isinstance(action, AddOrganisation | RemoveOrganisation):
+        if proposal.status is not Status.EXECUTED or not isinstance(
+            action, AddOrganisation | RemoveOrganisation
+        ):
             continue
         if action.organisation == organisation:
             removal = proposal.number if isinstance(action, RemoveOrganisation) else None

@@ -148,7 +148,7 @@ def _keep_constraints(
     signal: Signal | None,
     energy: SlotEnergy | None,
 ) -> tuple[_Choices, _Powers]:
-    """Return the powers that keep grid limits and promises, and the choices with the car held to its power."""
+    """Return the powers that keep grid limits and promises, and the choices with that car power."""
     wanted_w = wanted.battery_w or 0.0, wanted.car_w or 0.0
     kept_battery_w, kept_car_w = _constrained_w(targets, telemetry, found, wanted_w, signal, energy)
     battery_w = None if found.battery is None else kept_battery_w

@@ -236,7 +236,10 @@ def _movement_kind(decision: Decision, movement: Movement) -> EntryKind:
 def _write_offs(case: Case) -> Iterator[AccountEntry]:
     for change in changes_in(case):
         yield _entry(
-            change.claim, change.day, EntryKind.WRITE_OFF if change.cents > 0 else EntryKind.WRITE_BACK, -change.cents
+            change.claim,
+            change.day,
+            EntryKind.WRITE_OFF if change.cents > 0 else EntryKind.WRITE_BACK,
+            -change.cents,
         )
 
 

@@ -69,7 +69,9 @@ def _orders(file: Path) -> Iterator[Order]:
         day = batch.findtext("ReqdColltnDt" if is_debit else "ReqdExctnDt/Dt", "")
         for transaction in batch.iterfind("DrctDbtTxInf" if is_debit else "CdtTrfTxInf"):
             if named := END_TO_END.fullmatch(transaction.findtext("PmtId/EndToEndId", "")):
-                cents = int(Decimal(transaction.findtext("InstdAmt" if is_debit else "Amt/InstdAmt", "")) * 100)
+                cents = int(
+                    Decimal(transaction.findtext("InstdAmt" if is_debit else "Amt/InstdAmt", "")) * 100
+                )
                 yield Order(
                     number=int(named[1]),
                     attempt=int(named[2] or 1),

@@ -91,8 +91,10 @@ class Debt:
         number = self.tally.payments + 1
         if is_back:
             prefix = f"back-{number}-"
+        elif number > 1:
+            prefix = f"paid-{number}-"
         else:
-            prefix = f"paid-{number}-" if number > 1 else ""
+            prefix = ""
         return PaymentRef(party_id=self.party_id, reference=prefix + self.reference)
 
     def note(self, amount_nano: int) -> None:

@@ -153,6 +153,11 @@ async def _read_period(
         known = found.get(statement.party_id)
         if bill is not None and (known is None or known.statement.digest != bill.digest):
             found[statement.party_id] = BilledPeriod(
-                statement, period, sums[bill.sums], trades[statement.party_id], bill, served.get(statement.party_id, ())
+                statement,
+                period,
+                sums[bill.sums],
+                trades[statement.party_id],
+                bill,
+                served.get(statement.party_id, ()),
             )
     return list(found.values())

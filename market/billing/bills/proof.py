@@ -379,9 +379,15 @@ class _Findings:
             if archive.phase is ArchivePhase.STATED:
                 raise ProofInvalid(f"the ledger has not checked the archive of {archived_period.row.key}")
             try:
-                merkle.verify(merkle.Proof.decode(archived_period.path), bytes.fromhex(archive.root), encode(archived_period.row))
+                merkle.verify(
+                    merkle.Proof.decode(archived_period.path),
+                    bytes.fromhex(archive.root),
+                    encode(archived_period.row),
+                )
             except ProofRejected as error:
-                raise ProofInvalid(f"the ledger has not archived this value under {archived_period.row.key}") from error
+                raise ProofInvalid(
+                    f"the ledger has not archived this value under {archived_period.row.key}"
+                ) from error
             self.state[archived_period.row.key] = archived_period.row.value
 
     def add(self, proven: ProvenPeriod) -> None:

@@ -110,8 +110,16 @@ def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
         own = []
         for month in document.months:
             before = standing_of(sent[document.home], month)
-            own += before.changes_by(document.of_month(month)) if before else [whole_of(document.of_month(month))]
-        changes[document.number] = [*(own or [whole_of(document)]), *document.differences, *document.extras.instalments]
+            own += (
+                before.changes_by(document.of_month(month))
+                if before
+                else [whole_of(document.of_month(month))]
+            )
+        changes[document.number] = [
+            *(own or [whole_of(document)]),
+            *document.differences,
+            *document.extras.instalments,
+        ]
         sent[document.home].append(document)
     return changes
 

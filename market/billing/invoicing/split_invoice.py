@@ -120,8 +120,17 @@ def split_table(statements: Sequence[SplitStatement], zone: tzinfo) -> bytes:
     rows = [",".join(SPLIT_COLUMNS)]
     for point_statement in (point for statement in statements for point in statement.points):
         prices = {nano: f"{Decimal(nano * WH_PER_KWH) / NANO:f}" for nano in set(point_statement.nano_per_wh)}
-        before, after = (f",{point_statement.point},", ",,") if point_statement.sign > 0 else (f",{point_statement.point},,", ",")
-        slots = zip(_times(point_statement.slots, zone), point_statement.shared_milli_wh, point_statement.arrays()[1].tolist(), strict=True)
+        before, after = (
+            (f",{point_statement.point},", ",,")
+            if point_statement.sign > 0
+            else (f",{point_statement.point},,", ",")
+        )
+        slots = zip(
+            _times(point_statement.slots, zone),
+            point_statement.shared_milli_wh,
+            point_statement.arrays()[1].tolist(),
+            strict=True,
+        )
         rows += [
             f"{at}{before}{wh / MILLI_WH_PER_KWH:.6f}{after}{prices[nano]}" for at, wh, nano in slots if wh
         ]

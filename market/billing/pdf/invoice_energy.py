@@ -161,7 +161,9 @@ def _day_bars(issued: IssuedInvoice, words: Wording) -> list[_Bar]:
             label = words.short_day(day) if has_date else mark
         else:
             label = f"{day.day}{mark}" if mark or day.day % 5 == 0 or day == issued.first else ""
-        bars.append(_Bar((day - issued.first).days, label, [getattr(billed_day, flow) for flow, _, _ in FLOWS]))
+        bars.append(
+            _Bar((day - issued.first).days, label, [getattr(billed_day, flow) for flow, _, _ in FLOWS])
+        )
     return bars
 
 

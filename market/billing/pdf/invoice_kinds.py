@@ -187,8 +187,18 @@ def draw_instalments(paper: PdfDocument, issued: IssuedInvoice, words: Wording) 
     rows = [(words.say("Instalments that we deduct"), *heads)]
     for instalment in deducted:
         title = words.say("Invoice %(number)s", number=issued.printed(instalment.corrects))
-        net, vat, total = map(words.cents, (-instalment.net_cents, -instalment.vat_cents, -instalment.total_cents))
-        rows.append((f"{words.month(instalment.month)} ({title})", net, _rate(instalment.vat_percent, words), vat, total))
+        net, vat, total = map(
+            words.cents, (-instalment.net_cents, -instalment.vat_cents, -instalment.total_cents)
+        )
+        rows.append(
+            (
+                f"{words.month(instalment.month)} ({title})",
+                net,
+                _rate(instalment.vat_percent, words),
+                vat,
+                total,
+            )
+        )
     net_cents = sum(each.net_cents for each in deducted)
     vat_cents = sum(each.vat_cents for each in deducted)
     for name, net_sum, vat_sum in (

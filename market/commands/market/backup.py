@@ -20,6 +20,7 @@ from wattloom.terminal import AsJson, fail, is_address, show_facts, show_progres
 
 if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands should not wait for
     from market.backup.archive import MarketDescription
+    from market.backup.catching_up import Missed
     from market.backup.lost_invoices import Resumed
     from market.backup.restoring import Restored
     from market.service.key_replacement import ReplacedKey
@@ -403,43 +404,7 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
                 yield f"add these homes again, each under its name, to which its purses are charged: {homes}"
             yield "restart the hold node: it charges again for the purses that were bought since the backup"
     else:
-        yield "the ledger refuses the old machine's officers from now on"
-        if missed.has_new_keys:
-            yield "all keys are new; browsers, meters, grid operators and hold nodes need new certificates"
-        if missed.no_mandate:
-            yield f"tell these homes to give their agent a mandate under Keys: {_all(missed.no_mandate)}"
-        if missed.billed_days:
-            days = _all(missed.billed_days)
-            yield f"put the meter files of these days into {folder / 'readings'} again: {days}"
-        if missed.dropped_days:
-            days = _all(missed.dropped_days)
-            yield f"restore a newer backup, if any; this one cannot prove or invoice these days: {days}"
-        if missed.new_homes:
-            homes = _all(missed.new_homes)
-            yield f"add these homes again, by name, then name each to renew-keys --take-back: {homes}"
-        if missed.other_keys:
-            yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
-        if missed.replaced_officers:
-            names = _all(missed.replaced_officers)
-            yield f"officers with a newer key, whose old one acts again; name each to replace-key: {names}"
-        if missed.other_agents:
-            homes = _all(missed.other_agents)
-            yield f"homes with a newer agent; name each to renew-keys --take-back, then replace-key: {homes}"
-        if missed.ended_agents:
-            homes = _all(missed.ended_agents)
-            yield f"agents at home were revoked; tell these homes to pair, or enter their devices: {homes}"
-        if missed.damaged_keys:
-            homes = _all(missed.damaged_keys)
-            yield f"homes with a damaged key file; name each to replace-key: {homes}"
-        if missed.left:
-            homes = _all(missed.left)
-            yield f"these homes have left; check the last days, which are inferred from bills: {homes}"
-        if missed.stayed:
-            homes = _all(missed.stayed)
-            yield f"homes billed after their last day; before you serve, correct their moves: {homes}"
-        if (day := missed.other_tariff) is not None:
-            place = folder / "tariffs" / f"{day}.yaml"
-            yield f"{day} has a newer tariff: make it the market's tariff, and copy it to {place}"
+        yield from _missed_on_network(missed, folder)
     if not isinstance(gap := restored.invoices, Gap):
         yield from _resumed(gap)
         return
@@ -449,6 +414,47 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         f"invoices are held. They {since}, and the last one known is {known}. Name the last one that was "
         f"written: wattloom market resume-invoices {folder} --last-invoice NUMBER"
     )
+
+
+def _missed_on_network(missed: "Missed", folder: Path) -> Iterator[str]:
+    """Say what has happened on the network's ledger since the backup, and what the operator has to do."""
+    yield "the ledger refuses the old machine's officers from now on"
+    if missed.has_new_keys:
+        yield "all keys are new; browsers, meters, grid operators and hold nodes need new certificates"
+    if missed.no_mandate:
+        yield f"tell these homes to give their agent a mandate under Keys: {_all(missed.no_mandate)}"
+    if missed.billed_days:
+        days = _all(missed.billed_days)
+        yield f"put the meter files of these days into {folder / 'readings'} again: {days}"
+    if missed.dropped_days:
+        days = _all(missed.dropped_days)
+        yield f"restore a newer backup, if any; this one cannot prove or invoice these days: {days}"
+    if missed.new_homes:
+        homes = _all(missed.new_homes)
+        yield f"add these homes again, by name, then name each to renew-keys --take-back: {homes}"
+    if missed.other_keys:
+        yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
+    if missed.replaced_officers:
+        names = _all(missed.replaced_officers)
+        yield f"officers with a newer key, whose old one acts again; name each to replace-key: {names}"
+    if missed.other_agents:
+        homes = _all(missed.other_agents)
+        yield f"homes with a newer agent; name each to renew-keys --take-back, then replace-key: {homes}"
+    if missed.ended_agents:
+        homes = _all(missed.ended_agents)
+        yield f"agents at home were revoked; tell these homes to pair, or enter their devices: {homes}"
+    if missed.damaged_keys:
+        homes = _all(missed.damaged_keys)
+        yield f"homes with a damaged key file; name each to replace-key: {homes}"
+    if missed.left:
+        homes = _all(missed.left)
+        yield f"these homes have left; check the last days, which are inferred from bills: {homes}"
+    if missed.stayed:
+        homes = _all(missed.stayed)
+        yield f"homes billed after their last day; before you serve, correct their moves: {homes}"
+    if (day := missed.other_tariff) is not None:
+        place = folder / "tariffs" / f"{day}.yaml"
+        yield f"{day} has a newer tariff: make it the market's tariff, and copy it to {place}"
 
 
 def _resumed(resumed: "Resumed") -> Iterator[str]:

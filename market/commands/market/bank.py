@@ -238,7 +238,8 @@ def _show_outcome(folder: Path, found: BookingResult, *, as_json: bool) -> None:
         warn(f"the statements of {account} are left out: it is not the utility's account")
     for statement in found.after_gap:
         warn(
-            f"a statement may be missing before {statement.statement_id}: no other closes with its opening balance"
+            f"a statement may be missing before {statement.statement_id}: "
+            "no other closes with its opening balance"
         )
     _end_booking(found)
 

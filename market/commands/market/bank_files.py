@@ -183,7 +183,13 @@ def _show_state(named: Named, state: "BankFilesState") -> None:
         is_late = bank_file.hand_in_by < state.today
         step = f"{'was to be handed in' if is_late else 'hand it in'} by {bank_file.hand_in_by}"
         rows.append(
-            (bank_file.name, bank_file.payments, money(bank_file.cents), bank_file.day, "booked" if bank_file.is_booked else step)
+            (
+                bank_file.name,
+                bank_file.payments,
+                money(bank_file.cents),
+                bank_file.day,
+                "booked" if bank_file.is_booked else step,
+            )
         )
     if rows:
         show_table(("file", "payments", "amount", "paid on", "state"), rows)
@@ -191,7 +197,10 @@ def _show_state(named: Named, state: "BankFilesState") -> None:
         typer.echo("there are no bank files yet; they come with the invoices")
     for bank_file in state.files:
         if bank_file.hand_in_from:
-            warn(f"{bank_file.name}: some banks take it only from {bank_file.hand_in_from}, 14 days before it is due")
+            warn(
+                f"{bank_file.name}: some banks take it only from {bank_file.hand_in_from}, "
+                "14 days before it is due"
+            )
     if notices := [notice for each in state.files for notice in each.notices]:
         show_table(
             ("invoice", "home", "amount", "collected on", "mandate"),

@@ -182,4 +182,6 @@ def _show_terms(desk: _Desk, charter: Charter, others: list[OwnCharter]) -> None
     words = charter_words(desk.town, desk.records, charter, today, others=others)
     for mark, sentences in (("-", words.terms), ("!", [*words.warnings, words.misfit])):
         for sentence in filter(None, sentences):
-            typer.echo(textwrap.fill(sentence, LINE_WIDTH, initial_indent=f"  {mark} ", subsequent_indent="    "))
+            typer.echo(
+                textwrap.fill(sentence, LINE_WIDTH, initial_indent=f"  {mark} ", subsequent_indent="    ")
+            )

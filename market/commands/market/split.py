@@ -46,7 +46,9 @@ def show_months(town: Town, records: Records, today: date, *, as_json: bool) -> 
         if month.unassigned:
             warn(f"{month.month:%Y-%m}: no member has {', '.join(month.unassigned[:MOST_GAPS])} on some days")
         if month.uneven_slots and not month.missing:
-            warn(f"{month.month:%Y-%m}: received and given energy differ in {month.uneven_slots} quarter hours")
+            warn(
+                f"{month.month:%Y-%m}: received and given energy differ in {month.uneven_slots} quarter hours"
+            )
 
 
 def kwh(milli_wh: int) -> str:

@@ -111,7 +111,10 @@ def _show(found: UtilitiesMonth) -> None:
                 0,
                 balance_cents(statement.opening_nano),
             ),
-            *((name_line(line), line.energy_wh, line_cents(line.amount_nano)) for line in statement.exact_lines),
+            *(
+                (name_line(line), line.energy_wh, line_cents(line.amount_nano))
+                for line in statement.exact_lines
+            ),
             *([("Rounding to cents", 0, statement.rounding_cents)] if statement.rounding_cents else []),
             *_provision_rows(statement),
             ("Balance of the month", 0, balance_cents(statement.closing_nano)),

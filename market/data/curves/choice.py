@@ -34,7 +34,9 @@ def choose_series(recording: Recording) -> None:
             recording.findings.understood(subject, "; ".join(words))
     for candidate in kept:
         if candidate.kind:
-            recording.findings.understood(f"column {candidate.column}", "values, as the kind of each row says")
+            recording.findings.understood(
+                f"column {candidate.column}", "values, as the kind of each row says"
+            )
         if candidate.fault is not None:
             recording.leave_out(candidate.home, candidate.fault)
     counted = set(map(id, kept))
@@ -54,8 +56,10 @@ def _in_words(raw: RawSeries) -> str:
     name = _name(raw)
     if name.net:
         direction = "use less generation"
+    elif raw.channel is Channel.LOAD:
+        direction = "use"
     else:
-        direction = "use" if raw.channel is Channel.LOAD else "generation"
+        direction = "generation"
     form = form_in_words(raw, raw.unit or "an unknown unit")
     return f"{direction}{' by the layout' * name.assumed}, {form}"
 
@@ -118,7 +122,9 @@ class _Home:
             each.channel is Channel.LOAD and not _name(each).register for each in self._series
         ):
             for candidate in (each for each in blank if each.channel is Channel.LOAD and not each.counter):
-                self._recording.findings.warn(f"{candidate.home}: {candidate.subject} has no values", home=candidate.home)
+                self._recording.findings.warn(
+                    f"{candidate.home}: {candidate.subject} has no values", home=candidate.home
+                )
         return self._series
 
     def _drop(self, reason: str, is_dropped: Callable[[RawSeries], bool]) -> None:

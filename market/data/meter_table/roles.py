@@ -333,8 +333,10 @@ class Columns:
         for at, column in enumerate(energy):
             if is_own:
                 home = own[at]
+            elif self._home_columns:
+                home = _without_known(texts[at])
             else:
-                home = _without_known(texts[at]) if self._home_columns else ""
+                home = ""
             if column.home:
                 if column.name.meter_id and column.name.channel and not column.name.device:
                     column.name = replace(column.name, unknown=frozenset())  # the name of the meter's place

@@ -260,8 +260,10 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
     share = (phase, *(said.get(name, "0") for name in ("tou", "cpp", "consumptionTier")))
     if is_total:
         form = TOTALS
+    elif unit == W:
+        form = POWER
     else:
-        form = POWER if unit == W else INTERVALS
+        form = INTERVALS
     rank = 2 * form + (set(share) != {"0"})
     return _Series(subject, channel, rank, share, readings)
 

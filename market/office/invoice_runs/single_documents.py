@@ -149,7 +149,9 @@ class DocumentDesk:
             )
             new = replace(new, corrects=old.claim_number if old else None)
             gone = others.cancelled(sent)
-            for document in (each for each in sent if each.issued_on == self.today and each.number not in gone):
+            for document in (
+                each for each in sent if each.issued_on == self.today and each.number not in gone
+            ):
                 if (document.invoice, document.first, document.corrects) == (new.invoice, day, new.corrects):
                     raise DocumentRefused(
                         "The same was written today as number %(number)s. For another, change the text.",
@@ -177,7 +179,8 @@ class DocumentDesk:
             for document in (each for each in sent if each.kind is DocumentKind.CREDIT):
                 if document.corrects == old.claim_number and document.number not in gone:
                     raise DocumentRefused(
-                        "Credit %(number)s belongs to this document. Cancel that first.", number=document.number
+                        "Credit %(number)s belongs to this document. Cancel that first.",
+                        number=document.number,
                     )
             changes = changes_of(sent)[number]
             return self._keep([others.make_cancellation(heading, old, changes, is_reissued=False)], write)

@@ -303,7 +303,9 @@ def _too_much(
     most_milli_wh = max(SPIKE_KW, OVER_CONNECTION * connection_kw) * MILLI_WH_PER_KWH * STEP_S / 3_600
     slots = month_slots(values.calendar, values.first)
     for point_values in own:
-        opposite = others[point_values.point.direction][slots.index(point_values.slots.start) :][: len(point_values.slots)]
+        opposite = others[point_values.point.direction][slots.index(point_values.slots.start) :][
+            : len(point_values.slots)
+        ]
         found = (point_values.shared_milli_wh > most_milli_wh) & (point_values.shared_milli_wh > 2 * opposite)
         if days := name_days(point_values.days_with(found, values.calendar)):
             yield f"{point_values.point.point}, {', '.join(days)}: {TOO_MUCH}"

@@ -87,7 +87,9 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
             gettext("Your invoice for %(month)s is ready", month=month_name(invoice.first))
             if len(invoice.months) == 1
             else gettext("Your invoice %(number)s is ready", number=invoice.printed_number),
-            gettext("See what your energy cost:") if invoice.months else gettext("See the amount and the day:"),
+            gettext("See what your energy cost:")
+            if invoice.months
+            else gettext("See the amount and the day:"),
             url_for("money.show"),
         )
 

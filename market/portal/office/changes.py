@@ -79,7 +79,7 @@ def posted() -> ResponseReturnValue:
 
 
 @bp.app_template_global()
-def logged_text(column: str, text: str) -> str:
+def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table with one case for each column
     """Return a field's text with the market's own words translated; what people have typed stays."""
     match column:
         case "invoice_period":

@@ -136,7 +136,9 @@ def _transfers(invoices: Iterable[IssuedInvoice]) -> Iterator[AccountEntry]:
     for invoice in invoices:
         customer = invoice.customer
         if customer.mandate is None and invoice.pay_cents > 0:
-            item = Item(Decimal(invoice.pay_cents).scaleb(-2), customer.name, customer.iban, invoice.reference)
+            item = Item(
+                Decimal(invoice.pay_cents).scaleb(-2), customer.name, customer.iban, invoice.reference
+            )
             yield AccountEntry(_weekday(invoice.due_on), f"transfer-{invoice.number}", TRANSFER, [item])
 
 

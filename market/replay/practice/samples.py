@@ -227,7 +227,9 @@ def _statement(town: Town, country: str, today: date) -> bytes | None:
     def transfers() -> Iterator[bank.AccountEntry]:
         for invoice in (each for each in invoices if not each.customer.mandate and each.pay_cents > 0):
             text = reference_of(invoice.utility, invoice.number) if country == "CH" else invoice.reference
-            item = bank.Item(Decimal(invoice.pay_cents).scaleb(-2), invoice.customer.name, invoice.customer.iban, text)
+            item = bank.Item(
+                Decimal(invoice.pay_cents).scaleb(-2), invoice.customer.name, invoice.customer.iban, text
+            )
             yield bank.AccountEntry(today, f"transfer-{invoice.number}", bank.TRANSFER, [item])
 
     files = sorted((town.invoices / BANK).glob("*.xml"))

@@ -105,7 +105,9 @@ def _require_shares(file: Path, found: SplitFile) -> None:
         shared = point.shared()
         has_shares |= bool(shared.quality.any() or point.cancelled)
         if len(point.point) > LONGEST_ID or ((shared.milli_wh < 0) | (shared.milli_wh > MOST_MILLI_WH)).any():
-            problem = f"{point.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
+            problem = (
+                f"{point.point[:LONGEST_ID]} has shared energy below 0 or above 40 MW, or too long an ID"
+            )
             raise DataError(file=file, problem=problem, remedy="ask the grid operator for a new file")
     if not has_shares:
         remedy = "export the community's energy data with all series, not the meters' readings alone"

@@ -105,7 +105,9 @@ class SplitMonth:
         total = np.zeros(len(slots), dtype=np.int64)
         for point_values in self.values:
             if point_values.point.direction is direction:
-                total[slots.index(point_values.slots.start) :][: len(point_values.slots)] += point_values.shared_milli_wh
+                total[slots.index(point_values.slots.start) :][: len(point_values.slots)] += (
+                    point_values.shared_milli_wh
+                )
         return total
 
     def quality(self) -> MonthQuality:
