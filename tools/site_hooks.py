@@ -21,6 +21,7 @@ SEARCH_BOOST = {"how-to/": 3, "explanation/": 2, "decisions/": 0.3, "reference/f
 """Weight of pages in the search, by the start of their path: guides come before generated lists."""
 
 REDIRECTS = {
+    "decisions/0013-fault-tests.md": "decisions/0009-crash-tests.md",
     "explanation/auction-rounds.md": "reference/coordination.md#auction-rounds",
     "explanation/crash-safety.md": "explanation/ledger.md#crash-safety",
     "explanation/existence.md": "reference/meter-receipts.md",
