@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 from numpy.lib.stride_tricks import sliding_window_view
+from numpy.typing import NDArray
 
 from market.homes.checks import FloatArray
 from market.households.devices import HEAT_PER_KWH
@@ -38,7 +39,13 @@ MOST_ERROR_SHARE, MOST_ERROR_K = 0.8, 1.0
 """The largest error of a good model: as a share of the average house's error, and in itself."""
 
 OUTLIER_K: Final = 0.5
-"""Errors beyond this count only linearly, because open windows and hot water are in no reading."""
+"""Errors beyond this count only linearly, because open windows are in no reading."""
+
+AROUND_BURST_S, BURST_SHARE = 2 * 3600, 0.1
+"""A burst exceeds the median power of this time before and after it, by this share of the full power."""
+
+DRIFT_S, DRIFT_K = 1800, 0.15
+"""A burst has not served the rooms if they drift this far against it within this time."""
 
 PLAUSIBLE: Final = {
     "whole_kwh_per_k": (1.5, 60.0),
@@ -76,7 +83,7 @@ class Stretches(NamedTuple):
     Attributes
     ----------
     past_c, indoor_c : the room temperature at the end of each slot of the day before, and of the stretch
-    pump_kw : the heat pump's electric power; negative while it cools
+    pump_kw : the heat pump's electric power for the rooms; negative while it cools
     """
 
     past_c: FloatArray
@@ -146,6 +153,7 @@ def stretches_of(
     )
     series = np.array([series_of(days, starts, each) for each in rows])
     series[2:] *= _kw_per_wh(starts)
+    series[2, _is_hot_water(series[2], series[0], starts.step)] = 0.0
     series[4] = sunshine_of(series[4], full_sun_kw, starts, zone)
     per_hour, past = 3600 // starts.step, PAST_S // starts.step
     windows = sliding_window_view(series, 1 + AHEAD_S // starts.step, axis=1)[:, ::per_hour]
@@ -177,6 +185,22 @@ def series_of(
 def _pump_wh(day: Reading) -> list[int]:
     is_cooling = chain(day.is_cooling, repeat(False))
     return [-wh if cools else wh for wh, cools in zip(day.heat_pump_wh, is_cooling, strict=False)]
+
+
+def _is_hot_water(pump_kw: FloatArray, indoor_c: FloatArray, slot_s: int) -> NDArray[np.bool_]:
+    """Return the slots (T,) in which the heat pump has made hot water or defrosted.
+
+    It then runs harder than in the hours around, and yet heated rooms get colder, or cooled rooms warmer.
+    Counted as heat for the rooms, this energy would look like very heavy walls.
+    """
+    power_kw = np.abs(np.nan_to_num(pump_kw))
+    around = AROUND_BURST_S // slot_s
+    nearby_kw = sliding_window_view(np.pad(power_kw, around, mode="reflect"), 2 * around + 1)
+    is_burst = power_kw - np.median(nearby_kw, axis=1) > BURST_SHARE * np.quantile(power_kw, 0.99)
+    later = max(DRIFT_S // slot_s, 1)
+    at_start_c = np.r_[np.nan, indoor_c, np.full(later, np.nan)]
+    rise_k = (at_start_c[later:] - at_start_c[:-later])[: len(pump_kw)]
+    return np.asarray(is_burst & (np.sign(pump_kw) * rise_k < -DRIFT_K))
 
 
 def _kw_per_wh(starts: range) -> float:

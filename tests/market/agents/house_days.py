@@ -16,8 +16,11 @@ from tests.market.agents.support import CALENDAR, HOUR_S, at
 TWO_WEEKS = range(at(-14 * 24), at(0), HOUR_S)
 
 
-def days_in(house, *, mean_c=3.0, cools=False, seed=0):
-    """Return the readings of `TWO_WEEKS` by midnight. The target is 2 degrees higher for six hours a day."""
+def days_in(house, *, mean_c=3.0, cools=False, seed=0, hot_water_hours=()):
+    """Return the readings of `TWO_WEEKS` by midnight. The target is 2 degrees higher for six hours a day.
+
+    In `hot_water_hours` the heat pump runs at full power, and the rooms get no heat.
+    """
     pump = HeatPump(power_kw=3, cooling=Cooling()) if cools else HeatPump(power_kw=3)
     home, store = Household(home="ann", meter="AT1", heat_pump=pump), MemoryStore()
     around = surroundings(CALENDAR, TWO_WEEKS, mean_c, seed=seed)
@@ -25,7 +28,13 @@ def days_in(house, *, mean_c=3.0, cools=False, seed=0):
     agent = Agent(home, StandaloneLedger(CALENDAR, None), store, devices)
     for hour, start_s in enumerate(TWO_WEEKS):
         target_c = pump.usual_c(is_cooling=cools) + 2 * (hour % 24 < 6)
+        if hour % 24 in hot_water_hours:
+            target_c = 5
         devices.apply(SetPoints(until_s=start_s + HOUR_S, heat_pump_c=target_c))
         agent.observe(start_s + HOUR_S)
         close_slots([agent], start_s + HOUR_S)
-    return {midnight: day["ann"] for midnight, day in store.readings(0, at(0), source=Source.LIVE).items()}
+    days = {midnight: day["ann"] for midnight, day in store.readings(0, at(0), source=Source.LIVE).items()}
+    for day in days.values():
+        for hour in hot_water_hours:
+            day.heat_pump_wh[hour] += 3_000
+    return days

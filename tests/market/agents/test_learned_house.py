@@ -50,6 +50,12 @@ def test_the_fit_finds_the_sun_in_a_house_that_it_does_not_describe(seed):
     assert sunny.model.sun_gain_kw > shaded.model.sun_gain_kw + 0.8
 
 
+def test_hot_water_on_the_power_sensor_does_not_change_the_learned_house():
+    days = days_in(OneMassHouse(20.0, heat_loss=2), hot_water_hours=(10, 19))
+    model = fit(days).model
+    assert (model.whole_kwh_per_k, model.resistance_k_per_kw) == pytest.approx((8, 3.5), rel=0.1)
+
+
 def test_gaps_are_left_out_whatever_stands_in_them(leaky):
     quality = [Quality.MISSING if 12 <= hour < 16 else Quality.ESTIMATED for hour in range(24)]
     days = {
