@@ -170,6 +170,8 @@ class _MeterProcess:
             registers = (
                 reader.registers(payload) if reader else msgspec.json.decode(payload, type=RegisterMessage)
             )
+            if registers is None:
+                return
             if (at_s := registers.at_s or now_s) > now_s + AHEAD_S:
                 remedy = "check the clocks" if reader else "give at_s in Unix seconds"
                 raise MeterError(f"its time is in the future; {remedy}")

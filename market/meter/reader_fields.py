@@ -1,5 +1,6 @@
 """Read the registers from a reader's own JSON messages, by the table `[reader]` of `meter.toml`."""
 
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -11,6 +12,7 @@ from msgspec import Meta
 
 from market.meter.errors import MeterError
 from market.meter.register_filter import RegisterMessage
+from market.meter.registers import BRIDGED_S
 from wattloom.form import WrongField
 
 WH_PER_UNIT: Final = {"Wh": 1, "kWh": 1_000}
@@ -52,12 +54,23 @@ class ReaderFields:
     def __init__(self, settings: ReaderSettings) -> None:
         self._settings = settings
         self._last = dict[str, Decimal]()
+        self._has_had_all = False
+        self._complete_at_s = time.monotonic()
 
-    def registers(self, payload: bytes) -> RegisterMessage:
-        """Return a message's registers in Wh. May raise `MeterError` or `msgspec.DecodeError`."""
+    def registers(self, payload: bytes) -> RegisterMessage | None:
+        """Return a message's registers in Wh; None if it only comes between the complete messages.
+
+        May raise `MeterError` or `msgspec.DecodeError`.
+        """
         settings = self._settings
         fields = dict(_flattened(msgspec.json.decode(payload, type=dict[str, Any])))
-        values = {name: _number(fields, name) for name in settings.import_fields + settings.export_fields}
+        names = settings.import_fields + settings.export_fields
+        if fields.keys() >= set(names):
+            self._has_had_all = True
+            self._complete_at_s = time.monotonic()
+        elif self._comes_between(fields):
+            return None
+        values = {name: _number(fields, name) for name in names}
         at_s = _time_s(fields, settings.time_field) if settings.time_field else 0.0
         # Readers publish 0 for a register that they have not read. In a sum, that would look like a reset.
         fallen = [name for name, value in self._last.items() if values[name] < value]
@@ -76,6 +89,16 @@ class ReaderFields:
         return msgspec.convert(
             {"import_wh": import_wh, "export_wh": export_wh, "at_s": at_s}, RegisterMessage
         )
+
+    def _comes_between(self, fields: dict[str, object]) -> bool:
+        """Tell whether an incomplete message is no sign of wrong settings.
+
+        Tasmota also publishes single values with their time on the same topic, even before its first
+        complete message.
+        """
+        is_single_value = len(fields.keys() - {"Time"}) == 1
+        is_recent = time.monotonic() - self._complete_at_s < BRIDGED_S
+        return is_recent and (self._has_had_all or is_single_value)
 
 
 def _flattened(fields: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, object]]:

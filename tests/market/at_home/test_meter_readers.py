@@ -78,14 +78,16 @@ def test_a_day_of_a_readers_own_messages_is_signed_to_the_watt_hour(tmp_path, mo
             messages = [(settings.reader.topic, each) for each in payloads]
             publish.multiple(messages, hostname="127.0.0.1", port=mosquitto.port)
 
+        eventually(lambda: send('{"SML":{"Power_curr":5,"In":7}}') or process._mistakes)
+        assert "only SML.Power_curr, SML.In" in process._mistakes.pop()
         # Tasmota also publishes single values on the same topic.
-        eventually(lambda: send('{"Time":"2026-01-01T00:00:00","SML":{"Power_curr":5}}') or process._mistakes)
-        assert "only Time, SML.Power_curr" in process._mistakes.pop()
+        send('{"Time":"2026-01-01T00:00:00","SML":{"Power_curr":5}}')
         # Repetitions of that message may still arrive, so only accepted messages advance the clock.
         if settings.reader.time_field is None:
             clock.time = lambda: times_s[process._waiting.qsize()]
         send(*map(message, times_s, drawn, fed))
         eventually(lambda: process._waiting.qsize() == len(times_s))
+        assert not any("only Time" in mistake for mistake in process._mistakes)
         process.count()
     signed = json.loads((folder / "signed" / f"{midnight_s}.json").read_text())
     assert signed["net_wh"] == [drawn[at + 1] - drawn[at] - fed[at + 1] + fed[at] for at in range(2, 98)]
@@ -122,3 +124,18 @@ def test_a_doubtful_field_is_named(change, told):
 def test_a_mistake_in_the_table_is_named(tmp_path, old, new, told):
     with pytest.raises(MeterUnusable, match=told):
         meter_process._read_settings(meter_folder(tmp_path, TASMOTA.replace(old, new)))
+
+
+def test_single_values_are_a_mistake_only_while_no_complete_message_arrives(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr("market.meter.reader_fields.time", clock)
+    reader = ReaderFields(msgspec.convert(msgspec.toml.decode(TASMOTA)["reader"], ReaderSettings))
+    single = b'{"Time":"2026-01-01T00:00:00","SML":{"Total_in":5}}'
+    assert reader.registers(single) is None
+    clock.monotonic = lambda: 900
+    reader.registers(tasmota(0, 7_000, 900).encode())
+    clock.monotonic = lambda: 1_500
+    assert reader.registers(single) is None
+    clock.monotonic = lambda: 2_000
+    with pytest.raises(MeterError, match=r"no field SML\.Total_out"):
+        reader.registers(single)
