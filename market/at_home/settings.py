@@ -32,6 +32,7 @@ REMARKS: Final = {
     "spot_source": '"energy-charts", "awattar", "entsoe", a URL or a path; empty: no spot prices',
     "hourly": "your supplier bills the mean spot price of each hour",
     "holidays": "public holidays of this country or region have Sunday's prices",
+    "extra_holidays": 'further days with Sunday\'s prices, such as "08-15" or "easter+1"',
     "export_limit_kw": "your inverter curtails solar power above this export",
     "efficiency": "one way, 0 to 1",
     "wear_per_kwh": "what a kWh through the battery costs you, in the tariff's currency",

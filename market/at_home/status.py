@@ -72,7 +72,8 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The status of a home's agent.
 
     `last_step` is None unless the agent is running. `bills` holds the last seven bills. For a home without a
-    market, `portal` is empty and `savings` holds the last seven estimated days.
+    market, `portal` is empty, `savings` holds the last seven estimated days, and `holidays` holds the next
+    twelve months' holidays that have Sunday's prices.
     """
 
     home: str
@@ -85,6 +86,7 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
     bills: list[DayCost]
     has_left: bool = False
     savings: list[DaySaving] = []
+    holidays: list[date] = []
 
     @property
     def problems(self) -> list[str]:
@@ -110,6 +112,8 @@ def status_of(folder: HomeFolder) -> HomeStatus:
     except (FileNotFoundError, msgspec.DecodeError):
         step = None
     store = folder.store(settings, facts)
+    own_tariff = settings.tariff if settings.is_alone else None
+    today = facts.calendar.day(int(time.time()))
     return HomeStatus(
         home=facts.party_id,
         portal=settings.portal,
@@ -121,6 +125,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
         bills=[DayCost.of(each) for each in store.bills()[-7:]],
         has_left=not settings.is_alone and bool(store.note(HAS_LEFT, bool)),
         savings=(store.note(DAYS_NOTE, list[DaySaving]) or [])[-7:] if settings.is_alone else [],
+        holidays=own_tariff.holidays_from(today) if own_tariff else [],
     )
 
 
@@ -128,6 +133,8 @@ def in_words(status: HomeStatus, folder: HomeFolder | None = None) -> dict[str, 
     """Format an agent's status for `wattloom home status`, as text by label."""
     home = f"{status.home}, at {status.portal}" if status.portal else "without a market"
     lines = {"home": home, "tariff": status.tariff}
+    if status.holidays:
+        lines["holidays"] = ", ".join(day.isoformat() for day in status.holidays)
     lines["agent"] = "runs" if status.is_running else "does not run"
     if (step := status.last_step) is not None:
         shown = f"{local_time(step.at_s, time_zone(status.time_zone)):%Y-%m-%d %H:%M}"

@@ -1,12 +1,14 @@
 """The `[tariff]` table of `home.toml`: the prices that a family without a market pays, with VAT."""
 
 from collections.abc import Container, Mapping, Sequence
-from datetime import date
+from dataclasses import dataclass
+from datetime import date, timedelta
 from decimal import Decimal
 from functools import cache
 from typing import Annotated, Any, Final
 
 import msgspec
+from dateutil.easter import easter
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict
 
@@ -57,6 +59,28 @@ _VALID_FROM: Final = date(2000, 1, 1)
 
 Cents = Annotated[float, Meta(ge=-HIGHEST_CENTS, le=HIGHEST_CENTS, description="cents per kWh, such as 31.5")]
 
+Holiday = Annotated[
+    str,
+    Meta(
+        pattern=r"(?a)\A((\d{4}-)?\d\d-\d\d|easter[+-][1-9]\d?)\Z",
+        description="a day such as 08-15, 2027-08-15 or easter+1",
+    ),
+]
+
+
+@dataclass(frozen=True)
+class _Holidays:
+    """The public holidays of a region, and the days that a family has added in the format `Holiday`."""
+
+    public: Container[date]
+    added: tuple[str, ...]
+
+    def __contains__(self, day: object) -> bool:
+        if not isinstance(day, date):
+            return False
+        names = day.isoformat(), f"{day:%m-%d}", f"easter{(day - easter(day.year)).days:+}"
+        return day in self.public or any(name in self.added for name in names)
+
 
 class PricePeriod(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """Hours or dates with a price of their own; see `TimeWindow` for the formats.
@@ -93,6 +117,7 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     feed_in_periods : like `periods`, for `feed_in_cents_per_kwh`
     hourly : the supplier bills the mean spot price of each hour
     holidays : the country or region whose public holidays have Sunday's prices, by ISO 3166
+    extra_holidays : further days with Sunday's prices
     export_limit_kw : the export above which the inverter curtails solar power
     """
 
@@ -111,9 +136,12 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     holidays: Annotated[str, Meta(max_length=40, description="a code such as AT or DE-BY")] | UnsetType = (
         UNSET
     )
+    extra_holidays: Annotated[tuple[Holiday, ...], Meta(max_length=20)] | UnsetType = UNSET
     export_limit_kw: Annotated[float, Meta(ge=0, le=1_000)] | UnsetType = UNSET
 
     def __post_init__(self) -> None:
+        for holiday in self.extra_holidays or ():
+            _require_day(holiday)
         _require_cents("cents_per_kwh", self.cents_per_kwh, "periods", self.periods)
         if not self.feed_in_follows_spot:
             periods = self.feed_in_periods or ()
@@ -183,7 +211,16 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             feed_in=tuple(feed_in),
             spot=spot,
         )
-        return tariff.with_holidays(_public_holidays(self.holidays)) if self.holidays else tariff
+        return tariff.with_holidays(self._holidays()) if self.holidays or self.extra_holidays else tariff
+
+    def holidays_from(self, first: date) -> list[date]:
+        """Return the holidays with Sunday's prices in the year that begins on `first`."""
+        holidays = self._holidays()
+        days = (first + timedelta(days=ahead) for ahead in range(365))
+        return [day for day in days if day in holidays]
+
+    def _holidays(self) -> _Holidays:
+        return _Holidays(_public_holidays(self.holidays) if self.holidays else (), self.extra_holidays or ())
 
     def _require_spot_fields(self) -> None:
         if self.spot_vat_percent is UNSET or 0 < self.spot_vat_percent < 1:
@@ -260,6 +297,18 @@ def _public_holidays(code: str) -> Container[date]:
         )
         raise WrongField("holidays", f"is {code!r}; write one of {known}")
     return holidays.country_holidays(country, subdiv=region or None)
+
+
+def _require_day(holiday: str) -> None:
+    """Refuse a `Holiday` that never comes."""
+    leap_year = "2028-" if len(holiday) == len("08-15") else ""
+    try:
+        if not holiday.startswith("easter"):
+            date.fromisoformat(leap_year + holiday)
+    except ValueError:
+        raise WrongField(
+            "extra_holidays", f"{holiday} is no day; write the month first, as in 08-15"
+        ) from None
 
 
 def _require_cents(field: str, usual_cents: float, list_field: str, periods: Sequence[PricePeriod]) -> None:

@@ -104,11 +104,13 @@ def _question(name: str, values: Mapping[str, Any]) -> str:
 
 def _checked(values: Mapping[str, Any], folder: Path, *, may_ask: bool) -> OwnTariff:
     """Build the tariff from the answers, and ask for a token if its source needs one; raise `WrongField`."""
-    lists = {
+    lists: dict[str, object] = {
         name: _periods(name, text)
         for name in ("periods", "feed_in_periods")
         if isinstance(text := values.get(name), str)
     }
+    if isinstance(holidays := values.get("extra_holidays"), str):
+        lists["extra_holidays"] = holidays.replace(",", " ").split()
     tariff = tariff_of({**values, "spot_source": _spot_source(values), **lists})
     if tariff.needs_token and not (folder / TOKEN_FILE).exists():
         if not may_ask:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Final
 
 import msgspec
@@ -65,6 +66,7 @@ def _may_enter() -> bool:
 def _form(given: Mapping[str, str], problem: str = "", detail: str = "") -> Response:
     kind = given.get("kind") if given.get("kind") in {TIME_OF_DAY, SPOT} else FIXED
     filled = [at for at in range(MOST_PERIODS) if given.get(f"periods.{at}.cents_per_kwh")]
+    stored = the_home().stored_tariff()
     return page(
         problem,
         detail,
@@ -72,6 +74,7 @@ def _form(given: Mapping[str, str], problem: str = "", detail: str = "") -> Resp
         given=given,
         kind=kind,
         labels=tariff_labels(is_spot=kind == SPOT),
+        holidays=stored.holidays_from(datetime.now(UTC).date()) if stored else [],
         period_rows=min(max(filled, default=0) + 3, MOST_PERIODS),
         zones=sorted({zone for each in SOURCES.values() for zone in each}),
     )
@@ -95,6 +98,7 @@ def _tariff_of(given: Mapping[str, str], stored: OwnTariff | None) -> OwnTariff:
         fields["feed_in_periods"] = msgspec.to_builtins(stored.feed_in_periods)
     if given.get("kind") in {TIME_OF_DAY, SPOT}:
         fields |= {"periods": _periods_of(given), "holidays": given.get("holidays", "").upper()}
+        fields["extra_holidays"] = given.get("extra_holidays", "").lower().replace(",", " ").split() or ""
     if given.get("kind") == TIME_OF_DAY and not fields["periods"]:
         raise WrongField("periods", "are empty; enter at least one, or choose the fixed price")
     if given.get("kind") == SPOT:
@@ -129,6 +133,7 @@ def _form_of(tariff: OwnTariff) -> dict[str, str]:
     """Convert a stored tariff to the values of the form's fields."""
     stored = msgspec.to_builtins(tariff)
     given = {name: f"{each:.10g}" if isinstance(each, float) else str(each) for name, each in stored.items()}
+    given["extra_holidays"] = ", ".join(tariff.extra_holidays or ())
     given["kind"] = SPOT if tariff.spot_source else TIME_OF_DAY if tariff.periods else FIXED
     given = {name: each for name, each in given.items() if stored.get(name) is not False}
     if tariff.spot_source and tariff.spot_source not in SOURCES:

@@ -132,6 +132,7 @@ def tariff_labels(*, is_spot: bool) -> dict[str, str]:
         "connection_kw": gettext("Highest power of your grid connection, in kW"),
         "export_limit_kw": gettext("Export limit of your inverter, if it has one, in kW"),
         "holidays": gettext("Country or region, if its public holidays have Sunday's prices"),
+        "extra_holidays": gettext("Further holidays, as month and day or counted from Easter"),
         "time_zone": gettext("Time zone"),
         "currency": gettext("Currency"),
     }

@@ -176,6 +176,7 @@ def test_no_message_about_devices_names_a_command_or_the_settings_file():
 
 def test_the_form_takes_dates_holidays_hourly_means_and_an_export_limit_and_shows_them_again(client, home):
     contract = {"holidays": "AT", "export_limit_kw": "5.4", "periods.0.valid_from": "2027-01-01"}
+    contract["extra_holidays"] = "11-15, easter-2"
     form = ENTSOE | contract | {"spot_source": "awattar", "hourly": "on", "periods.0.cents_per_kwh": "21"}
     assert "write one of DE, DE-BB" in client.post("/set-up/tariff", data=form | {"holidays": "DE-X"}).text
     assert client.post("/set-up/tariff", data=form).status_code == 303
@@ -187,3 +188,4 @@ def test_the_form_takes_dates_holidays_hourly_means_and_an_export_limit_and_show
     shown = client.get("/set-up/tariff").text
     assert all(f'name="{name}" value="{value}"' in shown for name, value in contract.items())
     assert 'name="hourly" checked' in shown
+    assert "15 Nov" in shown

@@ -1,6 +1,6 @@
 """A family's own tariff: its prices, its place in home.toml, and its mistakes."""
 
-from datetime import datetime
+from datetime import date, datetime
 from zoneinfo import ZoneInfo
 
 import numpy as np
@@ -82,6 +82,7 @@ def test_settings_without_portal_and_tariff_name_both(tmp_path):
             FIXED | {"periods": [{"cents_per_kwh": "21", "valid_from": "2027-01-01"}] * 2},
             "older a valid_until",
         ),
+        (FIXED | {"extra_holidays": ["15-08"]}, "^extra_holidays: .* write the month first"),
         (FIXED | {"holidays": "Bavaria"}, "^holidays: .* such as AT or DE-BY"),
         (FIXED | {"hourly": "yes"}, "^hourly: needs spot prices"),
         (FIXED | {"export_limit_kw": "5400"}, "^export_limit_kw: "),
@@ -125,3 +126,12 @@ def test_corpus_christi_has_sundays_prices_where_it_is_a_public_holiday(holidays
     assert [cents(tariff, day, 12)[0] for day in (3, 4)] == [32.1, at_noon]
     noon_s = int(datetime(2026, 6, 4, 12, tzinfo=tariff.zone).timestamp())
     assert tariff.prices_at(tariff.nearest([noon_s])).utility[0] == round(at_noon * 10_000)
+
+
+def test_added_holidays_have_sundays_prices_and_are_listed_with_the_public_ones():
+    added = ["08-15", "2026-06-03", "easter-2", "easter+1"]
+    own = tariff_of(FIXED | {"periods": [WEEKEND], "holidays": "CH", "extra_holidays": added})
+    assert [cents(own.as_tariff(), day, 12)[0] for day in (2, 3)] == [32.1, 25]
+    listed = {f"{day:%m-%d}" for day in own.holidays_from(date(2026, 1, 1))}
+    assert listed >= {"04-03", "04-06", "06-03", "08-01", "08-15"}
+    assert date(2027, 6, 3) not in own.holidays_from(date(2027, 1, 1))
