@@ -14,6 +14,9 @@ HOME_ASSISTANT: Final = "home-assistant"
 MQTT: Final = "mqtt"
 EVCC: Final = "evcc"
 
+FORECAST_SOLAR: Final = "forecast-solar"
+"""Stands in `sun_forecast` for the integration Forecast.Solar, whose sensors do not hold its forecast."""
+
 SUPERVISOR_PATH: Final = "core"
 """The only path that a URL may have: an add-on reaches Home Assistant at http://supervisor/core."""
 
@@ -25,6 +28,13 @@ def _entity(domains: str, example: str) -> Meta:
 
 
 Sensor = Annotated[str, _entity("sensor|number|input_number", "sensor.grid_power")]
+SunSource = Annotated[
+    str,
+    Meta(
+        pattern=rf"\A((sensor|number|input_number)\.[a-z0-9_]{{1,250}}|{FORECAST_SOLAR})\Z",
+        description=f"an entity ID such as sensor.solcast_today, or {FORECAST_SOLAR}",
+    ),
+]
 Number = Annotated[str, _entity("number|input_number", "number.set_point")]
 Select = Annotated[str, _entity("select|input_select", "select.battery_mode")]
 Switch = Annotated[str, _entity("switch|input_boolean", "switch.charger")]
@@ -206,7 +216,7 @@ class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
     grid_positive: Literal["import", "export"]
     sun: Sensor | None = None
     outdoor: Sensor | None = None
-    sun_forecast: Annotated[tuple[Sensor, ...], Meta(max_length=8)] = ()
+    sun_forecast: Annotated[tuple[SunSource, ...], Meta(max_length=8)] = ()
     weather: WeatherEntity | None = None
     battery: BatteryEntities | None = None
     car: CarEntities | None = None

@@ -13,6 +13,7 @@ from market.devices.home_assistant.candidates import Candidate, find_candidates
 from market.devices.home_assistant.profile import DeviceProfile, ProfileEntity, shipped_profiles
 from market.devices.home_assistant.release import timer_id
 from market.devices.home_assistant.values import domain_of
+from market.devices.home_assistant.weather import forecast_solar_w
 
 
 class RegistryEntry(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,6 +33,7 @@ class Survey:
     states: Mapping[str, EntityState]
     candidates: Mapping[str, Sequence[Candidate]]
     registry: Sequence[RegistryEntry] = ()
+    has_forecast_solar: bool = False
 
     def matches(self, profile: DeviceProfile, role: str) -> list[str]:
         """Return the entities of a profile's integrations that fit one of its names."""
@@ -90,4 +92,9 @@ def survey(api: HomeAssistant) -> Survey:
         api.commands() as ask,
     ):  # then the family picks by hand
         registry = msgspec.convert(ask("config/entity_registry/list"), list[RegistryEntry])
-    return Survey({each.entity_id: each for each in states}, find_candidates(api, states), registry)
+    has_forecast_solar = False
+    if any(entry.platform == "forecast_solar" for entry in registry):
+        with suppress(DeviceError):  # it has a forecast only if the energy dashboard uses it
+            has_forecast_solar = bool(forecast_solar_w(api))
+    by_id = {state.entity_id: state for state in states}
+    return Survey(by_id, find_candidates(api, states), registry, has_forecast_solar)

@@ -22,7 +22,7 @@ from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_p
 from market.devices.home_assistant.values import COOL, as_text, domain_of, is_same, shown, typed
 from market.devices.home_assistant.weather import has_hourly_forecast, solar_forecasts
 from market.devices.home_assistant.wiring import wirings_of
-from market.devices.settings import HomeAssistantSettings
+from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
 from market.households.cooling import Comfort, Cooling
 from market.translation import later
 from wattloom.form import WrongField
@@ -249,8 +249,10 @@ class _Dialogue:
             ",".join(ids): f"{kind}: {', '.join(ids)}"
             for kind, ids in solar_forecasts(states.values()).items()
         }
+        if self._found.has_forecast_solar or given == FORECAST_SOLAR:
+            labels[FORECAST_SOLAR] = "Forecast.Solar"
         if labels and self.answers.get("sun"):
-            if given and set(given.split(",")) <= states.keys():
+            if given and set(given.split(",")) <= {*states, FORECAST_SOLAR}:
                 labels.setdefault(given, given.replace(",", ", "))
             choices = tuple(SetupChoice(*each) for each in labels.items())
             self._ask(

@@ -6,13 +6,14 @@ from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
+import numpy as np
 from msgspec import Meta
 
 from market.agents.ports import DeviceError, Weather
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.units import to_celsius
 from market.devices.links import Moment, SunForecast
-from market.devices.settings import HomeAssistantSettings
+from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
 
 SOLCAST: Final = "detailedForecast"
 OPEN_METEO: Final = "watts"
@@ -22,6 +23,12 @@ FORECAST_HOURLY: Final = 2
 
 OFFERED_S: Final = 36 * 3_600
 """Set-up offers the solar sensors that begin this soon after the first, which are today's and tomorrow's."""
+
+QUARTER_S: Final = 900
+
+
+class _EnergyForecast(msgspec.Struct):
+    wh_hours: SunForecast
 
 
 class _SolcastPeriod(msgspec.Struct):
@@ -40,8 +47,8 @@ def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather
     if not settings.sun_forecast and settings.weather is None:
         return None
     sun_w = Counter[int]()
-    for entity_id in settings.sun_forecast:
-        sun_w.update(_sun_w(api.state(entity_id)))
+    for source in settings.sun_forecast:
+        sun_w.update(forecast_solar_w(api) if source == FORECAST_SOLAR else _sun_w(api.state(source)))
     outdoor_c, cloud_share = [], []
     if settings.weather is not None:
         entity = api.state(settings.weather)
@@ -72,6 +79,40 @@ def solar_forecasts(states: Iterable[EntityState]) -> dict[str, list[str]]:
         kind: sorted(name for name, first_s in found.items() if first_s < min(found.values()) + OFFERED_S)
         for kind, found in starts_s.items()
     }
+
+
+def forecast_solar_w(api: HomeAssistant) -> dict[int, float]:
+    """Return the power that Forecast.Solar expects from all roofs in each quarter hour, by its start."""
+    with api.commands() as ask:
+        entries = ask("config_entries/get", domain="forecast_solar")
+        forecasts = ask("energy/solar_forecast")
+    try:
+        found = [forecasts[entry["entry_id"]] for entry in entries if entry["entry_id"] in forecasts]
+        roofs = msgspec.convert(found, list[_EnergyForecast])
+    except (KeyError, TypeError, msgspec.ValidationError) as error:
+        raise DeviceError(f"the forecast of Forecast.Solar cannot be read ({error}); see its log") from None
+    sun_w = Counter[int]()
+    for roof in roofs:
+        sun_w.update(_by_quarter_w({int(moment.timestamp()): wh for moment, wh in roof.wh_hours.items()}))
+    if not sun_w:
+        raise DeviceError(
+            "Forecast.Solar gives no forecast; choose it for your solar panels in the energy dashboard"
+        )
+    return sun_w
+
+
+def _by_quarter_w(energies_wh: dict[int, float]) -> dict[int, float]:
+    """Spread the energies of periods, which begin at sunrise and end at sunset, over quarter hours."""
+    times_s = sorted(energies_wh)
+    if len(times_s) < 2:
+        return {}
+    periods_wh = [energies_wh[time_s] for time_s in times_s]
+    # Older releases of Home Assistant name a period by its end, so their last time is a sunset.
+    is_by_end = times_s[-1] % QUARTER_S != 0
+    sums_wh = np.cumsum([0.0, *(periods_wh[1:] if is_by_end else periods_wh[:-1])])
+    edges_s = range(times_s[0] // QUARTER_S * QUARTER_S, times_s[-1] + 2 * QUARTER_S, QUARTER_S)
+    powers_w = np.diff(np.interp(edges_s, times_s, sums_wh)) * 3_600 / QUARTER_S
+    return dict(zip(edges_s, powers_w.tolist(), strict=False))
 
 
 def has_hourly_forecast(entity: EntityState) -> bool:
