@@ -26,9 +26,6 @@ TITLE: Final = later("Wattloom does not steer all of your devices")
 NOTIFY_AFTER_S: Final = 300
 """How long a fault lasts before the family is notified, s. Most faults of a link end sooner."""
 
-RENEW_S: Final = 300
-"""Interval at which unchanged states are sent again, s, because Home Assistant forgets them at a restart."""
-
 Entities = dict[str, tuple[str, dict[str, Any]]]
 """The state and the attributes of each entity, by its ID."""
 
@@ -38,7 +35,6 @@ class AddonSensors:
 
     def __init__(self) -> None:
         self._sent: Entities = {}
-        self._renewed_s = time.monotonic()
         self._faulty_since_s: float | None = None
         self._notified: bool | None = None  # None: an earlier run may have left a notification
 
@@ -48,9 +44,9 @@ class AddonSensors:
         figures = None if source is None or home is None else agent_day(source, home)
         reason = with_buttons(problem) if figures is None else _why_not_steering(figures)
         entities = _entities(figures, "" if source is None else source.currency, reason)
-        if time.monotonic() - self._renewed_s > RENEW_S:
+        if self._sent and api.find(STATE) is None:  # a restart of Home Assistant also drops the notification
             self._sent = {}
-            self._renewed_s = time.monotonic()
+            self._notified = None
         for entity_id, each in entities.items():
             if self._sent.get(entity_id) != each:
                 api.put_state(entity_id, *each)
