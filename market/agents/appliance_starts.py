@@ -33,33 +33,59 @@ def change_run(agent: Agent, old: ApplianceRun, new: ApplianceRun) -> bool:
 
 
 def start_due(agents: Sequence[Agent], at_s: int, *, next_s: int | None = None) -> None:
-    """Start each run whose planned time has come, or that would be late at the next call.
+    """Check each waiting run. Start it if its planned time has come, or if it would be late at the next call.
 
     This needs neither a plan nor telemetry. `next_s` is the time of the next call, if that is not a tick.
     """
     for agent in agents:
         with agent.busy:
-            for run in agent.runs:
-                if run.stage is RunStage.STARTING:
-                    _report_unknown(agent, run, "the agent stopped while it sent the start")
-                elif run.awaits_start(at_s) and (
-                    run.expected_start_s <= at_s or run.latest_start_s < (next_s or at_s + agent.hold_s)
-                ):
-                    _start(agent, run, at_s)
+            _start_runs(agent, at_s, next_s)
 
 
-def _start(agent: Agent, run: ApplianceRun, at_s: int) -> None:
+def _start_runs(agent: Agent, at_s: int, next_s: int | None) -> None:
+    has_started = False
+    for run in sorted(agent.runs, key=lambda run: run.latest_start_s):
+        if run.stage is RunStage.STARTING:
+            _report_unknown(agent, run, "the agent stopped while it sent the start")
+        elif run.awaits_start(at_s):
+            is_urgent = run.latest_start_s < (next_s or at_s + agent.hold_s)
+            # After an outage, several planned starts are overdue. The next plan separates their heaters.
+            awaits_plan = has_started and next_s is None
+            is_due = is_urgent or (run.expected_start_s <= at_s and not awaits_plan)
+            devices = _checked_link(agent, run, at_s, is_due=is_due)
+            if devices is not None and is_due:
+                _start(agent, devices, run, at_s)
+                has_started = True
+            elif devices is not None:
+                change_run(agent, run, replace(run, problem=""))
+
+
+def _checked_link(agent: Agent, run: ApplianceRun, at_s: int, *, is_due: bool) -> Starting | None:
+    """Return the link if it can start a run now. Otherwise store the reason with the run."""
     devices: object = agent.devices
+    taken_over = replace(run, stage=RunStage.ALREADY_ON, start_s=at_s, problem="")
     try:
         if not isinstance(devices, Starting):
             raise DeviceError("the agent has no link to your devices")
-        devices.check_start(run.appliance)
-    except AlreadyOn:
-        change_run(agent, run, replace(run, stage=RunStage.ALREADY_ON, start_s=at_s, problem=""))
-        return
+        last_start_s = devices.check_start(run.appliance)
+    except AlreadyOn as error:
+        # The family may still turn off a switch that was on at the press. One that goes on later has started.
+        problem = f"{error}; turn it off"
+        was_on_at_press = run.start_s is None or run.problem == problem
+        change_run(
+            agent, run, replace(run, problem=problem) if was_on_at_press and not is_due else taken_over
+        )
+        return None
     except DeviceError as error:  # nothing was sent, so the next tick may try again
         change_run(agent, run, replace(run, problem=str(error)))
-        return
+        return None
+    if last_start_s is not None and last_start_s > run.pressed_s:
+        change_run(agent, run, replace(taken_over, start_s=last_start_s))
+        return None
+    return devices
+
+
+def _start(agent: Agent, devices: Starting, run: ApplianceRun, at_s: int) -> None:
     starting = replace(run, stage=RunStage.STARTING, start_s=at_s, problem="")
     if not change_run(agent, run, starting):
         return

@@ -284,6 +284,7 @@ class AgentProcess(ABC, Generic[SiteT]):
             read_only=self._read_only(),
             unsteered=self._unsteered(),
             appliance_faults=[each.fault for each in self._agent.runs if each.fault],
+            waiting_runs=[run for run in self._agent.runs if run.awaits_start(self._link.clock.now_s())],
             override=override if override and override.holds(self._link.clock.now_s()) else None,
         )
 

@@ -19,9 +19,12 @@ MINUTES: Final = 10, 600
 ENERGY_KWH: Final = 0.1, 10
 """The shortest and longest programme, and its least and most energy."""
 
+HEATER_KW: Final = 2.2
+"""The power of a usual appliance's heater. It may run at any time of a programme."""
+
 OVER_MQTT: Final = "mqtt"
 
-STARTING_ENTITY: Final = r"(button|input_button|switch|input_boolean)\.[a-z0-9_]{1,250}"
+STARTING_ENTITY: Final = r"(button|input_button|switch|input_boolean|script)\.[a-z0-9_]{1,250}"
 """The IDs of the entities of Home Assistant that can start an appliance."""
 
 
@@ -63,6 +66,11 @@ class Appliance(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         running_s: FloatArray = np.maximum(ends_s - np.maximum(begins_s, start_s), 0.0)
         return running_s * self.energy_kwh / self.duration_s
 
+    def peak_kwh(self, start_s: int, starts: range) -> FloatArray:
+        """Return its highest power in each slot, (T,), as the energy of a whole slot at that power."""
+        peak_kw = max(HEATER_KW, self.energy_kwh * 3600 / self.duration_s)
+        return np.where(self.load_kwh(start_s, starts) > 0, peak_kw * starts.step / 3600, 0.0)
+
 
 class RunStage(StrEnum):
     """How far a run has come. Only a run that is waiting can be started, and no stage leads back to it."""
@@ -74,7 +82,7 @@ class RunStage(StrEnum):
     UNKNOWN = "unknown"
     """The agent crashed or got no answer while it sent the start, or was restored from a backup."""
     ALREADY_ON = "already-on"
-    """The appliance's switch was on when the start was due, so the agent sent nothing."""
+    """Somebody else has started the appliance, or its switch was on, so the agent sent nothing."""
     MISSED = "missed"
     """This stage is not stored, so that it also shows while no agent runs; see `ApplianceRun.as_of`."""
 
@@ -86,7 +94,7 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
     ------
     appliance : its settings at the time of the press
     start_s : the planned, suggested or actual start; None until the agent has planned it
-    problem : why the last attempt to start it failed
+    problem : why it cannot be started, or why its start may have failed
     """
 
     appliance: Appliance
@@ -145,7 +153,7 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
                 f"It is unknown whether the {name} has started{cause}. The start is not repeated; check it."
             )
         if self.stage is RunStage.ALREADY_ON:
-            return f"The {name} was not started, because its switch was on already; check it."
+            return f"The {name} was not started, because it was started or switched on already; check it."
         if self.stage is RunStage.MISSED:
             return f"The {name} was not started in time{cause}; start it yourself."
         return f"The {name} cannot be started yet{cause}." if self.problem else ""
@@ -155,6 +163,12 @@ class ApplianceRun(msgspec.Struct, frozen=True, kw_only=True):
         if self.stage in (RunStage.ALREADY_ON, RunStage.MISSED):
             return np.zeros(len(starts))
         return self.appliance.load_kwh(self.expected_start_s, starts)
+
+    def peak_kwh(self, starts: range) -> FloatArray:
+        """Return `Appliance.peak_kwh` for its expected start. One that somebody else started heats too."""
+        if self.stage is RunStage.MISSED:
+            return np.zeros(len(starts))
+        return self.appliance.peak_kwh(self.expected_start_s, starts)
 
 
 def swapped(

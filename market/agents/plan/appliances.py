@@ -58,7 +58,8 @@ def choose_starts(
 ) -> None:
     """Store the cheapest start of each waiting run, beginning with the run that is due first.
 
-    A suggestion is made only once, because the family may have set the appliance's own timer by it.
+    Costs assume an even power, but limits must leave room for the heaters. A suggestion is made only once,
+    because the family may have set the appliance's own timer by it.
 
     Parameters
     ----------
@@ -68,7 +69,9 @@ def choose_starts(
     """
     open_runs = [each for each in agent.runs if _is_open(each, starts.start)]
     meter_kwh = net_kwh + _steered_kwh(agent, starts)
-    meter_kwh += expected_kwh([each for each in agent.runs if each not in open_runs], starts)
+    fixed_runs = [run for run in agent.runs if run not in open_runs]
+    highest_kwh = meter_kwh + sum(run.peak_kwh(starts) for run in fixed_runs)
+    meter_kwh += expected_kwh(fixed_runs, starts)
     limit_kwh = np.minimum(upper_wh / WH_PER_KWH, agent.household.connection_kw * starts.step / 3600)
     begins_s = np.array(starts)
     for event in (each.event for each in promises if each.power_w):
@@ -78,11 +81,13 @@ def choose_starts(
         candidates_s = [first_s, *(each for each in starts if first_s < each <= run.latest_start_s)]
         loads_kwh = np.array([run.appliance.load_kwh(each, starts) for each in candidates_s])
         costs = _costs(meter_kwh + loads_kwh, tariff, price, slot_h=starts.step / 3600)
-        beyond_kwh = np.clip(meter_kwh + loads_kwh - limit_kwh, 0.0, loads_kwh).sum(axis=1)
+        peaks_kwh = np.array([run.appliance.peak_kwh(start_s, starts) for start_s in candidates_s])
+        beyond_kwh = np.clip(highest_kwh + peaks_kwh - limit_kwh, 0.0, peaks_kwh).sum(axis=1)
         costs += OVER_LIMIT_FACTOR * max(np.abs(tariff.energy_prices(len(starts))).max(), 0.01) * beyond_kwh
         best = int(np.argmax(costs <= costs.min() + WORTH_WAITING))
         if change_run(agent, run, replace(run, start_s=candidates_s[best])):
             meter_kwh += loads_kwh[best]
+            highest_kwh += peaks_kwh[best]
 
 
 def _is_open(run: ApplianceRun, at_s: int) -> bool:

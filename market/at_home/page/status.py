@@ -14,7 +14,7 @@ from market.agents.store import Store
 from market.at_home.alone.saving import OwnSavings
 from market.at_home.balance_link import BalanceStatus
 from market.devices.check import DeviceCheck
-from market.households.appliances import Appliance
+from market.households.appliances import Appliance, ApplianceRun
 from market.households.devices import CarWish
 from market.local_time import SlotCalendar
 from market.portal.trading.desk_figures import DeskSite
@@ -46,6 +46,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     unsteered : the devices that a fault keeps the agent from steering
     override : the family's button that is in force
     appliance_faults : the part of `faults` that concerns appliances
+    waiting_runs : the runs of appliances that the agent has yet to start, even during a pause
     is_learning : a home without a market has too few readings yet to plan its battery
     """
 
@@ -63,6 +64,7 @@ class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
     unsteered: tuple[str, ...] = ()
     override: Override | None = None
     appliance_faults: list[str] = []
+    waiting_runs: list[ApplianceRun] = []
 
 
 @dataclass(frozen=True, kw_only=True)

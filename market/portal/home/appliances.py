@@ -19,6 +19,7 @@ from market.households.appliances import (
     Appliance,
     ApplianceKind,
     ApplianceRun,
+    RunStage,
 )
 from market.households.household import Household
 from market.local_time import SlotCalendar
@@ -102,13 +103,13 @@ def change(name: str) -> ResponseReturnValue:
 
 @bp.post("/home/appliances/<name>/run")
 def press(name: str) -> ResponseReturnValue:
-    """Have an appliance be ready by a time, or cancel that."""
+    """Have an appliance be ready by a time, cancel that, or clear a start that the appliance has ignored."""
     site = _site()
     kind = _kind(name)
     appliance = site.appliance(kind) or abort(404)
     run = site.run(kind)
     try:
-        if run is not None and run.is_running(site.at_s):  # such as after a double click
+        if run is not None and run.is_running(site.at_s) and not _clears(run):  # as after a double click
             sentence = gettext(
                 "It has started already, and runs until about %(time)s.", time=clock(run.end_s)
             )
@@ -123,6 +124,11 @@ def press(name: str) -> ResponseReturnValue:
 def _usual() -> dict[str, object]:
     """Give the template the default values for the forms that add an appliance."""
     return {"usual": [Appliance(kind=each) for each in ApplianceKind]}
+
+
+def _clears(run: ApplianceRun) -> bool:
+    """Tell whether the family reports a start as ignored, and has not just cancelled it too late."""
+    return run.stage is RunStage.STARTED and request.form.get("cancel") not in (None, RunStage.WAITING)
 
 
 def _site() -> ApplianceSite:
@@ -156,7 +162,7 @@ def _read_appliance(site: ApplianceSite, kind: ApplianceKind) -> Appliance:
         raise FormError(gettext("Give the energy in kWh, from 0.1 to 10."))
     started_by = request.form.get("started_by", "").strip()
     if started_by and site.link == HOME_ASSISTANT and not re.fullmatch(STARTING_ENTITY, started_by):
-        raise FormError(gettext("Give the ID of a button or switch, such as button.washer_start."))
+        raise FormError(gettext("Give the ID of a button, switch or script, such as button.washer_start."))
     if started_by and site.link != HOME_ASSISTANT and (site.link, started_by) != (MQTT, OVER_MQTT):
         raise FormError(gettext("Your agent cannot start an appliance in this way."))
     return Appliance(kind=kind, minutes=round(minutes), energy_kwh=energy_kwh, started_by=started_by)

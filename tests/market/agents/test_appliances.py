@@ -38,12 +38,13 @@ class Killed(BaseException):
 class Link(SimulatedDevices):
     """Counts the starts; `refusal` is raised before one is sent, and `failure` after it."""
 
-    refusal = failure = None
+    refusal = failure = last_start_s = None
     starts = 0
 
     def check_start(self, _appliance):
         if self.refusal:
             raise self.refusal
+        return self.last_start_s
 
     def start(self, _appliance):
         self.starts += 1
@@ -166,6 +167,47 @@ async def test_a_switch_that_somebody_has_turned_on_gets_no_start_when_it_is_off
     await live(agent, 10.5, 12)
     assert agent.devices.starts == 0
     assert run_of(agent.store).stage == RunStage.ALREADY_ON
+
+
+@pytest.mark.parametrize("refusal", [DeviceError("away"), AlreadyOn("on")])
+async def test_an_obstacle_is_reported_from_the_press_on_and_the_family_can_remove_it(ledger, refusal):
+    agent = pressed(ledger, 17, 31)
+    agent.devices.refusal = refusal
+    for hour in (17, 17.5):
+        await step([agent], at(hour))
+        assert f"cannot be started yet ({refusal}" in agent.faults[0].sentence
+    agent.devices.refusal = None
+    await step([agent], at(18))
+    assert agent.faults == []
+    await live(agent, 20, 23)
+    assert agent.devices.starts == 1
+
+
+@pytest.mark.parametrize(
+    ("change", "starts"),
+    [({"last_start_s": at(16)}, 1), ({"last_start_s": at(18)}, 0), ({"refusal": AlreadyOn("on")}, 0)],
+    ids=["button before the press", "button", "switch"],
+)
+async def test_an_appliance_that_the_family_starts_while_it_waits_gets_no_start(ledger, change, starts):
+    agent = pressed(ledger, 17, 31)
+    await step([agent], at(17))
+    vars(agent.devices).update(change)
+    await step([agent], at(18))
+    agent.devices.refusal = None
+    await live(agent, 20, 23)
+    assert agent.devices.starts == starts
+
+
+@pytest.mark.parametrize("back_at", [21, 24], ids=["as planned", "after an outage"])
+async def test_two_heaters_do_not_share_a_small_connection(ledger, back_at):
+    washer = replace(WASHER, energy_kwh=1)
+    agent = pressed(ledger, 20, 31, washer, replace(HOME, connection_kw=3))
+    press(agent.store, 20, 31, replace(washer, kind=ApplianceKind.DRYER))
+    await step([agent], at(20))
+    await live(agent, back_at, 31)
+    first, second = sorted(agent.runs, key=lambda run: run.start_s)
+    assert agent.devices.starts == 2
+    assert first.end_s <= second.start_s
 
 
 def test_a_run_that_is_cancelled_during_a_tick_is_not_started(ledger):

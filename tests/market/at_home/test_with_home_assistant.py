@@ -27,8 +27,10 @@ from market.at_home.folder import HomeFolder
 from market.at_home.page.settings import PageSettings
 from market.at_home.run import run_until
 from market.at_home.settings import HomeSettings
+from market.devices.home_assistant import appliances
 from market.devices.home_assistant.history import recorded_days
 from market.devices.settings import HomeAssistantSettings
+from market.households.appliances import Appliance, ApplianceKind
 from market.households.household import HomeBattery
 from market.households.readings import Source
 from tests.market.at_home.page.family import DAY, Family
@@ -165,6 +167,12 @@ def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_unti
         ["the battery does not follow"],
         "on",
     )
+    api.call("persistent_notification.dismiss", {"notification_id": sensors.NOTIFICATION})
+    shown.publish(api, source)
+    assert state_and_notifications() == ("fault", [])  # the family has dismissed it
+    api._request("DELETE", f"/api/states/{sensors.STATE}", object)  # as after a restart
+    shown.publish(api, source)
+    assert state_and_notifications() == ("fault", ["the battery does not follow"])
     family.report(faults=["tomorrow's prices are late"], unsteered=())
     shown.publish(api, source)
     assert state_and_notifications() == ("steering", [])
@@ -175,6 +183,16 @@ def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_unti
     )
     sensors.AddonSensors().publish(api, source)
     assert state_and_notifications() == ("steering", [])
+
+
+@pytest.mark.parametrize("entity_id", ["script.start_washer", "input_button.start_washer"])
+def test_a_script_or_a_helper_starts_an_appliance_and_shows_when(rig, entity_id):
+    api = rig.home_assistant.api
+    washer = Appliance(kind=ApplianceKind.WASHING_MACHINE, started_by=entity_id)
+    assert appliances.check_start(api, washer) is None
+    before_s = int(time.time())
+    appliances.start(api, washer)
+    assert before_s <= eventually(lambda: appliances.check_start(api, washer)) <= time.time()
 
 
 KILLED_AFTER_A_START = """

@@ -44,6 +44,8 @@ websocket_api:
 energy:
 history:
 recorder: {commit_interval: 0, include: {domains: [sun], entity_globs: [sensor.recorded_*]}}
+input_button: {start_washer: {}}
+script: {start_washer: {sequence: [event: washer_started]}}
 template:
   - sensor:
       - name: East roof

@@ -60,9 +60,12 @@ def test_a_second_press_does_not_start_a_running_appliance_again(browser, portal
     browser.post(DRYER, data=FORM)
     browser.post(RUN, data=ready_in(portal, 2))
     change_run(portal, stage=RunStage.STARTED, start_s=int(portal.now_s()))
-    for form in (ready_in(portal, 2), {"cancel": "1"}):
+    for form in (ready_in(portal, 2), {"cancel": "waiting"}):  # from a page that was loaded before the start
         assert "It has started already" in browser.post(RUN, data=form).text
     assert browser.get("/home/appliances.json").json["runs"][0]["stage"] == "started"
+    assert 'value="started">It did not start' in browser.get("/home/appliances").text
+    browser.post(RUN, data={"cancel": "started"})
+    assert browser.get("/home/appliances.json").json["runs"] == []
 
 
 def test_page_and_mail_tell_of_a_start_that_may_have_failed(app, browser, portal):

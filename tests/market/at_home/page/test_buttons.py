@@ -12,6 +12,7 @@ from market.agents.control.override import Button, Override
 from market.agents.grid.promises import AgentPromise
 from market.agents.private.desk import TradeDesk
 from market.agents.private.letters import letter_of, take_letter
+from market.households.appliances import Appliance, ApplianceKind, ApplianceRun
 from market.negotiation.terms import Side
 from market.portal.trading.desk_figures import DeskSite
 from market.tariffs.charges import Peak
@@ -35,6 +36,14 @@ def test_a_button_lasts_until_its_time_and_can_be_ended(button, told):
     assert ("Charges with sun" in page) == (button != "pause")  # the car's part of the plan
     browser.post(PATH, data={"button": "none"})
     assert family.status.override is None
+
+
+def test_a_pause_names_the_appliance_that_is_still_started():
+    family = Family().lived()
+    dryer = Appliance(kind=ApplianceKind.DRYER, started_by="button.dryer")
+    family.report(waiting_runs=[ApplianceRun(appliance=dryer, pressed_s=family.at_s, ready_by_s=at(18))])
+    page = family.browser().post(PATH, data={"button": "pause", "until": "20:00"}, follow_redirects=True).text
+    assert "Dryer: your agent still starts it, so that it is ready by 18:00." in page
 
 
 def test_a_button_lasts_at_most_24_hours_on_the_day_when_clocks_go_back():
