@@ -33,6 +33,8 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     is_cooling : the heat pump's thermostat is in cooling mode, so its power and its set point are for cooling
     other_batteries_w : the sum of batteries that are only read, with the same sign; part of `load_w`
     by_hand : devices that a person has taken over: "battery", "car" or "heat_pump"
+    in_other_mode : those of `by_hand` that are only switched off, or in a mode that the agent does not steer
+    handed_back : devices whose override has ended with the agent's own value, as after an open window
     notes : sentences for the family about readings that are missing
     ages_s : real seconds since a reading was reported, by its field's name, where the link knows that
     faults : a sentence for each device that the link can read but not steer
@@ -59,6 +61,8 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     budgeted: tuple[str, ...] = ()
     other_batteries_w: float | None = None
     is_cooling: bool = False
+    in_other_mode: tuple[str, ...] = ()
+    handed_back: tuple[str, ...] = ()
 
     @property
     def load_w(self) -> float:
@@ -108,8 +112,11 @@ class Devices(Protocol):
 class Starting(Protocol):
     """A device link that can also start appliances. It has no way to stop one."""
 
-    def check_start(self, appliance: Appliance) -> None:
-        """Raise `DeviceError` if the appliance cannot be started now; send no command."""
+    def check_start(self, appliance: Appliance) -> int | None:
+        """Raise `DeviceError` if the appliance cannot be started now; send no command.
+
+        Returns the time at which anybody last started it, in Unix seconds, if the link knows that.
+        """
         ...
 
     def start(self, appliance: Appliance) -> None:

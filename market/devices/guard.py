@@ -127,6 +127,7 @@ class Guard:
         self._others = OtherBatteries(pace)
         self._compressor = Compressor()
         self._is_cooling = False
+        self._in_other_mode: tuple[str, ...] = ()
         self._now: Telemetry | None = None
         self._in_force: SetPoints | None = None
         self._release_due_s: int | None = 0
@@ -160,6 +161,7 @@ class Guard:
                 self._release()
             now = self.link.read(at_s)
             self._is_cooling = now.is_cooling
+            self._in_other_mode = now.in_other_mode
             self._ask_traits()
             self._note_manual_overrides(now)
             self._others.observe(now, None if self._is_checking else battery_set_w)
@@ -202,10 +204,10 @@ class Guard:
             if (now := self._now) is not None and not self._is_checking:
                 self._put_in_force(self._allowed(set_points, now))
 
-    def check_start(self, appliance: Appliance) -> None:
-        """Raise `DeviceError` if an appliance cannot be started now."""
+    def check_start(self, appliance: Appliance) -> int | None:
+        """Raise `DeviceError` if an appliance cannot be started now; return its last start, if known."""
         with self._starting() as link:
-            link.check_start(appliance)
+            return link.check_start(appliance)
 
     def start(self, appliance: Appliance) -> None:
         """Start an appliance."""
@@ -393,6 +395,8 @@ class Guard:
         traits = self.traits[device]
         record = self._record
         name = self._checked_as(device)
+        if record is not None and device in self._in_other_mode and record.has_any_pass(COOLING):
+            return False  # an air conditioner that is off may never be used for heating
         return record is not None and traits.is_steered and not record.has_passed(name, traits)
 
     def _checked_as(self, device: str) -> str:
@@ -405,9 +409,12 @@ class Guard:
         return needs_check and not self._dry_run and self._is_unchecked(device)
 
     def _note_manual_overrides(self, now: Telemetry) -> None:
+        for device in now.handed_back:
+            self._left_alone_until_s.pop(device, None)
         for device in SET_POINT_OF.keys() & now.by_hand:
             if self._in_force is not None and getattr(self._in_force, SET_POINT_OF[device]) is not None:
-                self._left_alone_until_s[device] = now.at_s + MANUAL_OVERRIDE_S
+                if device not in now.in_other_mode:
+                    self._left_alone_until_s[device] = now.at_s + MANUAL_OVERRIDE_S
                 self._in_force = replace(self._in_force, **{SET_POINT_OF[device]: None})
                 self._obedience.note(now.at_s, self._in_force)
 
@@ -461,7 +468,11 @@ class Guard:
                 self._report()
 
     def _notes(self, now: Telemetry) -> tuple[str, ...]:
-        alone = [device_label(device) for device in SET_POINT_OF if self._is_left_alone(device, now)]
+        alone = [
+            device_label(device)
+            for device in SET_POINT_OF
+            if self._is_left_alone(device, now) and device not in now.in_other_mode
+        ]
         waiting = [
             device_label(self._checked_as(each)) for each in self.devices() if self._awaits_check(each)
         ]

@@ -55,6 +55,10 @@ class DeviceRecord:
         """Tell whether a device has passed the check with its present set-up."""
         return self._known.checked.get(device) == _set_up(traits)
 
+    def has_any_pass(self, device: str) -> bool:
+        """Tell whether a device has passed its last check, whatever its set-up was."""
+        return device in self._known.checked
+
     def note_check(self, device: str, traits: DeviceTraits, *, has_passed: bool) -> None:
         """Store the result of a device's check."""
         self._known.checked.pop(device, None)

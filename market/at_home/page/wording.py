@@ -3,6 +3,7 @@
 from typing import Final, NamedTuple
 
 from market.agents.control.override import Button
+from market.agents.ports import Telemetry
 from market.at_home.alone.saving import DaySaving
 from market.at_home.page.figures import AgentDay
 from market.at_home.page.status import AgentStatus
@@ -33,11 +34,13 @@ def device_rows(figures: AgentDay) -> list[DeviceRow]:
         value = getattr(points, kind.set_point_field, None)
         set_point = "" if value is None else words.set_point(value)
         rows.append(DeviceRow(kind.name, words.state(seen, figures.battery), set_point))
-    return [row._replace(set_point=_set_point_sentence(row, figures, seen.by_hand)) for row in rows]
+    return [row._replace(set_point=_set_point_sentence(row, figures, seen)) for row in rows]
 
 
-def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, ...]) -> str:
-    if row.device in by_hand:
+def _set_point_sentence(row: DeviceRow, figures: AgentDay, seen: Telemetry) -> str:
+    if row.device in seen.in_other_mode:
+        return gettext("It is switched off, or in a mode that your agent does not steer.")
+    if row.device in seen.by_hand:
         return gettext("Somebody has set it by hand, so your agent leaves it alone.")
     if row.device in figures.agent.read_only:
         return gettext("Its settings let your agent read it, but not steer it.")

@@ -152,6 +152,8 @@ class HomeAssistantDevices:
             ages_s=self._ages_s(),
             faults=_by_kind(faults),
             is_cooling=self._is_cooling,
+            in_other_mode=tuple(device for device in by_hand if present[device].entities.in_other_mode),
+            handed_back=tuple(device for device, steering in present.items() if steering.is_handed_back),
         )
 
     def read_back(self, device: str, *, is_release: bool) -> ReadBack:
@@ -176,12 +178,12 @@ class HomeAssistantDevices:
         if faults := faults_of(self._steerings, steer):
             raise DeviceFaults(_by_kind(faults))
 
-    def check_start(self, appliance: Appliance) -> None:
-        """Raise `DeviceError` unless the appliance's button or switch can take a start now."""
-        appliances.check_start(self._api, appliance)
+    def check_start(self, appliance: Appliance) -> int | None:
+        """Raise `DeviceError` unless the appliance's entity can take a start; return its last start."""
+        return appliances.check_start(self._api, appliance)
 
     def start(self, appliance: Appliance) -> None:
-        """Press the appliance's button, or turn its switch on."""
+        """Press the appliance's button, turn its switch on, or run its script."""
         appliances.start(self._api, appliance)
 
     def release(self) -> None:

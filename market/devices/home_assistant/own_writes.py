@@ -62,6 +62,10 @@ class OwnWrites:
         written = self._stored.written | {k: tuple(dict.fromkeys(each)) for k, each in values.items()}
         self._store(is_written=True, written=written, set_point=set_point, releases=0)
 
+    def note_only(self, entity_id: str, values: Sequence[Value]) -> None:
+        """Record that an entity may have one of these values of the agent, and none of its earlier ones."""
+        self._store(written=self._stored.written | {entity_id: tuple(values)})
+
     def note_release(self) -> None:
         """Record that the release has been written."""
         self._store(releases=self.releases + 1, released_s=time.time())

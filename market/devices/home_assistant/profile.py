@@ -120,6 +120,7 @@ class DeviceProfile(_Part, frozen=True, kw_only=True):
     modes_only : the battery accepts no power set point; it can only hold, or charge at a power of its own
         choice
     takes_sun : while it holds or charges, the battery may also take spare solar power
+    heats_in_auto : the thermostat only heats in the mode `auto`, even if it offers modes for cooling
     min_a : a charger pauses below this current
     unplugged : the states of `plugged_in` in which no car is there
     sun : the integration's sensor of solar power, which set-up offers first
@@ -135,6 +136,7 @@ class DeviceProfile(_Part, frozen=True, kw_only=True):
     lasts_s: Annotated[int, Meta(ge=1_200, le=86_400)] | None = None
     modes_only: bool = False
     takes_sun: bool = False
+    heats_in_auto: bool = False
     min_a: Annotated[float, Meta(ge=0, le=32)] = 6
     power_positive: BatterySign | None = None
     unplugged: tuple[str, ...] = ("off",)

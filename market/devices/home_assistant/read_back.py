@@ -1,17 +1,31 @@
 """Write one device's entities, and compare what they show with what was written."""
 
+import math
 import time
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from market.devices.home_assistant.api import EntityState, HomeAssistant, SlowAction
 from market.devices.home_assistant.controls import EntityWrite
-from market.devices.home_assistant.values import Value, Values, as_text, domain_of, is_same, shown
+from market.devices.home_assistant.values import (
+    Value,
+    Values,
+    as_text,
+    domain_of,
+    is_same,
+    rounding_step,
+    shown,
+)
 from market.devices.home_assistant.wiring import Wiring
 from market.devices.links import READ_BACK_S, Misbehaves, device_label
 
 WAIT_S: Final = 2.0
 """Timeout of the read-back right after a write, s. After that, later reads go on checking."""
+
+ROUNDS_WITHIN_S: Final = 600
+"""For this long after a write is due, a rounded target counts as the thermostat's, and not a person's, s."""
 
 
 class _Unconfirmed(NamedTuple):
@@ -35,6 +49,8 @@ class WrittenEntities:
         self._wiring = wiring
         self._restored = wiring.restored.keys()
         self._unconfirmed: dict[str, _Unconfirmed] = {}
+        self._may_round_until: dict[str, float] = {}
+        self._steps: dict[str, float] = {}  # of thermostats that were seen to round
         self.states: dict[str, EntityState] = {}
         self.expected: Values = {}
 
@@ -61,10 +77,10 @@ class WrittenEntities:
     def refresh(self) -> set[str]:
         """Read the states, confirm the writes that show now, and return the entities with another value."""
         entity_ids = self._wiring.entity_ids.values()
-        self.states = {each: self._api.state(each) for each in entity_ids if domain_of(each) != "button"}
+        self.states = {each: self._read(each) for each in entity_ids if domain_of(each) != "button"}
         differing = set()
         for entity_id, now in self.shown().items():
-            if is_same(now, self.expected.get(entity_id, now)):
+            if is_same(now, self.expected.get(entity_id, now)) or self._accept_rounding(entity_id, now):
                 self._unconfirmed.pop(entity_id, None)
             elif not self._may_show(entity_id, now):
                 differing.add(entity_id)
@@ -94,6 +110,8 @@ class WrittenEntities:
             )
             self._unconfirmed[entity_id] = before._replace(earlier=earlier)
             self.expected[entity_id] = write.value
+            if domain_of(entity_id) == "climate":
+                self._may_round_until[entity_id] = until + ROUNDS_WITHIN_S
         try:
             self._api.call(write.action, write.data)
         except SlowAction:
@@ -104,18 +122,41 @@ class WrittenEntities:
 
     def forget(self) -> None:
         """Clear the expected values and the unconfirmed writes."""
-        self.expected, self._unconfirmed = {}, {}
+        self.expected = {}
+        self._unconfirmed = {}
+        self._may_round_until = {}
+
+    def _read(self, entity_id: str) -> EntityState:
+        """Return an entity's state. A thermostat that rounds gets its true step, so that targets fit it."""
+        state = self._api.state(entity_id)
+        if entity_id not in self._steps:
+            return state
+        return replace(state, attributes=state.attributes | {"target_temp_step": self._steps[entity_id]})
+
+    def _accept_rounding(self, entity_id: str, now: Value) -> bool:
+        """Return whether a thermostat has rounded the last write, and if so expect the rounded value."""
+        if time.monotonic() > self._may_round_until.get(entity_id, -math.inf):
+            return False
+        if self._may_show(entity_id, now) and time.monotonic() <= self._unconfirmed[entity_id].until:
+            return False  # the written value may still arrive
+        step = rounding_step(self.expected[entity_id], now)
+        if step is None:
+            return False
+        self._steps[entity_id] = step
+        self.expected[entity_id] = now
+        del self._may_round_until[entity_id]
+        return True
 
     def _shown(self, entity: EntityState) -> Value | None:
-        return shown(entity, cools=self._wiring.cools)
+        return shown(entity, cools=self._wiring.cools, heats_in_auto=self._wiring.profile.heats_in_auto)
 
     def _shows(self, entity_id: str, value: Value) -> bool:
         until = time.monotonic() + WAIT_S
         pause_s = 0.02
         while True:
-            self.states[entity_id] = self._api.state(entity_id)
+            self.states[entity_id] = self._read(entity_id)
             now = self._shown(self.states[entity_id])
-            if is_same(now, value):
+            if is_same(now, value) or (now is not None and self._accept_rounding(entity_id, now)):
                 del self._unconfirmed[entity_id]
                 return True
             if now is not None and not self._may_show(entity_id, now):

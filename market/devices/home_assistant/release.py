@@ -18,7 +18,7 @@ from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import EntityWrite, restoring
 from market.devices.home_assistant.first_values import FirstValues
 from market.devices.home_assistant.units import WATTS
-from market.devices.home_assistant.values import COOL, NOT_HEATING, PRECISION, Values, domain_of
+from market.devices.home_assistant.values import AUTO, COOL, COOLING_MODES, HEAT, PRECISION, Values, domain_of
 from market.devices.home_assistant.wiring import SignedPower, Wiring, digest, reach, wirings_of
 from market.devices.links import BATTERY, CAR, device_label
 from market.devices.plausibility import NOISE_W
@@ -147,8 +147,15 @@ def _name_by_values(wiring: Wiring, normal: Values) -> str:
 
     Installed packages contain this name, so it must not change.
     """
-    whole = digest([(each.action, each.data, _is_ours(wiring, each)) for each in restoring(wiring, normal)])
+    writes = restoring(wiring, normal)
+    whole = digest([(each.action, each.data, _named_condition(wiring, each)) for each in writes])
     return f"{_name_begins(wiring)}{'-' * bool(wiring.mode_digest)}{whole}"
+
+
+def _named_condition(wiring: Wiring, write: EntityWrite) -> str:
+    """Return `_is_ours` as the timer's name hashes it: with the test for heating of the first packages."""
+    first_test = f"states('{write.entity_id}') not in ['off', 'cool', 'dry', 'fan_only']"
+    return _is_ours(wiring, write).replace(_only_heats(wiring, write.entity_id), first_test)
 
 
 def _name_of(timer: EntityState | None) -> str:
@@ -266,13 +273,22 @@ def _is_ours(wiring: Wiring, write: EntityWrite) -> str:
         return f"repeat.index <= {BLIND_ATTEMPTS}"
     if domain_of(entity_id) == "climate":
         off = f"((state_attr('{entity_id}', 'temperature') | float(0)) - {normal}) | abs"
-        mode = f"== '{COOL}'" if wiring.cools else f"not in {list(NOT_HEATING)}"
-        return f"states('{entity_id}') {mode} and {PRECISION} < {off} <= {reach(float(normal))} + {PRECISION}"
+        is_in_mode = f"states('{entity_id}') == '{COOL}'" if wiring.cools else _only_heats(wiring, entity_id)
+        return f"{is_in_mode} and {PRECISION} < {off} <= {reach(float(normal))} + {PRECISION}"
     if isinstance(normal, str):
         options = [each for each in wiring.options(entity_id) if each != normal]
         return f"states('{entity_id}') in {json.dumps(options, ensure_ascii=False)}"
     less = f"{normal} - (states('{entity_id}') | float({normal}))"
     return f"{less} > {PRECISION}" if wiring.device == CAR else f"({less}) | abs > {PRECISION}"
+
+
+def _only_heats(wiring: Wiring, entity_id: str) -> str:
+    """Return a Jinja condition for whether a thermostat is in a mode in which it only heats."""
+    if wiring.profile.heats_in_auto:
+        return f"states('{entity_id}') in {[HEAT, AUTO]}"
+    modes = f"(state_attr('{entity_id}', 'hvac_modes') or {[COOL]})"
+    cannot_cool = f"not ({modes} | select('in', {list(COOLING_MODES)}) | list)"
+    return f"(is_state('{entity_id}', '{HEAT}') or (is_state('{entity_id}', '{AUTO}') and {cannot_cool}))"
 
 
 def _template(expression: str) -> str:

@@ -22,8 +22,20 @@ from market.devices.home_assistant.release import (
     packaged_values,
     timer_id,
 )
-from market.devices.home_assistant.values import Value, Values, as_text, domain_of, is_same, shown
-from market.devices.home_assistant.wiring import Wiring
+from market.devices.home_assistant.values import (
+    AUTO,
+    COOL,
+    HEAT,
+    HEAT_COOL,
+    PRECISION,
+    Value,
+    Values,
+    as_text,
+    domain_of,
+    is_same,
+    shown,
+)
+from market.devices.home_assistant.wiring import Wiring, reach
 from market.devices.links import (
     BATTERY,
     CAR,
@@ -57,6 +69,7 @@ class Steering:
     ----------
     entities : what its entities show, and should show
     is_by_hand : a person or another controller has overridden the device
+    is_handed_back : the last override of a thermostat has ended with the agent's own target
     """
 
     def __init__(self, api: HomeAssistant, wiring: Wiring, first: FirstValues) -> None:
@@ -67,6 +80,7 @@ class Steering:
         self._roles = {
             entity_id: wiring.profile.entities[name] for name, entity_id in wiring.entity_ids.items()
         }
+        self._thermostats = {entity_id for entity_id in wiring.restored if domain_of(entity_id) == "climate"}
         self._sent: list[EntityWrite] | None = None
         self._lapses_at = math.inf
         self._own = OwnWrites(first, wiring.device)
@@ -78,14 +92,23 @@ class Steering:
         self._was_overridden = False
         self.entities = WrittenEntities(api, wiring)
         self.is_by_hand = False
+        self.is_handed_back = False
 
     @property
     def notes(self) -> list[str]:
         """Sentences on why the device counts as overridden.
 
-        A wrong `normal` in the settings looks the same.
+        A wrong `normal` in the settings looks the same. A thermostat that is off needs no explanation.
         """
         now = self.entities.shown()
+        if in_other_mode := self.entities.in_other_mode:
+            unsteerable = (AUTO, HEAT_COOL, COOL if self._wiring.cools else HEAT)
+            return [
+                f"{entity_id} is not steered in the mode {now[entity_id]}, because it may both heat and cool,"
+                " or has no single target; choose another mode"
+                for entity_id in in_other_mode
+                if now[entity_id] in unsteerable
+            ]
         normal = self._wiring.fixed
         return [
             f"{entity_id} shows {as_text(now[entity_id])}, and {as_text(normal[entity_id])} is normal"
@@ -137,7 +160,8 @@ class Steering:
         if self.entities.unconfirmed or self._sent == []:
             return "pending"
         writes = self._sent or ()
-        is_new = any(not is_same(each.value, normal.get(each.entity_id)) for each in writes)
+        taken = {each.entity_id: self.entities.expected.get(each.entity_id, each.value) for each in writes}
+        is_new = any(not is_same(value, normal.get(entity_id)) for entity_id, value in taken.items())
         return "shown" if is_new and all(each.entity_id for each in writes) else "none"
 
     def apply(
@@ -181,6 +205,7 @@ class Steering:
             if is_lapsing and (not write.entity_id or (write.again and (is_new or is_due))):
                 self._lapses_at = started_at + (self._wiring.profile.lasts_s or 0)
         self._sent = writes
+        self._note_targets()
 
     def release(self) -> None:
         """Restore the entities if this or an earlier agent wrote them; the automation does the rest."""
@@ -220,7 +245,8 @@ class Steering:
             self._restore()
         elif self._own.is_due(profile.delay_s + profile.reading_s):
             if self.is_by_hand:
-                self._own.clear()
+                if not self._hidden_targets():
+                    self._own.clear()
             elif self._device == BATTERY and self._own.is_still_followed(power_w or 0.0, grid_w):
                 self._restore(again=self._normal.keys())
             elif self._unrestored() & self._own.entity_ids:
@@ -296,16 +322,48 @@ class Steering:
         self._timer = self._api.find(timer_id(self._device))
         # Only a person changes a thermostat's mode, and the normal target of one mode is wrong in another.
         differing = self.entities.refresh() | self.entities.in_other_mode
+        self._note_targets()
         if differing and self._is_timed:
             self._give_way(differing)
         elif not self._is_timed:  # the automation has released it, or is about to
             self._forget()
         self._note_read_backs()
+        was_by_hand = self.is_by_hand
         is_ours = self._is_steered or self._is_timed or self._is_left_over
         self.is_by_hand = self._is_on_hold or self._was_overridden or (not is_ours and bool(self._abnormal()))
         self.is_by_hand |= bool(self.entities.in_other_mode)
         if not (is_ours or self.is_by_hand or self.entities.absent):
             self._note_first_values()
+        if self._thermostats:
+            self._follow_override(was_by_hand=was_by_hand, is_ours=is_ours)
+
+    def _follow_override(self, *, was_by_hand: bool, is_ours: bool) -> None:
+        """Note whether a thermostat has come back with the agent's target, or has one of the family's."""
+        if was_by_hand or self.is_by_hand:
+            self.is_handed_back = is_ours and not self.is_by_hand and bool(self._unrestored())
+        if self.is_by_hand and not (is_ours or self._is_on_hold or self._hidden_targets()):
+            self._own.clear()  # a person has chosen a target, so every later one is theirs too
+
+    def _note_targets(self) -> None:
+        """Record the target that each thermostat has confirmed, which it may have rounded."""
+        for entity_id in self._thermostats & self._own.entity_ids - self.entities.unconfirmed:
+            if self._is_steered and entity_id in self.entities.expected:
+                self._own.note_only(entity_id, [self.entities.expected[entity_id]])
+
+    def _hidden_targets(self) -> set[str]:
+        """Return the thermostats that may come back with a target of the agent.
+
+        They are in another mode, or turned down further than the agent would, as for an open window.
+        """
+        now = self.entities.shown()
+        hidden = set()
+        for entity_id in self._thermostats & self._own.entity_ids & self._normal.keys():
+            target = now.get(entity_id, "unavailable")
+            normal = float(self._normal[entity_id])
+            sign = 1 if self._wiring.cools else -1
+            if isinstance(target, str) or sign * (target - normal) > reach(normal) - PRECISION:
+                hidden.add(entity_id)
+        return hidden
 
     def _note_first_values(self) -> None:
         """Store the entities' current values as their normal ones, unless the agent has written to them."""
@@ -325,7 +383,7 @@ class Steering:
         remains = any(not each.entity_id for each in self._sent or ()) or any(
             not is_same(self.entities.expected.get(each), normal[each]) for each in normal.keys() - changed
         )
-        self._was_overridden = True
+        self._was_overridden = not self.entities.in_other_mode
         # An entity may return to its normal option while the device stays in a forced mode, so such an entity
         # is written too.
         kept = changed & self._unrestored()
@@ -338,7 +396,8 @@ class Steering:
             self._own.note_restored(changed)
         else:
             self._call_timer("cancel")
-            self._own.clear()
+            if not self._hidden_targets():
+                self._own.clear()
         self._timer = self._api.find(timer_id(self._device))
         self._forget()
 

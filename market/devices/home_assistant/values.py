@@ -14,9 +14,15 @@ Values = dict[str, Value]
 PRECISION: Final = 0.01
 """Tolerance for comparing numbers: some integrations store them with single precision."""
 
+HEAT: Final = "heat"
 COOL: Final = "cool"
-NOT_HEATING: Final = ("off", COOL, "dry", "fan_only")
-"""States of a thermostat in which its target is not for heating."""
+AUTO: Final = "auto"
+HEAT_COOL: Final = "heat_cool"
+COOLING_MODES: Final = (COOL, HEAT_COOL, "dry")
+"""A thermostat that offers one of these modes may also cool in the mode `auto`."""
+
+LEAST_FAHRENHEIT: Final = 40
+"""A thermostat's target from this number on is in °F."""
 
 _NUMERIC: Final = ("number", "sensor", "climate")
 
@@ -26,7 +32,7 @@ def domain_of(entity_id: str) -> str:
     return entity_id.partition(".")[0].removeprefix("input_").replace("boolean", "switch")
 
 
-def shown(entity: EntityState, *, cools: bool = False) -> Value | None:
+def shown(entity: EntityState, *, cools: bool = False, heats_in_auto: bool = False) -> Value | None:
     """Return the value that an entity was set to; None while it is unavailable.
 
     A thermostat shows its target for heating, or with `cools` for cooling. In another mode it shows the mode.
@@ -34,11 +40,30 @@ def shown(entity: EntityState, *, cools: bool = False) -> Value | None:
     domain = domain_of(entity.entity_id)
     if domain == "climate":
         target = number(entity, "temperature")
-        is_in_other_mode = entity.state != COOL if cools else entity.state in NOT_HEATING
-        return entity.state if entity.is_available and (is_in_other_mode or target is None) else target
+        is_in_mode = entity.state == COOL if cools else _only_heats(entity, heats_in_auto=heats_in_auto)
+        return entity.state if entity.is_available and (not is_in_mode or target is None) else target
     if domain in _NUMERIC:
         return number(entity)
     return entity.state if entity.is_available else None
+
+
+def _only_heats(thermostat: EntityState, *, heats_in_auto: bool) -> bool:
+    if thermostat.state != AUTO:
+        return thermostat.state == HEAT
+    modes = thermostat.attributes.get("hvac_modes") or COOLING_MODES
+    return heats_in_auto or not any(mode in modes for mode in COOLING_MODES)
+
+
+def rounding_step(written: Value, now: Value) -> float | None:
+    """Return the step to which a thermostat would round `written` to show `now`; None if there is none."""
+    if isinstance(written, str) or isinstance(now, str):
+        return None
+    if written >= LEAST_FAHRENHEIT:  # a unit that works in whole °C is up to 1 °F off
+        return 1.0 if abs(now - written) < 1 + PRECISION else None
+    for step in (0.5, 1.0):
+        if abs(math.remainder(now, step)) < PRECISION and abs(now - written) < step - PRECISION:
+            return step
+    return None
 
 
 def typed(entity_id: str, value: Value) -> Value:

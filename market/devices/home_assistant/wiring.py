@@ -17,7 +17,7 @@ from market.devices.home_assistant.profile import (
     ProfileStep,
     load_profile,
 )
-from market.devices.home_assistant.values import Value, Values, domain_of, is_same, typed
+from market.devices.home_assistant.values import LEAST_FAHRENHEIT, Value, Values, domain_of, is_same, typed
 from market.devices.links import COOLING, SET_POINT_OF
 from market.devices.settings import (
     BatteryEntities,
@@ -110,7 +110,7 @@ def digest(*parts: object) -> str:
 
 def reach(normal: float) -> float:
     """Return how far from normal a thermostat's target may be: 3 K, or about as much in °F."""
-    return 3.0 if normal < 40 else 5.0
+    return 3.0 if normal < LEAST_FAHRENHEIT else 5.0
 
 
 def _joined(

@@ -527,3 +527,26 @@ def test_nothing_for_cooling_is_written_once_the_family_has_switched_to_heating(
     settle(rig)
     assert rig.house.writes == []
     assert state(rig, "timer.wattloom_cooling") == "idle"
+
+
+def test_an_air_conditioner_that_is_switched_off_and_on_is_steered_again(rig, opened, monkeypatch):
+    devices = checked_for_cooling(rig, opened, monkeypatch)
+    for at_s in (EVENING_S, EVENING_S + 900):
+        steer(devices, at_s, heat_pump_c=22.5)
+    assert rig.house.target_c == 22.5
+
+    def switch(mode):
+        rig.home_assistant.api.call(
+            "climate.set_hvac_mode", {"entity_id": "climate.living_room", "hvac_mode": mode}
+        )
+        eventually(lambda: state(rig, "climate.living_room") == mode)
+
+    switch("off")
+    assert steer(devices, EVENING_S + 960, heat_pump_c=23).notes == ()
+    assert rig.house.target_c == 22.5
+    switch("cool")
+    for at_s in (EVENING_S + 1_800, EVENING_S + 2_700):
+        assert steer(devices, at_s, heat_pump_c=23).by_hand == ()
+    assert rig.house.target_c == 23
+    devices.close()
+    assert rig.house.target_c == 24

@@ -5,6 +5,7 @@ integrations: [vicare]
 advice: >-
   Keep one heating programme active all day. A target changes the programme that is active,
   and a release cannot reach one that has ended.
+heats_in_auto: true
 delay_s: 300
 reading_s: 600
 writes_per_day: 24  # the maker's cloud allows 1,450 calls a day, polling included
