@@ -37,7 +37,7 @@ BAND: Final = Cooling()
 
 
 class Week(NamedTuple):
-    """One home's last week: what cooling added to its bill, its energy, and the true room temperatures."""
+    """One home's last week: what the heat pump added to its bill, its energy, and the room temperatures."""
 
     cost: float
     kwh: float
@@ -53,7 +53,8 @@ class CooledHome:
     seed: int
 
     def __post_init__(self) -> None:
-        self.house = TwoMassHouse.drawn(BAND.preferred_c, seed=self.seed)
+        pump = self.household.heat_pump or HeatPump()
+        self.house = TwoMassHouse.drawn(pump.usual_c(is_cooling=bool(pump.cooling)), seed=self.seed)
         start_s = self.around.starts.start
         self.devices = SimulatedDevices(self.household, self.around, at_s=start_s, house=self.house)
         self.slots: list[tuple[int, float]] = []
@@ -104,7 +105,7 @@ def with_thermostat(like: CooledHome, ledger: StandaloneLedger, mean_c: float) -
             home.note_slot()
         return home.last_week(ledger)
 
-    return week_at(brentq(lambda target_c: week_at(target_c).indoor_c.mean() - mean_c, 20, 30, xtol=0.002))
+    return week_at(brentq(lambda target_c: week_at(target_c).indoor_c.mean() - mean_c, 15, 30, xtol=0.002))
 
 
 def compare(arounds: Sequence[Surroundings], pump: HeatPump, *, learns: bool) -> dict[str, dict[str, float]]:
@@ -121,18 +122,20 @@ def compare(arounds: Sequence[Surroundings], pump: HeatPump, *, learns: bool) ->
     plain = [
         with_thermostat(home, ledger, week.indoor_c.mean()) for home, week in zip(homes, steered, strict=True)
     ]
-    return {"agent": _figures(steered, starts.step / 3600), "thermostat": _figures(plain, starts.step / 3600)}
+    slot_h = starts.step / 3600
+    return {"agent": _figures(steered, pump, slot_h), "thermostat": _figures(plain, pump, slot_h)}
 
 
-def _figures(weeks: Sequence[Week], slot_h: float) -> dict[str, float]:
+def _figures(weeks: Sequence[Week], pump: HeatPump, slot_h: float) -> dict[str, float]:
+    band = pump.cooling or pump
     indoor_c = np.array([each.indoor_c for each in weeks])
     return {
         "cost": sum(each.cost for each in weeks),
         "kWh": sum(each.kwh for each in weeks),
         "mean °C": indoor_c.mean(),
-        "K from preferred": np.abs(indoor_c - BAND.preferred_c).mean(),
-        "hours too warm": slot_h * (indoor_c > BAND.high_c).sum(),
-        "hours too cold": slot_h * (indoor_c < BAND.low_c).sum(),
+        "K from preferred": np.abs(indoor_c - (band.preferred_c or band.low_c)).mean(),
+        "hours too warm": slot_h * (indoor_c > band.high_c).sum(),
+        "hours too cold": slot_h * (indoor_c < band.low_c).sum(),
     }
 
 

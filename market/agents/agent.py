@@ -9,11 +9,13 @@ from contextlib import suppress
 from datetime import date
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from market.agents.bounds import steerable
 from market.agents.control.balance import BalanceReport, Signal
-from market.agents.control.override import Override, overridden
+from market.agents.control.comfort import ComfortWatch
+from market.agents.control.override import Button, Override, overridden
 from market.agents.control.peak_rule import Habit
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.slot_energy import SlotEnergy, whole_wh
@@ -102,6 +104,7 @@ class Agent:
         self.planned_for: tuple[object, ...] = ()
         self.override: Override | None = None
         self.runs: tuple[ApplianceRun, ...] = ()
+        self._comfort = ComfortWatch()
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""
 
@@ -134,6 +137,8 @@ class Agent:
         """The devices' present faults."""
         notes = () if self.telemetry is None else (*self.telemetry.notes, *self.missing_readings.values())
         sentences = self._read_fault, self._steer_fault, self.weather_fault, *notes
+        if self.set_points is not None and self.targets is not None and self.targets.heat_pump_c is not None:
+            sentences += self._comfort.notes
         if self.runs:
             sentences += tuple(each.fault for each in self.runs)
         return [AgentFault("devices", each) for each in sentences if each]
@@ -190,13 +195,15 @@ class Agent:
             points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
             if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
                 points = replace(points, car_w=car_w)
-            if self.plan is not None and self.plan.is_cooling != seen.is_cooling:
-                points = replace(points, heat_pump_c=None)  # it was planned for the other mode
-            if self.override is not None and self.override.holds(at_s):
-                if (asked := overridden(points, self.override.button, self.household, targets, seen)) is None:
-                    self._release()
-                    return
-                points = asked
+            button = self.override.button if self.override and self.override.holds(at_s) else None
+            asked = points if button is None else overridden(points, button, self.household, targets, seen)
+            target_c = self._heat_pump_c(points, targets, seen, is_paused=button is Button.PAUSE)
+            if asked is None and target_c is None:
+                self._release()
+                return
+            points = asked or SetPoints(until_s=until_s)
+            if points.heat_pump_c != target_c:
+                points = replace(points, heat_pump_c=target_c)
             self.set_points = points  # a call that fails may have set some of them
             self.devices.apply(points)
         except FAULTS as error:
@@ -220,10 +227,17 @@ class Agent:
             self._read_fault = self._steer_fault = ""
 
     def answering(self) -> Household:
-        """Return a copy of the household without the devices that send no telemetry or are left out."""
+        """Return a copy of the household without the devices that send no telemetry or are left out.
+
+        If the family saves by a lower temperature, the copy's comfort band leaves room for the rooms' swing.
+        """
         home, seen = self.household, self.telemetry
         if seen is not None and seen.left_out:
             home = replace(home, **dict.fromkeys(seen.left_out))
+        if seen is not None and (pump := home.heat_pump) is not None and pump.kept_c is None:
+            low_c, high_c = pump.aims_c(seen.swing_k, seen.normal_c)
+            pump = replace(pump, low_c=low_c, high_c=high_c, preferred_c=UNSET, comfort=UNSET)
+            home = replace(home, heat_pump=pump)
         return without(home, [each for each in KINDS if seen is None or not each.is_measured(seen)])
 
     def state(self, before: DeviceState, start_s: int) -> DeviceState:
@@ -280,6 +294,17 @@ class Agent:
         start_s = calendar.start_of(at_s)
         outlook = Outlook(range(start_s, start_s + calendar.slot_s, calendar.slot_s), calendar.zone)
         return not car.expected_departures(outlook, DeviceState(), self.household.car_wish)[0]
+
+    def _heat_pump_c(
+        self, planned: SetPoints, targets: SlotTargets, seen: Telemetry, *, is_paused: bool
+    ) -> float | None:
+        """Return the thermostat's target, corrected for the measured room."""
+        is_for_other_mode = self.plan is not None and self.plan.is_cooling != seen.is_cooling
+        if planned.heat_pump_c is None or is_for_other_mode:
+            return None
+        if is_paused:
+            return self._comfort.paused_c(seen)
+        return self._comfort.target_c(self.household.heat_pump, targets, seen)
 
     def _at_once_w(self, targets: SlotTargets, seen: Telemetry, at_s: int) -> float | None:
         """Return the highest power that charger and connection allow during a "charge now" request, W.

@@ -31,6 +31,8 @@ def require_bounds(model: msgspec.Struct) -> None:
                 _require((kind.name, name), getattr(has, name), least, most)
             for low, high in kind.bands:
                 _require((kind.name, high), getattr(has, high), getattr(has, low), kind.bounds[high][1])
+    if (pump := getattr(model, "heat_pump", None)) is not None:
+        _require(("heat_pump", "preferred_c"), pump.preferred_c, pump.low_c, pump.high_c)
 
 
 def steerable(home: Household) -> tuple[Household, str]:

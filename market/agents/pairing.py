@@ -11,10 +11,11 @@ from typing import Annotated, Final
 
 import msgspec
 import numpy as np
-from msgspec import UNSET, Meta
+from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
 from market.grid.baselines import Baseline
+from market.households.cooling import Comfort
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery, Household
 from market.households.readings import Reading
@@ -100,20 +101,37 @@ class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
     heat_pump: HeatPump | None = None
     boldness: Boldness = Boldness.BOLD
 
-    @classmethod
-    def of(cls, household: Household) -> "HomeEquipment":
-        """Return the equipment of a household."""
-        return cls(**{name: getattr(household, name) for name in cls.__struct_fields__}).portable()
+    @staticmethod
+    def of(household: Household) -> "MovedEquipment":
+        """Return the equipment of a household, as it moves with its agent."""
+        fields = {name: getattr(household, name) for name in HomeEquipment.__struct_fields__}
+        return HomeEquipment(**fields).portable()
 
-    def portable(self) -> "HomeEquipment":
+    def portable(self) -> "MovedEquipment":
         """Return a copy without the settings that earlier releases would refuse, such as cooling."""
-        return replace(
-            self,
+        pump = self.heat_pump
+        return MovedEquipment(
             battery=self.battery and replace(self.battery, modes_only=UNSET),
             car=self.car and replace(self.car, min_power_kw=UNSET),
-            heat_pump=self.heat_pump
-            and replace(self.heat_pump, cooling=UNSET, min_run_minutes=UNSET, min_pause_minutes=UNSET),
+            heat_pump=pump and HeatPump(low_c=pump.low_c, high_c=pump.high_c, power_kw=pump.power_kw),
+            boldness=self.boldness,
+            preferred_c=UNSET if pump is None else pump.preferred_c,
+            comfort=UNSET if pump is None else pump.comfort,
         )
+
+
+class MovedEquipment(HomeEquipment, frozen=True, kw_only=True):
+    """Equipment on its way, with the choice for heating where earlier releases ignore it."""
+
+    preferred_c: Annotated[float, Meta(ge=5, le=30)] | UnsetType = UNSET
+    comfort: Comfort | UnsetType = UNSET
+
+    def arrived(self) -> HomeEquipment:
+        """Return the equipment with that choice in its heat pump."""
+        pump = self.heat_pump
+        if pump is not None and self.preferred_c is not UNSET:
+            pump = replace(pump, preferred_c=self.preferred_c, comfort=self.comfort)
+        return HomeEquipment(battery=self.battery, car=self.car, heat_pump=pump, boldness=self.boldness)
 
 
 class MemberFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -198,7 +216,7 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     market: MarketFacts
-    model: HomeEquipment
+    model: MovedEquipment
     readings: dict[int, Reading]
 
 

@@ -8,6 +8,7 @@ from typing import Protocol, runtime_checkable
 import msgspec
 
 from market.households.appliances import Appliance
+from market.households.cooling import SWING_K
 from wattloom.errors import WattloomError
 
 
@@ -31,6 +32,8 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     battery_w : negative while the battery discharges
     stored_wh : energy in the battery
     is_cooling : the heat pump's thermostat is in cooling mode, so its power and its set point are for cooling
+    normal_c : the thermostat's target in that mode when nobody steers, if the link knows it
+    swing_k : how far the rooms swing around the thermostat's target; 0 only in simulations
     other_batteries_w : the sum of batteries that are only read, with the same sign; part of `load_w`
     by_hand : devices that a person has taken over: "battery", "car" or "heat_pump"
     in_other_mode : those of `by_hand` that are only switched off, or in a mode that the agent does not steer
@@ -63,6 +66,8 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     is_cooling: bool = False
     in_other_mode: tuple[str, ...] = ()
     handed_back: tuple[str, ...] = ()
+    normal_c: float | None = None
+    swing_k: float = SWING_K
 
     @property
     def load_w(self) -> float:

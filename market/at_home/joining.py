@@ -71,7 +71,9 @@ def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
         if not store.readings(start_s, start_s + 1, source=Source.LIVE):
             store.put_readings(start_s, {home: reading}, source=Source.LIVE)
     store.put_note(HANDED_OVER, max(welcome.readings, default=0))
-    return settings if folder.settings_file.exists() else replace(settings, **asdict(welcome.model))
+    if folder.settings_file.exists():
+        return settings
+    return replace(settings, **asdict(welcome.model.arrived()))
 
 
 def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None]) -> None:

@@ -41,6 +41,8 @@ REMARKS: Final = {
     "min_power_kw": "the charger's lowest power: 6 A are 1.38 kW on each phase",
     "need_kwh": "what it takes on a usual day",
     "low_c": "rooms stay between these two temperatures",
+    "preferred_c": "heat is moved in time around this temperature",
+    "comfort": '"balanced", "steady", or "saving" to save by a lower temperature',
     "cooling": 'in cooling mode; comfort is "saving", "balanced" or "steady"',
     "listen": "address of your page; 0.0.0.0:8380 opens it to your network, behind an access code",
     "names": "host names under which you open it, such as pi.local",

@@ -12,7 +12,7 @@ from market.homes import checks
 from market.homes.checks import FloatArray
 from market.homes.deferred import cvxpy as cp
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
-from market.households.cooling import Cooling
+from market.households.cooling import SWING_K, Comfort, Cooling
 from market.households.house import HouseModel
 from market.local_time import Ints, local_time
 from market.units import WH_PER_KWH
@@ -54,7 +54,7 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
     own_sun_wh : the part of it that the home's own panels gave; see `market.homes.own_sun`
     car_wh : what the car has taken since it came home
     car_is_plugged_in : None: unknown, so it is assumed to keep its usual times
-    indoor_c : None: unknown, so the low end of the comfort band is assumed
+    indoor_c : None: unknown, so `HeatPump.usual_c` is assumed
     is_cooling : the thermostat is in cooling mode
     """
 
@@ -189,12 +189,14 @@ def _wished(wish: CarWish, starts: range, leaves_s: Ints) -> Ints:
 
 
 class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A heat pump that keeps rooms at `low_c` at least, and may warm them up to `high_c` ahead of time.
+    """A heat pump that keeps rooms between `low_c` and `high_c`, and heats ahead within that comfort band.
 
     Unset fields are left out of JSON, so that earlier releases can read the rest.
 
     Fields
     ------
+    preferred_c : plans move heat in time around it; unset: they save by a lower temperature, near `low_c`
+    comfort : how near to `preferred_c` the rooms stay; unset: balanced. With `SAVING`, it does not apply
     cooling : applies while the family has put the thermostat in cooling mode; unset: it is left alone then
     min_run_minutes, min_pause_minutes : how long a set point lets the compressor run and rest at least
     """
@@ -202,9 +204,40 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     low_c: Annotated[float, Meta(ge=5, le=30)] = 20.0
     high_c: Annotated[float, Meta(ge=5, le=30)] = 22.0
     power_kw: Annotated[float, Meta(gt=0, le=100)] = 2.0
+    preferred_c: Annotated[float, Meta(ge=5, le=30)] | UnsetType = UNSET
+    comfort: Comfort | UnsetType = UNSET
     cooling: Cooling | UnsetType = UNSET
     min_run_minutes: Annotated[int, Meta(ge=0, le=60)] | UnsetType = UNSET
     min_pause_minutes: Annotated[int, Meta(ge=0, le=60)] | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        if self.preferred_c is UNSET and self.comfort not in (UNSET, Comfort.SAVING):
+            raise WrongField("preferred_c", "is missing; write the thermostat's usual target in °C")
+
+    @property
+    def choice(self) -> Comfort:
+        """The family's choice for heating; `SAVING` stands for a lower temperature."""
+        if self.preferred_c is UNSET:
+            return Comfort.SAVING
+        return self.comfort or Comfort.BALANCED
+
+    @property
+    def kept_c(self) -> float | None:
+        """The temperature that heated rooms have on average; None if the family saves by a lower one."""
+        return None if self.choice is Comfort.SAVING else self.preferred_c or None
+
+    @property
+    def middle_c(self) -> float:
+        """The middle of the comfort band."""
+        return (self.low_c + self.high_c) / 2
+
+    def aims_c(self, swing_k: float = SWING_K, normal_c: float | None = None) -> tuple[float, float]:
+        """Return the lowest and the highest target for heating with which rooms swing within the band.
+
+        The margin gives way to the preferred temperature, or else to the thermostat's normal target.
+        """
+        usual_c = min(max(self.kept_c or normal_c or self.middle_c, self.low_c), self.high_c)
+        return min(self.low_c + swing_k, usual_c), max(self.high_c - swing_k, usual_c)
 
     def band(self, *, is_cooling: bool) -> "HeatPump | Cooling | None":
         """Return the settings with the comfort band of a thermostat's mode; None if it is not steered."""
@@ -212,7 +245,9 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     def usual_c(self, *, is_cooling: bool) -> float:
         """Return the temperature that the thermostat is assumed to keep when nobody steers it."""
-        return self.cooling.preferred_c if self.cooling and is_cooling else self.low_c
+        if self.cooling and is_cooling:
+            return self.cooling.preferred_c
+        return self.kept_c or self.low_c
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -123,7 +123,7 @@ HEAT_PUMP: Final = DeviceKind(
     energy_field="heat_pump_wh",
     is_load=True,
     needs_weather=True,
-    bounds={"low_c": (5, 30), "high_c": (5, 30), "power_kw": (0.01, 100)},
+    bounds={"low_c": (5, 30), "high_c": (5, 30), "preferred_c": (5, 30), "power_kw": (0.01, 100)},
     bands=(("low_c", "high_c"),),
 )
 

@@ -19,6 +19,7 @@ from market.agents.control.risk import possible_days_kwh
 from market.agents.forecast.community import UsualFlow
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
+from market.agents.kinds.heat_pump import reach_c
 from market.agents.plan.meter_prices import at_one_meter, is_usual
 from market.agents.plan.solved_plan import SolvedPlan
 from market.homes.checks import FloatArray
@@ -43,6 +44,11 @@ BELOW_EXPORT_LIMIT_W: Final = 200.0
 
 EXPORT_SHARE: Final = 0.4
 """Share of its home's solar energy that a battery expects to give to neighbours in each later slot."""
+
+LEAD_H: Final = 1.5
+"""A target for heating follows the plan's mean over this time, because radiators and floors react slowly."""
+
+TARGET_STEP_K: Final = 0.5
 
 
 class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
@@ -255,7 +261,7 @@ def targets_of(
             peak_w=peaks_w[row],
             battery=battery,
             car=car,
-            heat_pump_c=_heat_pump_c(pump, planned) if pump and planned.indoor_c else None,
+            heat_pump_c=_heat_pump_c(pump, planned, slot_h) if pump and planned.indoor_c else None,
             duty=None if obligation is None else _obligation(obligation, battery, need_kwh[row], slot_h),
         )
 
@@ -426,20 +432,36 @@ def _left_to_battery(
     return lower_kwh - scenarios_kwh, most_kwh
 
 
-def _heat_pump_c(pump: HeatPump, planned: SolvedPlan) -> float:
+def _heat_pump_c(pump: HeatPump, planned: SolvedPlan, slot_h: float) -> float:
     """Return the thermostat's set point.
 
-    While the plan does not heat, it is the low end of the band. At the planned temperature, a house that
-    cools faster than the model would be heated in just the hours that the plan avoids. Likewise, it is
-    as high as the family's comfort choice allows while the plan does not cool.
+    Without a preferred temperature, it is the low end of the band while the plan does not heat. At the
+    planned temperature, a house that cools faster than the model would be heated in just the hours that the
+    plan avoids. Likewise, it is as high as the family's comfort choice allows while the plan does not cool.
     """
     is_idle = planned.heat_pump_wh[:1] == [0]
     if planned.start.is_cooling and (cooling := pump.cooling):
         coolest_c = cooling.resting_c if is_idle else cooling.coolest_c
         return min(max(planned.indoor_c[0], coolest_c), cooling.warmest_c)
+    if pump.kept_c is not None:
+        return _around_preferred_c(pump, pump.kept_c, planned, slot_h)
     if is_idle:
         return pump.low_c
     return min(max(planned.indoor_c[0], pump.low_c), pump.high_c)
+
+
+def _around_preferred_c(pump: HeatPump, preferred_c: float, planned: SolvedPlan, slot_h: float) -> float:
+    """Return the mean temperature that the plan wants next, in whole steps from the preferred one.
+
+    Rooms that are only on their way back to the preferred temperature count as being there.
+    """
+    slots = max(int(LEAD_H / slot_h), 1)
+    indoor_c = np.array(planned.indoor_c[:slots])
+    share = np.array(planned.heat_pump_wh[:slots]) / (WH_PER_KWH * pump.power_kw * slot_h)
+    is_returning = np.where(indoor_c > preferred_c, share < 0.01, share > 0.99)
+    off_k = float(np.where(is_returning, 0.0, indoor_c - preferred_c).mean())
+    low_c, high_c = reach_c(pump, preferred_c)
+    return min(max(preferred_c + TARGET_STEP_K * round(off_k / TARGET_STEP_K), low_c), high_c)
 
 
 def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: float) -> CarTargets:

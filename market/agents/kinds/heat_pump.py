@@ -15,7 +15,7 @@ from market.homes.devices.hvac import Hvac
 from market.homes.devices.walled_hvac import WalledHvac
 from market.homes.home import Schedule
 from market.households.cooling import Cooling
-from market.households.devices import HEAT_PER_KWH, DeviceState, Outlook
+from market.households.devices import HEAT_PER_KWH, DeviceState, HeatPump, Outlook
 from market.households.house import HOUSE_K_PER_KW, HOUSE_KWH_PER_K, HouseModel
 from market.households.household import Household
 from market.households.kinds import HEAT_PUMP
@@ -23,6 +23,19 @@ from market.units import to_wh
 
 SAME_K: Final = 0.02
 """Temperatures that differ by less than this count as equal."""
+
+REACH_K: Final = (0.5, 1.0)
+"""How far heated rooms may get from the preferred temperature, in a narrow and in a wide comfort band."""
+
+ROOMS_KWH_PER_K: Final = 2.0
+WALL_KW_PER_K: Final = 1.0
+"""The part of the average house's heat capacity that is in its rooms, and their conductance to the walls."""
+
+DESIGN_K: Final = 35.0
+"""The difference between indoors and outdoors that a heat pump is assumed to cope with."""
+
+COP_SHARE_PER_K: Final = 0.025
+"""The share by which a heat pump gives more heat for each degree that it is warmer outside."""
 
 
 class HeatPumpPlanner(KindPlanner):
@@ -51,11 +64,15 @@ class HeatPumpPlanner(KindPlanner):
             mode="heating",
             name=self.kind.name,
         )
+        preferred_c = None if setting.state.is_cooling else pump.kept_c
         if (house := setting.outlook.house) is not None:
             model = _in_house(model, house, setting.outlook)
+        elif preferred_c is not None:
+            outlook = dataclasses.replace(setting.outlook, wall_c=preferred_c)
+            model = _in_house(model, assumed_house(pump), outlook)
         if setting.state.is_cooling:
             return _for_cooling(model, pump.cooling, setting) if pump.cooling else None
-        return model
+        return model if preferred_c is None else _around_preferred(model, pump, preferred_c, setting)
 
     def fill_plan(self, planned: SolvedPlan, schedule: Schedule, household: Household) -> None:
         """Copy the temperatures and the heat pump's energy, and note the temperature that was assumed."""
@@ -88,9 +105,60 @@ class HeatPumpPlanner(KindPlanner):
             return True
         if cooling := _cooling(household, planned.start):
             return bool((planned.indoor_c - np.maximum(other.indoor_c, cooling.warmest_c) <= SAME_K).all())
-        return bool(
-            (np.minimum(other.indoor_c, household.heat_pump.low_c) - planned.indoor_c <= SAME_K).all()
-        )
+        pump = household.heat_pump
+        lowest_c = pump.low_c if pump.kept_c is None else reach_c(pump, pump.kept_c)[0]
+        return bool((np.minimum(other.indoor_c, lowest_c) - planned.indoor_c <= SAME_K).all())
+
+
+def assumed_house(pump: HeatPump) -> HouseModel:
+    """Return the house that plans for heating assume until the real one is learned.
+
+    Around a preferred temperature, it matters that rooms react faster than walls. The house also loses no
+    more than its heat pump can supply, or plans would heat ahead for a shortage that does not exist.
+    """
+    if pump.kept_c is None:
+        return HouseModel()
+    return HouseModel(
+        capacity_kwh_per_k=ROOMS_KWH_PER_K,
+        resistance_k_per_kw=max(HOUSE_K_PER_KW, DESIGN_K / (HEAT_PER_KWH * pump.power_kw)),
+        wall_kw_per_k=WALL_KW_PER_K,
+        wall_lag_h=(HOUSE_KWH_PER_K - ROOMS_KWH_PER_K) / WALL_KW_PER_K,
+    )
+
+
+def reach_c(pump: HeatPump, preferred_c: float) -> tuple[float, float]:
+    """Return the lowest and the highest target around the preferred temperature.
+
+    Both are about equally far from it, so that a lopsided band does not shift the mean temperature.
+    """
+    coolest_c, warmest_c = pump.aims_c()
+    reach_k = float(np.clip(min(preferred_c - coolest_c, warmest_c - preferred_c), *REACH_K))
+    return max(coolest_c, preferred_c - reach_k), min(warmest_c, preferred_c + reach_k)
+
+
+def _around_preferred(heating: Hvac, pump: HeatPump, preferred_c: float, setting: ModelSetting) -> Hvac:
+    """Return the model of a heat pump that only moves heat in time, around the preferred temperature."""
+    prices = setting.tariff.energy_prices(len(setting.outlook.starts))
+    # With the median, as many hours are warmer than the preferred temperature as are colder.
+    worth_per_kwh = np.full(prices.size, np.median(prices))
+    if np.ptp(prices) > 0 and (outdoor_c := setting.outlook.outdoor_c) is not None:
+        # Cheap hours are often cold ones, in which a kWh gives less heat.
+        worth_per_kwh *= 1 + COP_SHARE_PER_K * (outdoor_c - outdoor_c.mean())
+    low_c, high_c = reach_c(pump, preferred_c)
+    return dataclasses.replace(
+        heating,
+        reference_c=preferred_c,
+        low_c=low_c,
+        high_c=high_c,
+        start_c=preferred_c if setting.state.indoor_c is None else setting.state.indoor_c,
+        discomfort_per_k2_h=pump.choice.kwh_per_k2_h * _usual_per_kwh(setting),
+        worth_per_kwh=worth_per_kwh,
+    )
+
+
+def _usual_per_kwh(setting: ModelSetting) -> float:
+    prices = setting.tariff.energy_prices(len(setting.outlook.starts))
+    return max(float(np.abs(prices).mean()), 0.01)
 
 
 def _in_house(average: Hvac, house: HouseModel, outlook: Outlook) -> Hvac:
@@ -114,8 +182,6 @@ def _cooling(household: Household, state: DeviceState) -> Cooling | None:
 
 def _for_cooling(heating: Hvac, cooling: Cooling, setting: ModelSetting) -> Hvac:
     """Return the model of the same house and heat pump in cooling mode."""
-    prices = setting.tariff.energy_prices(len(setting.outlook.starts))
-    usual_per_kwh = max(float(np.abs(prices).mean()), 0.01)
     return dataclasses.replace(
         heating,
         mode="cooling",
@@ -124,5 +190,5 @@ def _for_cooling(heating: Hvac, cooling: Cooling, setting: ModelSetting) -> Hvac
         high_c=cooling.warmest_c,
         start_c=cooling.preferred_c if setting.state.indoor_c is None else setting.state.indoor_c,
         cop_cooling=heating.cop_heating,
-        discomfort_per_k2_h=cooling.comfort.kwh_per_k2_h * usual_per_kwh,
+        discomfort_per_k2_h=cooling.comfort.kwh_per_k2_h * _usual_per_kwh(setting),
     )

@@ -79,7 +79,7 @@ def _asked(question: SetupQuestion) -> str:
     if question.name in DEVICES:
         return "yes" if typer.confirm(question.text, default=question.default == "yes") else "no"
     if not question.choices:
-        default = "" if question.is_optional else question.default
+        default = (question.default or "") if question.is_optional else question.default
         return str(typer.prompt(question.text, default=default, show_default=bool(default))).strip()
     choices = [*_shown(question), *[SetupChoice("", "none")] * question.is_optional]
     numbered = {str(number): each for number, each in enumerate(choices, start=1)}

@@ -232,7 +232,7 @@ def leave(folder: Folder) -> None:
         model = home.settings().model
         joining.leave(home)
     typer.echo(f"your utility runs your agent again; {folder} holds your readings until you delete it")
-    if model != model.portable():
+    if model != model.portable().arrived():
         warn("some settings, such as cooling, have not moved; check your devices in the portal")
 
 

@@ -15,12 +15,16 @@ from market.devices.home_assistant.values import Value, Values, action_for, doma
 from market.devices.home_assistant.wiring import Wiring, reach
 from market.devices.links import BATTERY, CAR
 from market.devices.settings import CarEntities
+from market.households.cooling import Cooling
 
 if TYPE_CHECKING:
     from market.households.household import Household
 
 BOOST_BAND_K: Final = 0.3
 """A boost starts only this far below the target, so that its relay does not chatter."""
+
+ROUNDING_STEPS: Final = 0.15
+"""A target this close to one of a thermostat's steps counts as that step."""
 
 _POWERS: Final = ("$power", "-$power", "$watts", "$amperes")
 
@@ -141,7 +145,10 @@ class Control:
         return 0.0 if model is None else 1_000 * float(model.power_kw)
 
     def _temperature(self, entity: EntityState, target_c: float) -> float:
-        """Return the thermostat's step nearest to the target, within the comfort band and its own range."""
+        """Round a target to the thermostat's step, towards the preferred temperature or else the normal one.
+
+        The result is within the comfort band and the thermostat's own range.
+        """
         normal = float(self.normal[entity.entity_id])
         pump = self.household.heat_pump
         degrees = self.degrees
@@ -161,7 +168,13 @@ class Control:
         high = min(from_celsius(band.high_c, degrees), normal + reach(normal), most)
         first = math.ceil(low / step - 1e-6)
         last = math.floor(high / step + 1e-6)
-        nearest = min(max(round(from_celsius(target_c, degrees) / step), first), last)
+        preferred_c = band.preferred_c if isinstance(band, Cooling) else band.kept_c
+        preferred = normal if preferred_c is None else from_celsius(preferred_c, degrees)
+        steps = from_celsius(target_c, degrees) / step
+        below = math.floor(steps + ROUNDING_STEPS)
+        above = math.ceil(steps - ROUNDING_STEPS)
+        nearest = min(max(round(preferred / step), below), above)
+        nearest = min(max(nearest, first), last)
         return float(round(nearest * step, 2)) if first <= last else normal
 
     def _setting_of(self, entity: EntityState) -> str:
@@ -174,7 +187,7 @@ class Control:
     def _wants_boost(self, target_c: float) -> bool:
         """Return whether the plan wants to store heat, and the room is still below the planned target."""
         pump = self.household.heat_pump
-        if pump is None or self.indoor_c is None or target_c < (pump.low_c + pump.high_c) / 2 + BOOST_BAND_K:
+        if pump is None or self.indoor_c is None or target_c < (pump.kept_c or pump.middle_c) + BOOST_BAND_K:
             return False
         return self.indoor_c < target_c - (0.0 if self.is_steered else BOOST_BAND_K)
 

@@ -154,6 +154,7 @@ class HomeAssistantDevices:
             is_cooling=self._is_cooling,
             in_other_mode=tuple(device for device in by_hand if present[device].entities.in_other_mode),
             handed_back=tuple(device for device, steering in present.items() if steering.is_handed_back),
+            normal_c=self._normal_c(),
         )
 
     def read_back(self, device: str, *, is_release: bool) -> ReadBack:
@@ -300,6 +301,16 @@ class HomeAssistantDevices:
             return self._celsius(named.indoor)
         for entity_id, state in self._steerings[HEAT_PUMP].entities.states.items():
             if (value := number(state, "current_temperature")) is not None:
+                return to_celsius(value, self._degrees, entity_id)
+        return None
+
+    def _normal_c(self) -> float | None:
+        """Return the thermostat's normal target in its present mode; None without a thermostat."""
+        device = self._in_mode(HEAT_PUMP)
+        if device not in self._steerings:
+            return None
+        for entity_id, value in (self._first.of(device).values | self._wirings[device].fixed).items():
+            if entity_id in self._wirings[device].restored and isinstance(value, float | int):
                 return to_celsius(value, self._degrees, entity_id)
         return None
 

@@ -19,11 +19,13 @@ from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
+from market.devices.home_assistant.units import to_celsius
 from market.devices.home_assistant.values import COOL, as_text, domain_of, is_same, shown, typed
 from market.devices.home_assistant.weather import has_hourly_forecast, solar_forecasts
 from market.devices.home_assistant.wiring import wirings_of
 from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
 from market.households.cooling import Comfort, Cooling
+from market.households.devices import HeatPump
 from market.translation import later
 from wattloom.form import WrongField
 from wattloom.form_fields import fill_record
@@ -46,6 +48,18 @@ MODEL: Final = {
     "heat_pump.power_kw": "Most electric power of the heat pump, in kW",
 }
 """The device parameters that planning needs, each with the question that asks for it."""
+
+HEATING_MODEL: Final = {
+    "heat_pump.comfort": "What matters more when heating",
+    "heat_pump.preferred_c": "Preferred room temperature when heating, in °C; empty for the usual target",
+}
+"""The family's choice for heating."""
+
+_HEATING_COMFORTS: Final = {
+    Comfort.BALANCED.value: "Save by timing, around the preferred temperature",
+    Comfort.STEADY.value: "A steady temperature",
+    Comfort.SAVING.value: "Save by a lower temperature",
+}
 
 COOLING_MODEL: Final = {
     "heat_pump.cooling.low_c": "Lowest room temperature when cooling, in °C",
@@ -171,7 +185,7 @@ def finish(
         if value and name not in DEVICES and dialogue.answers.get(name.partition(".")[0]) != "no"
         if not (name.endswith(".profile") and value in (CUSTOM, READ_ONLY))
     }
-    of_model = MODEL.keys() | COOLING_MODEL.keys() | UNASKED
+    of_model = MODEL.keys() | HEATING_MODEL.keys() | COOLING_MODEL.keys() | UNASKED
     steered = {
         k: v for k, v in given.items() if dialogue.answers.get(f"{k.split('.')[0]}.profile") != READ_ONLY
     }
@@ -181,6 +195,8 @@ def finish(
             tables[device] = msgspec.to_builtins(before) | tables[device]
     if "heat_pump.normal_cooling" not in given:
         tables.get("heat_pump", {}).pop("cooling", None)
+    if "heat_pump" in tables and not dialogue.answers.get("heat_pump.preferred_c"):
+        _prefer_normal_target(tables["heat_pump"], given)
     model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
     require_bounds(model)
     entities = _tables({name: value for name, value in given.items() if name not in of_model})
@@ -192,6 +208,23 @@ def finish(
     except DeviceError as error:
         raise WrongField("devices", str(error)) from None
     return settings, model
+
+
+def _prefer_normal_target(pump: dict[str, Any], answers: Mapping[str, str]) -> None:
+    """Make the thermostat's normal target the preferred temperature, or else the middle of the band."""
+    pump.pop("preferred_c", None)
+    if pump.pop("comfort", Comfort.SAVING) == Comfort.SAVING:
+        return
+    try:
+        band = fill_record(pump, HeatPump)
+    except WrongField:
+        return  # it is reported with the other settings, under its full name
+    preferred_c = band.middle_c
+    with suppress(ValueError):
+        normal = float(answers.get("heat_pump.normal") or answers.get("heat_pump.first.thermostat", ""))
+        normal_c = normal if normal < 40 else to_celsius(normal, "°F", "")
+        preferred_c = min(max(round(normal_c, 1), band.low_c), band.high_c)
+    pump |= {"preferred_c": preferred_c, "comfort": answers["heat_pump.comfort"]}
 
 
 class _Open(Exception):
@@ -296,7 +329,32 @@ class _Dialogue:
         if device == "battery" and chosen != READ_ONLY:
             self._other_batteries()
         if device == "heat_pump" and chosen != READ_ONLY:
+            self._heating()
             self._cooling()
+
+    def _heating(self) -> None:
+        """Ask what matters when heating. A heat pump that is known already keeps its choice by default."""
+        known = self._known.heat_pump
+        comfort = Comfort.BALANCED if known is None else known.choice
+        if comfort is Comfort.SAVING and self.answers.get("heat_pump.preferred_c"):
+            comfort = Comfort.BALANCED
+        name = "heat_pump.comfort"
+        question = SetupQuestion(
+            name=name,
+            text=HEATING_MODEL[name],
+            choices=tuple(SetupChoice(*each) for each in _HEATING_COMFORTS.items()),
+            default=comfort.value,
+            is_assumed=True,
+        )
+        is_saving = self._ask(question) == Comfort.SAVING
+        if is_saving and not self._takes_defaults:
+            return
+        name = "heat_pump.preferred_c"
+        before = as_text(known.preferred_c) if known and known.preferred_c else None
+        question = SetupQuestion(
+            name=name, text=HEATING_MODEL[name], default=before, is_assumed=True, is_optional=True
+        )
+        self._ask(question)
 
     def _cooling(self) -> None:
         """Offer cooling if the thermostat has that mode. It stays off unless the family names a target."""

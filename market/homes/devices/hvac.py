@@ -19,7 +19,7 @@ class Hvac:
 
         T_in[t] = a T_in[t-1] + (1 - a) (T_out[t] + R (COP_heat heat[t] - COP_cool cool[t]) / h)
         0 <= heat, cool;  heat + cool <= P h;  T_lo - low[t] <= T_in[t] <= T_hi + high[t];  low, high >= 0
-        cost = beta h sum D^2 + penalty h sum (low + high)
+        cost = beta h sum D^2 + penalty h sum (low + high) - sum worth heat
 
     Source: Yang and Wang (2020), eqs (4)-(6). Repairs: a = exp(-h / RC), the exact solution, in place of eq
     (4)'s Euler step 1 - h / RC, which "euler" selects; the unit's power is bounded on both sides; heating and
@@ -36,6 +36,8 @@ class Hvac:
     power_kw : the most that the unit draws
     discomfort_per_k2_h : beta, $ per kelvin squared and hour
     penalty_per_k_h : $ per kelvin outside the band and hour
+    worth_per_kwh : (T,), $ that the heat from a kWh is worth. At the usual price, a plan gains nothing by a
+        colder room, and only moves heat in time. None: nothing, as in the paper
     mode : what the unit can do. Below a price of zero it would earn by doing both at once, so a plan with
         such a price only heats while it is colder outside than T_ref, and else only cools
     """
@@ -55,6 +57,7 @@ class Hvac:
     discretisation: Literal["exact", "euler"] = "exact"
     mode: Literal["both", "heating", "cooling"] = "both"
     name: str = "hvac"
+    worth_per_kwh: checks.FloatArray | None = None
 
     def __post_init__(self) -> None:
         with checks.naming(device=self.name):
@@ -81,6 +84,8 @@ class Hvac:
     def check(self, setting: HomeSetting, /) -> None:
         """Raise `BadHome` unless there is one outdoor temperature per slot."""
         checks.length("outdoor_c", self.outdoor_c, setting.slots)
+        if self.worth_per_kwh is not None:
+            checks.length("worth_per_kwh", self.worth_per_kwh, setting.slots)
 
     def decay(self, slot_h: float) -> float:
         """Return a, the share of the indoor-outdoor difference left after a slot of `slot_h` hours."""
@@ -94,11 +99,11 @@ class Hvac:
         drift_k = (1.0 - a) * (self.outdoor_c - self.reference_c)
         drift_k[0] += a * (self.start_c - self.reference_c)
         lift_k = (1.0 - a) * self.resistance_k_per_kw / h
-        one_way = {}
+        optional = {} if self.worth_per_kwh is None else {"worth_per_kwh": self.worth_per_kwh}
         if self.mode == "both" and setting.least_price_per_kwh < 0:
-            one_way["most_heating_kwh"] = self.power_kw * h * (self.outdoor_c < self.reference_c)
+            optional["most_heating_kwh"] = self.power_kw * h * (self.outdoor_c < self.reference_c)
         return {
-            **one_way,
+            **optional,
             "mode": self.mode,
             "decay": a,
             "drift_k": drift_k,
@@ -126,6 +131,9 @@ class Hvac:
         one_way = []
         if (most_kwh := data.get("most_heating_kwh")) is not None:
             one_way = [heat <= most_kwh, cool <= data["most_kwh"] - most_kwh]
+        cost = data["discomfort_per_k2"] * cp.square(deviation) + data["penalty_per_k"] * (low + high)
+        if (worth_per_kwh := data.get("worth_per_kwh")) is not None:
+            cost -= cp.multiply(worth_per_kwh, heat)
         return DeviceModel(
             net_demand_kwh=heat + cool,
             constraints=[
@@ -136,7 +144,7 @@ class Hvac:
                 deviation - high <= data["high_k"],
                 deviation + low >= data["low_k"],
             ],
-            cost=data["discomfort_per_k2"] * cp.square(deviation) + data["penalty_per_k"] * (low + high),
+            cost=cost,
             series={
                 "heating_kwh": heat,
                 "cooling_kwh": cool,

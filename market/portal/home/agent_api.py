@@ -121,7 +121,7 @@ def leave() -> Response:
     # the ledger is asked next
     portal = the_portal()
     household = _agents_home()
-    model = _read(HomeEquipment)
+    model = _read(pairing.MovedEquipment).arrived()
     try:
         require_bounds(model)
     except WrongField as wrong:

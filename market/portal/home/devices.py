@@ -107,9 +107,8 @@ def appliance_site() -> ApplianceSite:
 @bp.context_processor
 def _usual() -> dict[str, object]:
     """Give templates the default values for the forms that add a battery, car or heat pump."""
-    return {
-        "usual": {"battery": USUAL_BATTERY, "car": HomeCar(), "heat_pump": HeatPump(), "cooling": Cooling()}
-    }
+    pump = HeatPump(preferred_c=21.0)
+    return {"usual": {"battery": USUAL_BATTERY, "car": HomeCar(), "heat_pump": pump, "cooling": Cooling()}}
 
 
 def _battery(household: Household) -> HomeBattery:
@@ -145,7 +144,17 @@ def _heat_pump(household: Household) -> HeatPump:
         "Give the highest temperature in °C: half a degree above the lowest or more, and 30 at most."
     )
     high_c = _number("high_c", CELSIUS, low_c + 0.5, 30, wrong)
-    return replace(household.heat_pump or HeatPump(), low_c=low_c, high_c=high_c, power_kw=_power_kw())
+    pump = household.heat_pump or HeatPump()
+    power_kw = _power_kw()
+    # Programs of earlier releases send neither of the two fields, and keep the home's choice.
+    comfort = pump.choice
+    if "comfort" in request.form:
+        comfort = _comfort(gettext("Choose what matters more when heating."))
+    choice: dict[str, object] = {"preferred_c": msgspec.UNSET, "comfort": msgspec.UNSET}
+    if comfort is not Comfort.SAVING:
+        preferred_c = read_number("preferred_c", CELSIUS) if "preferred_c" in request.form else pump.kept_c
+        choice = {"preferred_c": _preferred_c(preferred_c, low_c, high_c), "comfort": comfort}
+    return replace(pump, low_c=low_c, high_c=high_c, power_kw=power_kw, **choice)
 
 
 def _cooling(_: Household) -> Cooling:
@@ -154,13 +163,22 @@ def _cooling(_: Household) -> Cooling:
         "Give the highest temperature in °C: half a degree above the lowest or more, and 30 at most."
     )
     high_c = _number("high_c", CELSIUS, low_c + 0.5, 30, wrong)
-    wrong = gettext("Give the preferred temperature in °C, between the lowest and the highest.")
-    preferred_c = _number("preferred_c", CELSIUS, low_c, high_c, wrong)
-    try:
-        comfort = Comfort(request.form.get("comfort", ""))
-    except ValueError:
-        raise FormError(gettext("Choose what matters more when cooling.")) from None
+    preferred_c = _preferred_c(read_number("preferred_c", CELSIUS), low_c, high_c)
+    comfort = _comfort(gettext("Choose what matters more when cooling."))
     return Cooling(low_c=low_c, preferred_c=preferred_c, high_c=high_c, comfort=comfort)
+
+
+def _preferred_c(typed_c: float | None, low_c: float, high_c: float) -> float:
+    if typed_c is None or not low_c <= typed_c <= high_c:
+        raise FormError(gettext("Give the preferred temperature in °C, between the lowest and the highest."))
+    return typed_c
+
+
+def _comfort(problem: str) -> Comfort:
+    try:
+        return Comfort(request.form.get("comfort", ""))
+    except ValueError:
+        raise FormError(problem) from None
 
 
 def _boldness(_: Household) -> Boldness:

@@ -6,6 +6,7 @@ import msgspec
 import numpy as np
 from flask import request
 
+from market.agents.kinds.heat_pump import assumed_house
 from market.agents.store import Store
 from market.households.consent import Purpose
 from market.households.devices import HEAT_PER_KWH
@@ -27,6 +28,7 @@ class HouseCard(msgspec.Struct, frozen=True, kw_only=True):
     fit : None while learning is off, and until the agent's next plan
     loss_k_per_h : at 0 °C outside, without any heat
     pump_k_per_h, sun_k_per_h : what the heat pump at full power and full sunshine add to that
+    preferred_c : around which heat is moved in time; None if the family saves by a lower temperature
     """
 
     is_learning: bool
@@ -35,6 +37,7 @@ class HouseCard(msgspec.Struct, frozen=True, kw_only=True):
     loss_k_per_h: float
     pump_k_per_h: float
     sun_k_per_h: float
+    preferred_c: float | None = None
 
 
 def house_card(household: Household, store: Store) -> HouseCard | None:
@@ -43,13 +46,14 @@ def house_card(household: Household, store: Store) -> HouseCard | None:
         return None
     plan = store.plans(household.home).get(household.home) if household.has_house_to_learn else None
     fit = None if plan is None else plan.house
-    model = (fit.model if fit else None) or HouseModel()
+    model = (fit.model if fit else None) or assumed_house(pump)
     return HouseCard(
         is_learning=household.has_house_to_learn,
         fit=fit,
         loss_k_per_h=-_change_k_per_h(model, outdoor_c=0.0),
         pump_k_per_h=_change_k_per_h(model, heat_kw=HEAT_PER_KWH * pump.power_kw),
         sun_k_per_h=_change_k_per_h(model, heat_kw=model.sun_gain_kw),
+        preferred_c=pump.kept_c,
     )
 
 

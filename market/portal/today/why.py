@@ -25,6 +25,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     ------
     offline_since_s : when it was made, if a newer one is overdue
     low_c : the low end of the comfort band
+    preferred_c : of heated rooms; None if the family saves by a lower temperature
     unplanned : devices that it leaves out, because they are new or cannot be steered now
     at_once_until_s : until when the car charges at any price, because its people wish it
     faults : sentences that say why it is only a safe plan
@@ -39,6 +40,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     at_once_until_s: int | None
     faults: list[str]
     pledges: list[AgentPromise] = []
+    preferred_c: float | None = None
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -60,6 +62,7 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         has_devices=household.is_flexible,
         offline_since_s=plan.from_s if at_s - plan.from_s >= LATE_SLOTS * slot_s else None,
         low_c=household.heat_pump.low_c if household.heat_pump else None,
+        preferred_c=household.heat_pump.kept_c if household.heat_pump else None,
         unplanned=unplanned,
         at_once_until_s=wish.until_s if wish and wish.at_once else None,
         faults=[each.sentence for each in plan.faults],
@@ -71,6 +74,9 @@ def action_because(action: Action, why: Why) -> str:
     """Describe what a device will do, and why."""
     if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
         return gettext("Begins at once, because you asked for it.")
+    is_heating = action.device == "heat_pump" and not action.is_cooling
+    if is_heating and action.reason is ActionReason.COMFORT and why.preferred_c:
+        return gettext("Heats to keep your rooms near %(degrees)s.", degrees=degrees(why.preferred_c))
     sentences = cools_because() if action.is_cooling else WORDS_OF[action.device]().draws_because
     if action.energy_wh < 0:
         sentences = {

@@ -68,7 +68,7 @@ def test_a_charger_pauses_below_its_minimum_if_it_has_a_switch():
 
 def test_a_thermostat_in_fahrenheit_is_never_rounded_out_of_the_comfort_band():
     control = thermostat(69)
-    assert [values(control, target_c, "°F") for target_c in (20, 21, 22)] == [[68], [70], [71]]
+    assert [values(control, target_c, "°F") for target_c in (20, 21, 22)] == [[68], [69], [71]]
 
 
 def test_a_charger_is_never_given_a_current_at_which_no_car_charges():
@@ -91,3 +91,8 @@ def test_the_target_of_a_thermostat_that_cools_is_no_value_of_ours():
 
 def test_per_cent_is_a_share_of_the_rated_power():
     assert values(battery(), -2_490, unit_of_measurement="%", min=-100, max=100, step=1) == [49, "Manual"]
+
+
+def test_whole_degrees_are_rounded_towards_the_normal_target():
+    rounded = [values(thermostat(21), target_c, target_temp_step=1) for target_c in (20, 20.5, 21.6, 21.9)]
+    assert rounded == [[20], [21], [21], [22]]

@@ -91,6 +91,8 @@ def question_text(question: SetupQuestion) -> str:
         "leaves_at_weekends": gettext("At weekends it leaves at"),
         "low_c": gettext("Lowest room temperature, in °C"),
         "high_c": gettext("Highest room temperature, in °C"),
+        "comfort": gettext("What matters more when heating?"),
+        "preferred_c": gettext("Preferred room temperature, in °C. Leave this empty for your usual target."),
         "normal_cooling": gettext(
             "Its target in cooling mode when nobody steers. Leave this empty if your agent shall not cool."
         ),
@@ -156,7 +158,9 @@ def choice_text(question: SetupQuestion, choice: SetupChoice) -> str:
         "balanced": gettext("Both alike"),
         "steady": gettext("A steady temperature"),
     }
-    is_ours = "." not in question.name or question.name.endswith("_positive")
+    if question.name == "heat_pump.comfort":
+        words |= {"saving": gettext("Save by a lower temperature"), "balanced": gettext("Save by timing")}
+    is_ours = "." not in question.name or question.name.endswith(("_positive", ".comfort"))
     return words.get(choice.value, choice.label) if is_ours else choice.label
 
 

@@ -12,8 +12,8 @@ from market.devices.home_assistant.candidates import Candidate
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.setup import all_questions, answers_of
 from market.devices.settings import DevicesSettings, OtherBattery
-from market.households.cooling import Cooling
-from market.households.devices import HomeCar
+from market.households.cooling import Comfort, Cooling
+from market.households.devices import HeatPump, HomeCar
 from market.households.household import HomeBattery
 
 LINK = {"url": "http://127.0.0.1:1"}
@@ -163,6 +163,25 @@ def test_a_heat_pump_without_an_outdoor_temperature_is_warned_of(tmp_path, capsy
     )
     assert entities.weather == (weather or None)  # a script gets only what it names
     assert ("not steered without an outdoor temperature" in capsys.readouterr().out) == (not weather)
+
+
+def test_a_new_heat_pump_prefers_the_normal_target_and_a_known_one_keeps_its_choice(tmp_path):
+    pump = {"thermostat": "climate.room", "normal": "21.5", "low_c": "20", "high_c": "22", "power_kw": "2"}
+
+    def picked(known, **more):
+        given = GIVEN | {f"heat_pump.{name}": value for name, value in (pump | more).items()}
+        model = HomeEquipment(battery=KNOWN.battery, car=KNOWN.car, heat_pump=known)
+        return pick_devices(FORECASTS, given, model, tmp_path, LINK, may_ask=False)[1].heat_pump
+
+    steady = HeatPump(preferred_c=21, comfort=Comfort.STEADY)
+    assert picked(None).kept_c == 21.5
+    assert picked(None, normal="70").kept_c == 21.1
+    assert picked(HeatPump()) == HeatPump()
+    assert picked(HeatPump(), comfort="balanced").kept_c == 21.5
+    assert picked(steady) == steady
+    assert picked(steady, comfort="saving") == HeatPump()
+    with pytest.raises(HomeError, match=r"preferred_c.* write a number from 20 to 22"):
+        picked(None, preferred_c="23")
 
 
 def test_cooling_stays_off_until_its_usual_target_is_named_and_is_written_to_the_settings(tmp_path):
