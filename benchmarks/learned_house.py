@@ -32,7 +32,7 @@ from tests.market.agents.random_weather import surroundings
 from wattloom import DAY_S
 
 SEASONS: Final = {
-    "heating": (date(2026, 1, 5), 3.0, HeatPump(power_kw=3.0, preferred_c=21.0)),
+    "heating": (date(2026, 1, 5), 3.0, HeatPump(power_kw=3.0)),
     "cooling": (date(2026, 7, 6), 28.0, HeatPump(power_kw=3.0, cooling=Cooling())),
 }
 """The first day, the mean outdoor temperature, and the heat pump."""

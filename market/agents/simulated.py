@@ -3,7 +3,7 @@
 They obey set points as far as physics allows, and know nothing of the family's settings: a battery that is
 told to discharge passes its reserve, and a car that is told to charge passes its need. In normal mode the
 battery follows an inverter's self-consumption rule, the car charges as soon as it is home, and the heat pump
-keeps the preferred temperature, or without one the low end of its band. A battery with modes only charges at
+keeps the preferred temperature, or else the low end of its band. A battery with modes only charges at
 full power, and still stores spare sun while it holds. A load manager keeps the connection's limit: it cuts
 first battery, then car, then heat pump. Above an export limit the inverter curtails solar power, and reports
 only the rest.

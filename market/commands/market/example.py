@@ -186,9 +186,7 @@ def _furnished(made: Replayed, books_of: str) -> Replayed:
 def _equip(example: Replayed) -> None:
     """Give every fifth home a car and a heat pump, let some agents place orders, and run three at home."""
     records = example.town.records()
-    pump = (
-        None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump(preferred_c=21.0)
-    )
+    pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
     for each in _sunny_first(example, records)[::5]:
         records.change_household(each, car=HomeCar(), heat_pump=pump)
     records.change_household(_sunny_first(example, records)[0], appliances=APPLIANCES)
@@ -226,9 +224,7 @@ def _cool_neighbour(example: Replayed) -> None:
     neighbours = cast_of(example)[1:]
     if neighbours and example.houses.outdoor_c(np.array([example.start_s])) is not None:
         with closing(example.town.records()) as records:
-            records.change_household(
-                neighbours[0], heat_pump=HeatPump(preferred_c=21.0, cooling=Cooling()), learns_house=True
-            )
+            records.change_household(neighbours[0], heat_pump=HeatPump(cooling=Cooling()), learns_house=True)
 
 
 def kept_past_days(path: Path) -> int | None:

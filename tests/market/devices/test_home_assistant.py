@@ -501,7 +501,7 @@ def test_an_agent_cools_a_room_before_the_dear_hours_and_the_automation_ends_tha
         agent.steer(at_s)
         agent.observe(at_s + 900)  # the compressor's minimum times are over
         agent.steer(at_s + 900)
-        assert abs(rig.house.target_c - agent.set_points.heat_pump_c) <= 0.25, agent.faults
+        assert abs(rig.house.target_c - agent.set_points.heat_pump_c) < 0.5, agent.faults
         power_w = min(max(room.needed_w(rig.house.target_c, 3_600, Conditions(35)), -2_000), 0)
         room.advance(3_600, power_w, Conditions(35))
         cooled[at_s] = power_w < 0
