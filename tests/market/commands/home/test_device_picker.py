@@ -154,6 +154,15 @@ def test_forecasts_are_offered_and_none_can_be_typed(tmp_path, typed, chosen):
     assert answers_of(entities).get("sun_forecast", "") == ",".join(chosen[0])
 
 
+def test_forecast_solar_is_offered_if_the_energy_dashboard_uses_it(tmp_path):
+    given = GIVEN | {"sun": "sensor.akku", "car": "no", "heat_pump": "no", "battery.profile": "custom"}
+    given |= {"battery.first.set_point": "5000", "battery.power_kw": "5"}
+    found = Survey(FOUND.states, CANDIDATES, has_forecast_solar=True)
+    with CliRunner().isolation(input="\n"):
+        entities, _ = pick_devices(found, given, KNOWN, tmp_path, LINK, may_ask=True)
+    assert entities.sun_forecast == ("forecast-solar",)
+
+
 @pytest.mark.parametrize("weather", ["", "weather.hourly"])
 def test_a_heat_pump_without_an_outdoor_temperature_is_warned_of(tmp_path, capsys, weather):
     pump = {"thermostat": "climate.room", "normal": "20", "low_c": "20", "high_c": "22", "power_kw": "3"}
