@@ -63,7 +63,7 @@ def test_a_second_press_does_not_start_a_running_appliance_again(browser, portal
     for form in (ready_in(portal, 2), {"cancel": "waiting"}):  # from a page that was loaded before the start
         assert "It has started already" in browser.post(RUN, data=form).text
     assert browser.get("/home/appliances.json").json["runs"][0]["stage"] == "started"
-    assert 'value="started">It did not start' in browser.get("/home/appliances").text
+    assert 'value="started">Report that it did not start' in browser.get("/home/appliances").text
     browser.post(RUN, data={"cancel": "started"})
     assert browser.get("/home/appliances.json").json["runs"] == []
 

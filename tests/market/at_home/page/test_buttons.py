@@ -43,7 +43,7 @@ def test_a_pause_names_the_appliance_that_is_still_started():
     dryer = Appliance(kind=ApplianceKind.DRYER, started_by="button.dryer")
     family.report(waiting_runs=[ApplianceRun(appliance=dryer, pressed_s=family.at_s, ready_by_s=at(18))])
     page = family.browser().post(PATH, data={"button": "pause", "until": "20:00"}, follow_redirects=True).text
-    assert "Dryer: your agent still starts it, so that it is ready by 18:00." in page
+    assert "Dryer: your agent still sends the start that is waiting." in page
 
 
 def test_a_button_lasts_at_most_24_hours_on_the_day_when_clocks_go_back():
