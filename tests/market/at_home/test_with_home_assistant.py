@@ -44,7 +44,8 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture(scope="module")
 def rig(tmp_path_factory):
-    with running_rig(tmp_path_factory.mktemp("rig")) as running:
+    starters = "input_button: {washer: {name: Washer}}\nscript: {washer: {sequence: [event: started]}}"
+    with running_rig(tmp_path_factory.mktemp("rig"), own_package=starters) as running:
         yield running
 
 
@@ -185,7 +186,7 @@ def test_sensors_show_state_plan_and_saving_and_a_lasting_fault_is_notified_unti
     assert state_and_notifications() == ("steering", [])
 
 
-@pytest.mark.parametrize("entity_id", ["script.start_washer", "input_button.start_washer"])
+@pytest.mark.parametrize("entity_id", ["script.washer", "input_button.washer"])
 def test_a_script_or_a_helper_starts_an_appliance_and_shows_when(rig, entity_id):
     api = rig.home_assistant.api
     washer = Appliance(kind=ApplianceKind.WASHING_MACHINE, started_by=entity_id)

@@ -44,8 +44,6 @@ websocket_api:
 energy:
 history:
 recorder: {commit_interval: 0, include: {domains: [sun], entity_globs: [sensor.recorded_*]}}
-input_button: {start_washer: {}}
-script: {start_washer: {sequence: [event: washer_started]}}
 template:
   - sensor:
       - name: East roof
@@ -271,13 +269,14 @@ class Rig(NamedTuple):
 
 
 @contextmanager
-def running_rig(folder, *, packaged=("battery",), change=lambda table: None):
+def running_rig(folder, *, packaged=("battery",), change=lambda table: None, own_package="{}"):
     """Run all three; Home Assistant has the release package for the `packaged` devices from its start.
 
-    `change` may edit the table of Home Assistant from which the package is made.
+    `change` may edit the table of Home Assistant from which the package is made. `own_package` is more YAML.
     """
     broker = Mosquitto(folder / "mosquitto")
     home_assistant = RealHomeAssistant(folder / "home-assistant", broker.port)
+    (home_assistant.folder / "packages" / "family.yaml").write_text(own_package)
     with ExitStack() as stack:
         stack.callback(broker.kill)
         stack.callback(home_assistant.kill)
