@@ -99,7 +99,9 @@ class Hvac:
         drift_k = (1.0 - a) * (self.outdoor_c - self.reference_c)
         drift_k[0] += a * (self.start_c - self.reference_c)
         lift_k = (1.0 - a) * self.resistance_k_per_kw / h
-        optional = {} if self.worth_per_kwh is None else {"worth_per_kwh": self.worth_per_kwh}
+        optional: dict[str, object] = {}
+        if self.worth_per_kwh is not None:
+            optional["worth_per_kwh"] = self.worth_per_kwh
         if self.mode == "both" and setting.least_price_per_kwh < 0:
             optional["most_heating_kwh"] = self.power_kw * h * (self.outdoor_c < self.reference_c)
         return {
