@@ -91,6 +91,8 @@ def question_text(question: SetupQuestion) -> str:
         "leaves_at_weekends": gettext("At weekends it leaves at"),
         "low_c": gettext("Lowest room temperature, in °C"),
         "high_c": gettext("Highest room temperature, in °C"),
+        "comfort": gettext("What matters more when heating?"),
+        "preferred_c": gettext("Preferred room temperature, in °C. Leave this empty for your usual target."),
         "normal_cooling": gettext(
             "Its target in cooling mode when nobody steers. Leave this empty if your agent shall not cool."
         ),
@@ -132,6 +134,7 @@ def tariff_labels(*, is_spot: bool) -> dict[str, str]:
         "connection_kw": gettext("Highest power of your grid connection, in kW"),
         "export_limit_kw": gettext("Export limit of your inverter, if it has one, in kW"),
         "holidays": gettext("Country or region, if its public holidays have Sunday's prices"),
+        "extra_holidays": gettext("Further holidays, as month and day or counted from Easter"),
         "time_zone": gettext("Time zone"),
         "currency": gettext("Currency"),
     }
@@ -155,7 +158,9 @@ def choice_text(question: SetupQuestion, choice: SetupChoice) -> str:
         "balanced": gettext("Both alike"),
         "steady": gettext("A steady temperature"),
     }
-    is_ours = "." not in question.name or question.name.endswith("_positive")
+    if question.name == "heat_pump.comfort":
+        words |= {"saving": gettext("Save by a lower temperature"), "balanced": gettext("Save by timing")}
+    is_ours = "." not in question.name or question.name.endswith(("_positive", ".comfort"))
     return words.get(choice.value, choice.label) if is_ours else choice.label
 
 
